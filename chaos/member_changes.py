@@ -22,7 +22,7 @@ from chaos.live.run import dumped
 from chaos.live.tools import require
 from chaos.whoosh_traffic.api import Api, encode
 from cluster.chaos.checker.agreement import check_consistency
-from cluster.chaos.checker.history import Attempt, ProposalVerdict, count_outcomes
+from cluster.chaos.checker.history import Attempt, ProposalResponseKind, count_outcomes
 from cluster.chaos.checker.recording import HistoryJournal
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.nodes import ObservedCluster
@@ -60,7 +60,7 @@ async def change(cluster: LiveCluster, wanted: Mapping[str, str]) -> str:
         asyncio.to_thread(cluster.swoosh, "member", "change", cluster.directory, *words, "--wait", 50)
     )
     for name in new:
-        cluster.add_node(name, wanted[name])
+        cluster.register_node(name, wanted[name])
     await cluster.wait_for(
         "the new directories", lambda: command.done() or all(cluster.get_node_directory(n).exists() for n in new)
     )
@@ -70,7 +70,7 @@ async def change(cluster: LiveCluster, wanted: Mapping[str, str]) -> str:
     if done.returncode:
         raise ExpectationFailed(f"swoosh member change has failed: {done.stderr}{cluster.format_log_tails()}")
     for name in sorted(cluster.nodes.keys() - wanted.keys()):
-        await asyncio.to_thread(cluster.remove_node, name)
+        await asyncio.to_thread(cluster.stop_and_forget_node, name)
     await cluster.wait_until_ready()
     return done.stderr
 
@@ -106,7 +106,7 @@ async def conduct(directory: Path) -> Result:
     run_swoosh_checked("verify", cluster.get_node_directory("node-5"), "--replay")
     events = journal.events
     written = sorted(
-        each.end for each in events if isinstance(each, Attempt) and each.verdict is ProposalVerdict.ACCEPTED
+        each.end for each in events if isinstance(each, Attempt) and each.verdict is ProposalResponseKind.ACCEPTED
     )
     pauses = [
         max(b - a for a, b in pairwise([*written, spans[-1][1]]) if a < end and b > start) for start, end in spans

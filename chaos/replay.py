@@ -21,7 +21,7 @@ from typing import NamedTuple
 import msgspec
 
 from chaos.live.tools import git
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.policy.text import sanitize_text, to_one_line
 from cluster.chaos.programs import BackgroundProgram, ExpectationFailed, UnsupportedOnMachine, find_free_port
 from cluster.chaos.result import RunVerdict
@@ -209,9 +209,9 @@ async def _work(clone: Path, tasks: Sequence[Commit], agent: Sequence[object]) -
             return program
 
         start("up", "up", "--port", find_free_port()).wait_for_log_pattern("Ctrl-C")
-        home = await find_home(clone)
-        membership = home.membership()
-        async with membership.open_client(home.key()) as client:
+        home = await find_repository_home(clone)
+        membership = home.read_membership()
+        async with membership.open_client(home.load_signing_key()) as client:
             board = Board(client, membership.project)
             for commit in tasks:
                 if not isinstance(added := await board.add([{"id": commit.task, "title": commit.title}]), Accepted):

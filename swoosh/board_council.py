@@ -48,7 +48,10 @@ def list_task_roles(task: BoardTask) -> tuple[str, ...]:
 
 
 def is_goal_being_planned(task: BoardTask) -> bool:
-    """Return whether ``task`` is a goal that has not submitted a commit. Such a goal is part of no council plan."""
+    """Return whether ``task`` is a goal that has no submitted commit.
+
+    A goal is a task that an agent splits into other tasks. While it is being planned, no council plan includes it.
+    """
     return bool(task.goal) and not (task.commit and task.state in ("DONE", "ACCEPTED"))
 
 
@@ -183,7 +186,7 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         """
         return (self.brief_owner,) if task.goal else list_task_roles(task)
 
-    def list_eligible_workers(self, task: BoardTask) -> list[CouncilSeat]:
+    def list_members_eligible_to_claim(self, task: BoardTask) -> list[CouncilSeat]:
         """Return the council members whose role lets them claim ``task``."""
         roles = self.list_required_roles(task)
         return [seat for seat in self.members if all(role == seat.role for role in roles)]
@@ -195,26 +198,31 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         others = (seat for seat in self.members if not task.is_written_by(seat.principal))
         return [seat for seat in others if seat.principal not in task.verdicts]
 
-    def has_passed_trial(self, rules: TaskRules) -> bool:
-        """Return whether the last trial run of the project's environment has passed, and used the setup command
-        that ``rules`` names now.
+    def has_passed_trial_run(self, rules: TaskRules) -> bool:
+        """Return whether the last trial run of the project's environment has passed.
+
+        The run counts only if it used the current setup command in ``rules``.
         """
         return self.trial is not None and self.trial.passed and self.trial.setup == (rules.setup or "")
 
-    def has_failed_trial(self, rules: TaskRules) -> bool:
-        """Return whether the last trial run of the project's environment has failed, and used the setup command
-        that ``rules`` names now.
+    def has_failed_trial_run(self, rules: TaskRules) -> bool:
+        """Return whether the last trial run of the project's environment has failed.
+
+        The run counts only if it used the current setup command in ``rules``.
         """
         return self.trial is not None and not self.trial.passed and self.trial.setup == (rules.setup or "")
 
     def is_waiting_for_person(self, rules: TaskRules) -> bool:
-        """Return whether the council cannot lock a plan until a person acts.
+        """Return whether a person must act before the council can lock a plan.
 
-        That is so if the project is quarantined, a required role has no agent, or there is no plan and the setup
-        command has failed its trial run.
+        That is so in three cases:
+
+        * The project is quarantined.
+        * A required role has no agent.
+        * There is no plan, and the setup command has failed its trial run.
         """
         has_open_role = any(seat.is_required and seat.attendance is SeatAttendance.OPEN for seat in self.seats)
-        return self.is_quarantined or has_open_role or (self.plan is None and self.has_failed_trial(rules))
+        return self.is_quarantined or has_open_role or (self.plan is None and self.has_failed_trial_run(rules))
 
     # --- claims -------------------------------------------------------------------------------------------------------
 
@@ -227,14 +235,14 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         if is_goal_being_planned(task):
             return False
         if task.state == "OPEN":
-            return not task.list_blocking_dependencies(tasks) and bool(self.list_eligible_workers(task))
+            return not task.list_blocking_dependencies(tasks) and bool(self.list_members_eligible_to_claim(task))
         return task.state in ("CLAIMED", "DONE")
 
     def find_claim_obstacle(self, name: str, task: BoardTask) -> ClaimObstacle | None:
         """Return the reason why no council member can claim ``task`` now, or None if a member with the required
         role can claim it.
         """
-        if not self.list_eligible_workers(task):
+        if not self.list_members_eligible_to_claim(task):
             return ClaimObstacle.ROLE
         if self.is_recovering:
             return ClaimObstacle.RECOVERY
@@ -251,7 +259,7 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
             return ClaimObstacle.PINS
         return None if self.openings["work"].is_open else ClaimObstacle.WINDOW
 
-    def is_sure_to_be_claimed(self, name: str, task: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
+    def will_certainly_be_claimed(self, name: str, task: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
         """Return whether an available council member is certain to claim the open ``task`` in the current cycle.
 
         The result is False for a task that has waited or had conflicts, because schedulers may postpone such a task.
@@ -268,13 +276,15 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         return any(seat.attendance is SeatAttendance.AVAILABLE for seat in self.list_preferred_workers(task))
 
     def list_preferred_workers(self, task: BoardTask) -> list[CouncilSeat]:
-        """Return the council members who should take ``task``: those who have its role and all its labels.
+        """Return the council members who should take ``task``. They have the task's role and all its labels.
 
-        If one of these members has already worked on the task and is available, return only the task's earlier authors.
-        Authors may not review the task, so each further author would leave one reviewer fewer.
+        If one of them has already worked on the task and is available, return only the task's earlier authors. An
+        author may not review the task, so each further author would leave one reviewer fewer.
         """
         wanted = [label for label in task.labels or () if not label.startswith(ROLE_LABEL_PREFIX)]
-        able = [seat for seat in self.list_eligible_workers(task) if all(label in seat.labels for label in wanted)]
+        able = [
+            seat for seat in self.list_members_eligible_to_claim(task) if all(label in seat.labels for label in wanted)
+        ]
         authors = [seat for seat in able if task.is_written_by(seat.principal)]
         return authors if any(seat.attendance is SeatAttendance.AVAILABLE for seat in authors) else able
 
@@ -286,8 +296,9 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         return 0 if any(verdict.by_operator for verdict in valid) else max(0, rules.approvals - len(valid))
 
     def is_submission_approved(self, task: BoardTask, rules: TaskRules) -> bool:
-        """Return whether the task's submission has all the approvals that it needs, so that it only waits for the
-        council's phase REVERB.
+        """Return whether the task's submission has all the approvals that it needs.
+
+        An approved submission only waits for the council's cycle to reach the phase REVERB.
         """
         if task.state != "DONE" or is_goal_being_planned(task) or self.count_missing_approvals(task, rules):
             return False
@@ -306,7 +317,7 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         available = sum(seat.attendance is SeatAttendance.AVAILABLE for seat in self.list_remaining_reviewers(task))
         return task.state == "DONE" and 0 < self.count_missing_approvals(task, rules) <= available
 
-    def is_sure_to_be_reviewed(self, task: BoardTask, rules: TaskRules) -> bool:
+    def will_certainly_get_verdict(self, task: BoardTask, rules: TaskRules) -> bool:
         """Return whether council members are certain to approve or reject the task's submission.
 
         The result is False once a review of the submission has ended without a verdict, because reviewers may then give
@@ -336,24 +347,26 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         return [(name, tasks[name]) for name in self.plan.tasks] if self.plan else []
 
     def list_tasks_awaiting_merger(self, tasks: Mapping[str, BoardTask]) -> list[str]:
-        """Return the ids of the plan's accepted tasks that a merger has not yet merged, put in a pull request,
-        delayed or sent back.
+        """Return the ids of the plan's accepted tasks that still wait for a merger.
+
+        A task no longer waits once it is merged, in a pull request, delayed or sent back.
         """
         return [name for name in (self.plan.accepted if self.plan else ()) if _is_awaiting_merger(tasks[name])]
 
-    def list_unsubmitted_work(self, tasks: Mapping[str, BoardTask]) -> list[DeliveredWork]:
-        """Return the accepted work that has been merged or put in a pull request, but that the council has not yet
-        included in a submission of its cycle.
+    def list_work_missing_from_cycle_submission(self, tasks: Mapping[str, BoardTask]) -> list[DeliveredWork]:
+        """Return the finished work that the council has not yet listed in its cycle's submission.
+
+        Accepted work is finished once it is merged or in a pull request.
         """
         named = _list_unsubmitted_task_ids(self.plan) if self.plan else self.pending
-        return [_build_delivered_work(name, tasks[name]) for name in named if _is_merged_or_delivered(tasks[name])]
+        return [_build_delivered_work(name, tasks[name]) for name in named if _needs_nothing_from_merger(tasks[name])]
 
 
 def _is_awaiting_merger(task: BoardTask) -> bool:
-    return task.state == "ACCEPTED" and not (_is_merged_or_delivered(task) or task.delay or task.awaited_push)
+    return task.state == "ACCEPTED" and not (_needs_nothing_from_merger(task) or task.delay or task.awaited_push)
 
 
-def _is_merged_or_delivered(task: BoardTask) -> bool:
+def _needs_nothing_from_merger(task: BoardTask) -> bool:
     """Return whether an accepted task needs nothing more from a merger: it is merged, is in a pull request, or has
     no commit to merge.
     """
@@ -361,9 +374,7 @@ def _is_merged_or_delivered(task: BoardTask) -> bool:
 
 
 def _list_unsubmitted_task_ids(plan: BoardPlan) -> list[str]:
-    """Return the ids of the plan's accepted tasks that the council has not yet included in a submission of its
-    cycle.
-    """
+    """Return the ids of the plan's accepted tasks that the council has not yet listed in its cycle's submission."""
     submitted = {each.task for each in plan.delivered}
     return [name for name in plan.accepted if name not in submitted]
 
@@ -374,8 +385,9 @@ def _build_delivered_work(name: str, task: BoardTask) -> DeliveredWork:
 
 
 def record_cycle_result(regions: ProjectRegions, outcome: CycleOutcome, now_ms: int) -> CouncilResultsRegion:
-    """Return the project's results region with a result added for the cycle that a council on the task board has
-    just ended with ``outcome``.
+    """Return the project's council results, with one result added for the cycle that has just ended with ``outcome``.
+
+    This is for a council that works on the task board.
     """
     plan, tasks = regions.execution.plan, regions.tasks.entries
     assert plan is not None, "only a cycle with a plan can end"

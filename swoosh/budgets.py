@@ -71,7 +71,7 @@ def format_utc_day(ms: int) -> str:
     return format_timestamp(ms)[:10]
 
 
-def next_day_start_ms(ms: int) -> int:
+def compute_next_day_start_ms(ms: int) -> int:
     """Return the time in milliseconds at which the next day begins in UTC."""
     return (ms // DAY_MS + 1) * DAY_MS
 
@@ -82,8 +82,9 @@ def get_day_usage(usage: ProjectUsage | UnsetType, ms: int) -> UsageTotal:
 
 
 def with_use(usage: ProjectUsage | UnsetType, more: UsageTotal, ms: int) -> ProjectUsage:
-    """Return a copy of the project's ``usage`` in which ``more`` is added both to the overall total and to the
-    total of the day that contains the time ``ms``.
+    """Return a copy of the project's ``usage`` with ``more`` added.
+
+    Add it both to the overall total and to the total of one day. The time ``ms`` selects that day.
     """
     days = {**(usage.days if usage else {}), format_utc_day(ms): summed([get_day_usage(usage, ms), more])}
     kept = dict(sorted(days.items())[-limits.DAYS_KEPT :])
@@ -93,16 +94,17 @@ def with_use(usage: ProjectUsage | UnsetType, more: UsageTotal, ms: int) -> Proj
 # --- budgets ----------------------------------------------------------------------------------------------------------
 
 
-def get_usage_against_budget(task: BoardTask) -> Usage:
-    """Return the usage that counts against the task's budget, which is everything that the task has used since a
-    person last gave it a new budget.
+def get_usage_since_budget_reset(task: BoardTask) -> Usage:
+    """Return the usage that counts against the task's budget.
+
+    That is everything that the task has used since a person last gave it a new budget.
     """
     return growth(task.budget_start or Usage(), task.used.usage if task.used else Usage())
 
 
 def task_spent(rules: TaskRules, task: BoardTask) -> str | None:
     """Return a message saying that the task has used up its budget, or None if it has not."""
-    spent = _describe_spent_budget(rules.task_budget, get_usage_against_budget(task)) if rules.task_budget else None
+    spent = _describe_spent_budget(rules.task_budget, get_usage_since_budget_reset(task)) if rules.task_budget else None
     return spent and f"the task has used {spent}"
 
 
@@ -113,8 +115,9 @@ def describe_spent_day_budget(rules: TaskRules, usage: ProjectUsage | UnsetType,
 
 
 def describe_spent_run_budget(budget: Budget, usage: Usage) -> str | None:
-    """Return a message saying that the agents of one run of SWOOSH have used up ``budget``, or None if their
-    ``usage`` is still within it.
+    """Return a message saying that ``budget`` is used up, or None if ``usage`` is still within it.
+
+    The budget covers all agents of one run of SWOOSH.
     """
     spent = _describe_spent_budget(budget, usage)
     return spent and f"in this run the agents have used {spent}"

@@ -51,7 +51,7 @@ def parse(data: bytes, what: str = "body") -> Any:
             text that is not NFC, lone surrogates, or keys that are not printable ASCII. Or it is deeper than
             ``limits.DEPTH_MAX``, or has more members than ``limits.MEMBERS_MAX``. The reason names the place.
     """
-    value = _parse_compact_json(data)
+    value = _try_parse_compact_json(data)
     return _parse_strictly(data, what) if value is None else value
 
 
@@ -59,7 +59,7 @@ def _parse_strictly(data: bytes, what: str) -> Any:
     try:
         value = json.loads(
             data.decode("utf-8"),
-            object_pairs_hook=text_file.reject_duplicate_fields,
+            object_pairs_hook=text_file.build_dict_rejecting_duplicates,
             parse_float=_reject_float,
             parse_constant=_reject_float,
             parse_int=_parse_bounded_integer,
@@ -78,7 +78,7 @@ def _parse_strictly(data: bytes, what: str) -> Any:
     return value
 
 
-def _parse_compact_json(data: bytes) -> Any:
+def _try_parse_compact_json(data: bytes) -> Any:
     """Parse JSON text that has no optional white space and only values that canonical JSON allows.
 
     Return None for any other text.
@@ -110,11 +110,11 @@ def check(value: Any, what: str = "body") -> None:
     while stack:
         node, path, depth = stack.pop()
         if isinstance(node, str):
-            _check_text(node, path)
+            _check_text_is_valid_nfc(node, path)
         elif isinstance(node, bool) or node is None:
             continue
         elif isinstance(node, int):
-            _check_integer(node, path)
+            _check_integer_range(node, path)
         elif isinstance(node, Mapping | list | tuple):
             if depth > limits.DEPTH_MAX:
                 raise Malformed(f"{what}: nested more than {limits.DEPTH_MAX} levels deep")
@@ -147,7 +147,7 @@ def _check_field_names(node: Mapping[Any, Any], path: _JsonPath) -> None:
             raise Malformed(f"{_format_json_path(path)}: field names must be printable ASCII")
 
 
-def _check_text(text: str, path: _JsonPath) -> None:
+def _check_text_is_valid_nfc(text: str, path: _JsonPath) -> None:
     if text.isascii():
         return
     try:
@@ -158,7 +158,7 @@ def _check_text(text: str, path: _JsonPath) -> None:
         raise Malformed(f"{_format_json_path(path)}: the text must be in Unicode normal form C (NFC)")
 
 
-def _check_integer(number: int, path: _JsonPath) -> None:
+def _check_integer_range(number: int, path: _JsonPath) -> None:
     if not -limits.INTEGER_MAX <= number <= limits.INTEGER_MAX:
         raise Malformed(f"{_format_json_path(path)}: the integer is outside ±(2^53−1)")
 

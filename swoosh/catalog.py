@@ -2,7 +2,7 @@
 
 A guard decides whether a transition may happen, and an effect says what it changes. Both are pure functions of a
 Context. Guards read everything and change nothing. An effect returns new values of regions, but never a phase, an epoch
-or a clock: the reducer sets those from the chart. ``check_chart_bindings`` refuses a chart that names a missing
+or a clock: the reducer sets those from the chart. ``check_chart_names_registered`` refuses a chart that names a missing
 function.
 
 A function that a released chart names must never change its behaviour, because old log entries are replayed with it. A
@@ -17,10 +17,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 import msgspec
 
 from swoosh.errors import ChartError
-from swoosh.facts import FactBoard, StoredFact
+from swoosh.facts import NewestFacts, StoredFact
 from swoosh.outcome import GuardOutcome
 from swoosh.settings import get_setting_value
-from swoosh.state import REGION_TYPES, ClusterRegions, Identity, Project, ProjectRegions, build_absent_project
+from swoosh.state import REGION_TYPES, ClusterRegions, Identity, Project, ProjectRegions, build_uncreated_project_state
 
 if TYPE_CHECKING:
     from swoosh.chart import Chart, Transition
@@ -30,19 +30,19 @@ class SharedRegistry(NamedTuple):
     """Holds the facts, identities and settings that all projects share and that guards read."""
 
     cluster_id: str
-    facts: FactBoard
+    facts: NewestFacts
     cluster: ClusterRegions
 
     def setting(self, name: str) -> Any:
         """Return the current value of a cluster setting."""
         return get_setting_value(self.cluster.settings.values, name)
 
-    def identity(self, principal: str) -> Identity | None:
+    def get_active_identity(self, principal: str) -> Identity | None:
         """Return the identity of a principal, or None if it is unknown or revoked."""
         identity = self.cluster.identities.entries.get(principal)
         return None if identity is None or identity.revoked else identity
 
-    def fact(self, kind: str, subject: str) -> StoredFact | None:
+    def get_newest_fact(self, kind: str, subject: str) -> StoredFact | None:
         """Return the newest fact of this ``kind`` and ``subject``, or None if there is none or the key of its provider
         is revoked.
 
@@ -80,7 +80,7 @@ class Context(NamedTuple):
     voters: tuple[str, ...]
     trusting: bool
     chart_version: int = 1
-    before: Project = build_absent_project("")
+    before: Project = build_uncreated_project_state("")
 
     @property
     def now_ms(self) -> int:
@@ -96,7 +96,7 @@ class Context(NamedTuple):
         """
         if self.trusting:
             return () if self.signer in self.registry.cluster.identities.entries else ("proposer:*",)
-        identity = self.registry.identity(self.signer)
+        identity = self.registry.get_active_identity(self.signer)
         if identity is None:
             return ()
         return identity.roles if not identity.projects or self.project in identity.projects else ()
@@ -105,7 +105,7 @@ class Context(NamedTuple):
         """Return the newest fact of this kind and subject, or None if there is none or it has expired by the
         leader's time stamp.
         """
-        known = self.registry.fact(kind, subject)
+        known = self.registry.get_newest_fact(kind, subject)
         return known if known is not None and known.expires_at > self.now_ms else None
 
 
@@ -181,7 +181,7 @@ def run_guard(name: str, context: Context) -> GuardOutcome:
     return GuardOutcome(name, verdict.ok, verdict.reasons, verdict.facts)
 
 
-def check_chart_bindings(chart: Chart) -> None:
+def check_chart_names_registered(chart: Chart) -> None:
     """Check that every guard, effect, choice and type of inputs that ``chart`` names is registered.
 
     Raises:
@@ -193,7 +193,7 @@ def check_chart_bindings(chart: Chart) -> None:
         problems += [
             f"the chart names {what} {name}, which no code defines" for name in sorted(used[what] - set(table))
         ]
-    for transition in () if problems else chart.transitions():
+    for transition in () if problems else chart.iter_transitions():
         problems += [
             f"{transition.name}: {transition.inputs} has no {path}"
             for path in transition.logged

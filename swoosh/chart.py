@@ -57,9 +57,11 @@ class Choice(NamedTuple):
 
 
 class TransitionGate(NamedTuple):
-    """Describes a gate, which blocks the transitions of some regions while other regions are in certain phases.
+    """Describes a gate, which blocks some transitions while the project is in certain phases, for example while it is
+    paused.
 
-    The reducer checks gates before it checks a transition's source phase and guards.
+    ``closed_while`` maps regions to the phases that close the gate, and ``blocks`` names the regions whose transitions
+    are then blocked. The reducer checks gates before it checks a transition's source phase and guards.
     """
 
     name: str
@@ -143,8 +145,9 @@ class Chart(NamedTuple):
 
     @property
     def supports_part_hashes(self) -> bool:
-        """Return whether this statechart lets a proposal name the hash of a part of its project instead of the hash
-        of the whole state.
+        """Return whether this statechart lets a proposal depend on only a part of its project.
+
+        Such a proposal names the hash of that part instead of the hash of the whole state.
         """
         return int(self.version) >= _PART_HASHES_SINCE_VERSION
 
@@ -157,13 +160,14 @@ class Chart(NamedTuple):
 
     @property
     def keeps_whoosh_details(self) -> bool:
-        """Return whether this statechart supports the task details that WHOOSH's callers need: tasks keep their
-        issue's labels and priority and the text of any result, and late results are accepted.
+        """Return whether this statechart supports what callers of WHOOSH's API need from tasks.
+
+        If so, a task keeps its issue's labels and priority, and the text of any result. Late results are accepted too.
         """
         return int(self.version) >= _WHOOSH_DETAILS_SINCE_VERSION
 
     @property
-    def lets_operators_review(self) -> bool:
+    def allows_operator_reviews(self) -> bool:
         """Return whether this statechart lets an operator review any task of a council, and has the setting
         ``council_review``.
         """
@@ -181,14 +185,14 @@ class Chart(NamedTuple):
         """Return the cluster's statechart for the cluster's id, and the project statechart for any other id."""
         return self.cluster if project_id == CLUSTER else self.project
 
-    def transitions(self) -> Iterator[Transition]:
+    def iter_transitions(self) -> Iterator[Transition]:
         """Yield every transition, first those of projects and then those of the cluster."""
         yield from self.project.transitions.values()
         yield from self.cluster.transitions.values()
 
     def collect_rule_names(self) -> dict[str, set[str]]:
         """Collect the names of the guards, effects, choices and input types that the chart uses, grouped by kind."""
-        every = list(self.transitions())
+        every = list(self.iter_transitions())
         return {
             "guard": {"authorised", "window_open"} | {name for t in every for name in t.guards},
             "effect": {t.effect for t in every if t.effect},
@@ -227,7 +231,7 @@ def load_chart(text: str) -> Chart:
             *_find_statechart_errors(chart.project),
             *_find_statechart_errors(chart.cluster),
             *_find_gate_errors(chart),
-            *_find_tree_errors(chart),
+            *_find_diagram_tree_errors(chart),
         ]
     except (KeyError, TypeError, ValueError, AttributeError) as error:
         raise ChartError(f"statechart is misshapen: {type(error).__name__} {error}") from None
@@ -449,7 +453,7 @@ def _find_gate_errors(chart: Chart) -> Iterator[str]:
             yield f"gate {gate.name}: unknown transitions {sorted(gate.exempt - set(transitions))}"
 
 
-def _find_tree_errors(chart: Chart) -> Iterator[str]:
+def _find_diagram_tree_errors(chart: Chart) -> Iterator[str]:
     named = dict(_iter_tree_regions(chart.tree))
     for node, region in named.items():
         if region not in chart.project.regions:

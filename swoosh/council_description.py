@@ -11,7 +11,7 @@ from swoosh.settings import WINDOW_CLASSES
 from swoosh.state import BoardTask, Claim, Council, Member, ProjectRegions, derive_control_flags
 
 
-def describe_council(regions: ProjectRegions, registry: SharedRegistry, now_ms: int) -> BoardCouncil | None:
+def build_board_council(regions: ProjectRegions, registry: SharedRegistry, now_ms: int) -> BoardCouncil | None:
     """Return a description of the project's council at the time ``now_ms``, or None if the project has no council
     that works on the task board.
     """
@@ -27,7 +27,7 @@ def describe_council(regions: ProjectRegions, registry: SharedRegistry, now_ms: 
         phase=regions.execution.phase,
         cycle=regions.cycle,
         brief_owner=council.board.brief_owner if council.board.brief_owner in roles else next(iter(roles), ""),
-        seats=_list_seats(regions, roles, registry, now_ms),
+        seats=_list_council_seats(regions, roles, registry, now_ms),
         plan=(plan and plan.board) or None,
         pending=regions.results.ended[-1].pending if regions.results.ended and plan is None else (),
         deadline_ms=plan.deadline_ms if plan else 0,
@@ -76,7 +76,7 @@ def _list_revoked_principals(principals: Iterable[str], registry: SharedRegistry
     return tuple(sorted(each for each in set(principals) if each in known and known[each].revoked))
 
 
-def _list_seats(
+def _list_council_seats(
     regions: ProjectRegions, required: tuple[str, ...], registry: SharedRegistry, now_ms: int
 ) -> tuple[CouncilSeat, ...]:
     council, seats = regions.council, []
@@ -88,7 +88,7 @@ def _list_seats(
             continue
         pool = (regions.tasks.pools or {}).get(holder.principal)
         pool = pool if pool and pool.until_ms > now_ms else None
-        report = registry.fact("agent", holder.principal)
+        report = registry.get_newest_fact("agent", holder.principal)
         is_present = report.expires_at > now_ms if report else pool is not None
         if not is_present or _list_revoked_principals([holder.principal], registry):
             attendance = SeatAttendance.ABSENT
@@ -102,7 +102,8 @@ def _list_seats(
 
 
 def _find_window_opening(window_class: str, regions: ProjectRegions, registry: SharedRegistry, now_ms: int) -> Opening:
-    """Return the window id to use for the time class ``window_class``, and the time until that window opens.
+    """Return the id of the time window for ``window_class``, such as ``plan`` or ``work``, and the time until that
+    window opens.
 
     If the cluster lets callers choose their own windows, each cycle of the council gets one window.
     """

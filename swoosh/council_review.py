@@ -59,7 +59,9 @@ class CouncilReview:
         return any(principal != task.owner and principal not in task.verdicts for principal in self.seats)
 
     def find_operator_verdict(self, task: Task) -> Verdict | None:
-        """Return a verdict on ``task`` from someone who is still an operator of the project, or None if there is none.
+        """Return an operator's verdict on ``task``, or None if there is none.
+
+        Its author must still be an operator of the project.
 
         Before statechart version 7, operators' verdicts were not marked. Such a verdict is recognised because its
         author is not a member of the council.
@@ -85,8 +87,9 @@ class CouncilReview:
         )
 
     def tally(self, name: str, task: Task, kind: str) -> str:
-        """Return a sentence that says how many of the needed approvals or rejections (``kind``) a task has, or that
-        an operator has decided the task.
+        """Describe in one sentence how many verdicts of one ``kind`` a task has, and how many it needs.
+
+        ``kind`` is approval or rejection. If an operator has decided the task, say that instead.
         """
         if verdict := self.find_operator_verdict(task):
             return f"an operator has {'approved' if verdict.verdict == APPROVE else 'rejected'} task {name}"
@@ -94,7 +97,7 @@ class CouncilReview:
         return f"task {name} has {self.count(task, kind)} of the {self.needed(task)} {what} it needs"
 
     def _is_operator(self, principal: str) -> bool:
-        identity = self._registry.identity(principal)
+        identity = self._registry.get_active_identity(principal)
         if identity is None or "operator" not in identity.roles:
             return False
         return not identity.projects or self._project_id in identity.projects

@@ -13,7 +13,7 @@ import msgspec
 from swoosh import canonical
 from swoosh.catalog import SharedRegistry
 from swoosh.council_review import CouncilReview
-from swoosh.hashing import compute_hex_digest, hash_entries
+from swoosh.hashing import compute_hex_digest, hash_collection_entries
 from swoosh.principal import WHOOSH_CALLER_PREFIX
 from swoosh.state import ProjectRegions, Task
 
@@ -45,7 +45,7 @@ class ReviewerVerdict(msgspec.Struct, frozen=True):
     reason: str
 
 
-class CouncilTask(msgspec.Struct, frozen=True):
+class CouncilTaskRow(msgspec.Struct, frozen=True):
     """Describes one task of a council for display.
 
     Attributes:
@@ -75,12 +75,12 @@ class CouncilTaskPage(msgspec.Struct, frozen=True):
     ``removed`` counts the tasks that were removed after the retention period.
     """
 
-    tasks: tuple[CouncilTask, ...]
+    tasks: tuple[CouncilTaskRow, ...]
     total: int
     removed: int
 
 
-class CouncilTaskList:
+class CouncilTaskLister:
     """Lists the tasks of one project's council."""
 
     def __init__(self, project_id: str, regions: ProjectRegions, registry: SharedRegistry) -> None:
@@ -100,7 +100,7 @@ class CouncilTaskList:
         for name, finished in self._regions.results.entries.entries():
             yield -finished.cycle, 0, name
 
-    def get(self, name: str) -> CouncilTask | None:
+    def get(self, name: str) -> CouncilTaskRow | None:
         """Return the display row of the council's task with the id ``name``, or None if there is no such task."""
         if task := self._regions.execution.tasks.get(name):
             return self._build_task_row(name, task, self._regions.cycle, self._determine_stage(task))
@@ -119,14 +119,14 @@ class CouncilTaskList:
             return CouncilTaskStage.ACCEPTED
         return CouncilTaskStage.REJECTED if self._review.is_rejected(task) else CouncilTaskStage.IN_REVIEW
 
-    def _build_task_row(self, name: str, task: Task, cycle: int, stage: CouncilTaskStage) -> CouncilTask:
+    def _build_task_row(self, name: str, task: Task, cycle: int, stage: CouncilTaskStage) -> CouncilTaskRow:
         verdicts = (
             ReviewerVerdict(self._get_display_name(by), each.verdict, each.reason)
             for by, each in sorted(task.verdicts.items())
         )
         result, evidence = (task.result or "", task.evidence) if task.state == "DONE" else ("", "")
         occasion = canonical.encode([name, cycle, task.releases, task.state])
-        return CouncilTask(
+        return CouncilTaskRow(
             id=name,
             title=task.title,
             cycle=cycle,
@@ -137,7 +137,7 @@ class CouncilTaskList:
             verdicts=tuple(verdicts),
             rejections=task.rejections,
             result_id=compute_hex_digest("result", occasion)[:_RESULT_ID_DIGITS],
-            part_hash=hash_entries({name: task}),
+            part_hash=hash_collection_entries({name: task}),
             can_be_judged=cycle == self._regions.cycle and self._regions.execution.phase == "REVIEW",
         )
 

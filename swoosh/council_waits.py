@@ -31,7 +31,7 @@ TRIAL_OUTPUT_CHARS_MAX = 300
 START_HELPER_SUGGESTION = SuggestedCommand("If neither `swoosh up` nor a helper runs, start one", "swoosh helper")
 
 
-def build_role_claim_command(project: str, role: str) -> str:
+def format_role_claim_command(project: str, role: str) -> str:
     """Return the `swoosh agent` command line with which a coding agent claims ``role`` in the council of
     ``project``.
     """
@@ -43,7 +43,7 @@ def list_open_roles(council: BoardCouncil) -> list[str]:
     return [seat.role for seat in council.seats if seat.is_required and seat.attendance is SeatAttendance.OPEN]
 
 
-def find_task_seat(council: BoardCouncil, task: BoardTask) -> CouncilSeat | None:
+def find_seat_required_by_task(council: BoardCouncil, task: BoardTask) -> CouncilSeat | None:
     """Return the council seat whose role ``task`` requires.
 
     Return None if the council has no such role, or if the task does not require exactly one role.
@@ -51,17 +51,18 @@ def find_task_seat(council: BoardCouncil, task: BoardTask) -> CouncilSeat | None
     return next((seat for seat in council.seats if (seat.role,) == council.list_required_roles(task)), None)
 
 
-def is_task_missing_member(council: BoardCouncil, task: BoardTask) -> bool:
-    """Return whether ``task`` requires a role that no present council member holds, because the council lacks the
-    role, nobody has claimed it, or its agent is absent.
+def requires_unfilled_role(council: BoardCouncil, task: BoardTask) -> bool:
+    """Return whether ``task`` requires a role that no present council member holds.
+
+    That is so if the council has no such role, if nobody has claimed the role, or if the role's agent is absent.
     """
-    seat = find_task_seat(council, task)
+    seat = find_seat_required_by_task(council, task)
     return bool(council.list_required_roles(task)) and (
         seat is None or seat.attendance in (SeatAttendance.OPEN, SeatAttendance.ABSENT)
     )
 
 
-class CouncilWaitFinder:
+class CouncilWaitReasonFinder:
     """Finds what a council that works on the task board is waiting for.
 
     ``unfinished`` has the ids of the board's unfinished tasks.
@@ -86,23 +87,22 @@ class CouncilWaitFinder:
     def list_wait_reasons(self, preparations: Sequence[WaitReason] | None = None) -> list[WaitReason]:
         """Return everything that the project is waiting for, assuming that it is not on hold.
 
-        The waits of its election and its cycle come first.
-
-        A caller that has the project's whole state can pass more exact waits for content, tools and environment as
-        ``preparations``.
+        Reasons about the council's election and cycle come first. ``preparations`` may hold more exact reasons about
+        the project's content, tools and environment. Only a caller that has the project's whole state can compute
+        those.
         """
-        council, waits = self._council, list(self._iter_election_waits())
+        council, waits = self._council, list(self._iter_election_wait_reasons())
         if council.plan is not None:
-            waits += self._iter_cycle_waits()
+            waits += self._iter_cycle_wait_reasons()
         else:
-            waits += self._iter_trial_run_waits()
-            waits += self._iter_preparation_waits() if preparations is None else preparations
-            waits = waits or list(self._iter_planning_waits())
-        return [*waits, *self._iter_missing_member_waits(), *self._iter_human_decision_waits()]
+            waits += self._iter_trial_run_wait_reasons()
+            waits += self._iter_preparation_wait_reasons() if preparations is None else preparations
+            waits = waits or list(self._iter_planning_wait_reasons())
+        return [*waits, *self._iter_unfilled_role_wait_reasons(), *self._iter_human_decision_wait_reasons()]
 
     # --- before a plan ------------------------------------------------------------------------------------------------
 
-    def _iter_election_waits(self) -> Iterator[WaitReason]:
+    def _iter_election_wait_reasons(self) -> Iterator[WaitReason]:
         council = self._council
         if council.is_elected or not council.has_election_begun:
             return
@@ -115,39 +115,39 @@ class CouncilWaitFinder:
             vote = () if council.is_formed else (SuggestedCommand("To vote", self._format_command("council", "vote")),)
             yield WaitReason("the votes for its council", ResponsibleParty.ELECTORS, "COUNCIL_QUORUM_CERT", vote)
 
-    def _iter_trial_run_waits(self) -> Iterator[WaitReason]:
+    def _iter_trial_run_wait_reasons(self) -> Iterator[WaitReason]:
         council, step = self._council, "ENVIRONMENT_TRIAL_RECORDED"
-        if council.trial and council.has_failed_trial(self._rules):
+        if council.trial and council.has_failed_trial_run(self._rules):
             output = " ".join(council.trial.output.split())[-TRIAL_OUTPUT_CHARS_MAX:] or "it printed nothing"
             other = self._format_command("propose", "TASK_RULES_CHANGED", "--inputs", '{"setup":"COMMAND"}')
             remedy = SuggestedCommand("Commit a fix, or name another setup command", other)
             yield WaitReason(
                 f"a setup that works (the trial run failed: {output})", ResponsibleParty.OPERATOR, step, (remedy,)
             )
-        elif council.is_ingested and not council.has_passed_trial(self._rules):
+        elif council.is_ingested and not council.has_passed_trial_run(self._rules):
             yield WaitReason("the trial run of its setup", ResponsibleParty.HELPER, step, (START_HELPER_SUGGESTION,))
 
-    def _iter_preparation_waits(self) -> Iterator[WaitReason]:
+    def _iter_preparation_wait_reasons(self) -> Iterator[WaitReason]:
         council = self._council
         is_checked = council.are_tools_ready and council.is_environment_ready
         if not council.has_election_begun:
             yield WaitReason("the election of its council to begin", ResponsibleParty.LEADER, "COUNCIL_PROFILES_LOADED")
         if not council.is_ingested:
             yield WaitReason("its content to be ingested", ResponsibleParty.HELPER, None, (START_HELPER_SUGGESTION,))
-        elif council.is_elected and council.has_passed_trial(self._rules) and not is_checked:
+        elif council.is_elected and council.has_passed_trial_run(self._rules) and not is_checked:
             yield WaitReason(
                 "its tools and its environment to be checked; `swoosh projects` says more", ResponsibleParty.HELPER
             )
 
-    def _iter_planning_waits(self) -> Iterator[WaitReason]:
+    def _iter_planning_wait_reasons(self) -> Iterator[WaitReason]:
         council, unfinished = self._council, self._unfinished.values()
         goals = [task for task in unfinished if is_goal_being_planned(task) and task.state in ("OPEN", "CLAIMED")]
         if council.phase == "IDLE":
-            yield self._describe_helper_wait(
+            yield self._describe_wait_for_helper(
                 "the start of its first cycle", "EXECUTION_BEGUN", council.openings["plan"]
             )
-        elif any(map(self._would_plan_advance_task, unfinished)):
-            yield self._describe_helper_wait(
+        elif any(map(self._would_task_benefit_from_plan, unfinished)):
+            yield self._describe_wait_for_helper(
                 f"the plan of cycle {council.cycle}", "CYCLE_PLAN_LOCKED", council.openings["plan"]
             )
         elif goals:
@@ -171,7 +171,7 @@ class CouncilWaitFinder:
             why = SuggestedCommand("To see why", self._format_command("queue"))
             yield WaitReason(f"the merge of {format_task_count(count)}", ResponsibleParty.HELPER, "TASK_MERGED", (why,))
 
-    def _would_plan_advance_task(self, task: BoardTask) -> bool:
+    def _would_task_benefit_from_plan(self, task: BoardTask) -> bool:
         """Return whether including ``task`` in the council's next plan would bring the task closer to being merged."""
         council, rules = self._council, self._rules
         if not council.can_include_in_plan(task, self._tasks):
@@ -181,23 +181,27 @@ class CouncilWaitFinder:
         return (
             is_task_running(task)
             or council.is_submission_approved(task, rules)
-            or council.is_sure_to_be_reviewed(task, rules)
+            or council.will_certainly_get_verdict(task, rules)
         )
 
     def _lacks_available_worker(self, task: BoardTask) -> bool:
-        return not is_task_missing_member(self._council, task) and not self._council.has_available_worker(task)
+        return not requires_unfilled_role(self._council, task) and not self._council.has_available_worker(task)
 
     # --- the cycle ----------------------------------------------------------------------------------------------------
 
-    def _iter_cycle_waits(self) -> Iterator[WaitReason]:
+    def _iter_cycle_wait_reasons(self) -> Iterator[WaitReason]:
         council = self._council
         if council.phase == "REVERB":
-            yield self._describe_reverb_wait()
+            yield self._build_reverb_phase_wait_reason()
         elif council.has_new_members:
             what = "the end of its cycle, since other members were seated"
             yield WaitReason(what, ResponsibleParty.HELPER, "CYCLE_INTERRUPTED", (START_HELPER_SUGGESTION,))
         elif council.has_pins:
-            yield from self._iter_work_phase_waits() if council.phase == "WORK" else self._iter_review_phase_waits()
+            yield from (
+                self._iter_work_phase_wait_reasons()
+                if council.phase == "WORK"
+                else self._iter_review_phase_wait_reasons()
+            )
         elif council.is_elected:
             drop = self._format_command(
                 "propose", "EXECUTION_PLAN_CHANGED", "--inputs", '{"reason":"its basis has changed"}'
@@ -207,7 +211,7 @@ class CouncilWaitFinder:
                 what, ResponsibleParty.OPERATOR, "EXECUTION_PLAN_CHANGED", (SuggestedCommand("To drop it", drop),)
             )
 
-    def _iter_work_phase_waits(self) -> Iterator[WaitReason]:
+    def _iter_work_phase_wait_reasons(self) -> Iterator[WaitReason]:
         council = self._council
         running = sum(is_task_running(task) for _, task in council.list_planned_tasks(self._tasks))
         claimable = not self._rules.paused and sum(
@@ -217,7 +221,9 @@ class CouncilWaitFinder:
             if not task.goal
         )
         if council.is_past_deadline or not (running or claimable):
-            yield self._describe_helper_wait("its review to begin", "CYCLE_REVIEW_OPENED", council.openings["review"])
+            yield self._describe_wait_for_helper(
+                "its review to begin", "CYCLE_REVIEW_OPENED", council.openings["review"]
+            )
             return
         if running:
             yield WaitReason(f"the results of {format_task_count(running)}", ResponsibleParty.MEMBERS, "TASK_DONE")
@@ -227,15 +233,17 @@ class CouncilWaitFinder:
                 f"claims to {format_task_count(claimable)}", ResponsibleParty.MEMBERS, "TASK_CLAIMED", (), opens_in_ms
             )
 
-    def _iter_review_phase_waits(self) -> Iterator[WaitReason]:
+    def _iter_review_phase_wait_reasons(self) -> Iterator[WaitReason]:
         council, planned = self._council, self._council.list_planned_tasks(self._tasks)
-        count = not self._rules.paused and sum(council.is_sure_to_be_reviewed(task, self._rules) for _, task in planned)
+        count = not self._rules.paused and sum(
+            council.will_certainly_get_verdict(task, self._rules) for _, task in planned
+        )
         if count and not council.is_past_deadline:
             yield WaitReason(f"verdicts on {format_task_count(count)}", ResponsibleParty.MEMBERS, "TASK_JUDGED")
         else:
-            yield self._describe_helper_wait("REVERB to begin", "CYCLE_WORK_ACCEPTED", council.openings["reverb"])
+            yield self._describe_wait_for_helper("REVERB to begin", "CYCLE_WORK_ACCEPTED", council.openings["reverb"])
 
-    def _describe_reverb_wait(self) -> WaitReason:
+    def _build_reverb_phase_wait_reason(self) -> WaitReason:
         council = self._council
         if (merging := council.list_tasks_awaiting_merger(self._tasks)) and not council.is_past_deadline:
             what = f"the {'pull requests' if self._rules.delivery else 'merge'} of {format_task_count(len(merging))}"
@@ -245,22 +253,22 @@ class CouncilWaitFinder:
                 "TASK_DELIVERED" if self._rules.delivery else "TASK_MERGED",
                 (START_HELPER_SUGGESTION,),
             )
-        if council.list_unsubmitted_work(self._tasks):
-            return self._describe_helper_wait(
+        if council.list_work_missing_from_cycle_submission(self._tasks):
+            return self._describe_wait_for_helper(
                 "its results to be submitted", "CYCLE_SUBMITTED", council.openings["reverb"]
             )
-        return self._describe_helper_wait("the end of its cycle", "CYCLE_ENDED", council.next_window)
+        return self._describe_wait_for_helper("the end of its cycle", "CYCLE_ENDED", council.next_window)
 
     # --- tasks that hold up no cycle ----------------------------------------------------------------------------------
 
-    def _iter_missing_member_waits(self) -> Iterator[WaitReason]:
+    def _iter_unfilled_role_wait_reasons(self) -> Iterator[WaitReason]:
         council, waiting = self._council, dict[tuple[str, ...], list[BoardTask]]()
         for task in self._ready.values() if council.is_elected else ():
-            if is_task_missing_member(council, task):
+            if requires_unfilled_role(council, task):
                 waiting.setdefault(council.list_required_roles(task), []).append(task)
         for roles, tasks in sorted(waiting.items()):
             role, count = " and ".join(roles), format_task_count(len(tasks))
-            if find_task_seat(council, tasks[0]):
+            if find_seat_required_by_task(council, tasks[0]):
                 what = f"an agent in the role {role}, for {count}"
                 yield WaitReason(
                     what, ResponsibleParty.AGENTS, "COUNCIL_SEAT_CLAIMED", (self._suggest_starting_agent(role),)
@@ -278,7 +286,7 @@ class CouncilWaitFinder:
                     (see,),
                 )
 
-    def _iter_human_decision_waits(self) -> Iterator[WaitReason]:
+    def _iter_human_decision_wait_reasons(self) -> Iterator[WaitReason]:
         if count := sum(map(self._needs_human_decision, self._unfinished.values())):
             decide = SuggestedCommand("To go through them", self._format_command("review"))
             yield WaitReason(f"a decision about {format_task_count(count)}", ResponsibleParty.OPERATOR, None, (decide,))
@@ -291,21 +299,22 @@ class CouncilWaitFinder:
         if task.state != "DONE":
             return task.state == "STUCK" or task.open_request is not None
         return council.is_elected and not (
-            council.is_submission_approved(task, rules) or council.is_sure_to_be_reviewed(task, rules)
+            council.is_submission_approved(task, rules) or council.will_certainly_get_verdict(task, rules)
         )
 
     # --- shared -------------------------------------------------------------------------------------------------------
 
-    def _describe_helper_wait(self, what: str, step: str, opening: Opening) -> WaitReason:
-        """Describe the wait for the transition ``step``, which `swoosh helper` proposes as soon as the time window
-        ``opening`` is open.
+    def _describe_wait_for_helper(self, what: str, step: str, opening: Opening) -> WaitReason:
+        """Describe that the project is waiting for `swoosh helper` to propose the transition ``step``.
+
+        The helper does so as soon as the time window ``opening`` is open.
         """
         if opening.opens_in_ms:
             return WaitReason(what, ResponsibleParty.CLOCK, step, (), opening.opens_in_ms)
         return WaitReason(what, ResponsibleParty.HELPER, step, (START_HELPER_SUGGESTION,))
 
     def _suggest_starting_agent(self, role: str) -> SuggestedCommand:
-        return SuggestedCommand("To start one", build_role_claim_command(self._project, role))
+        return SuggestedCommand("To start one", format_role_claim_command(self._project, role))
 
     def _format_command(self, *words: str) -> str:
         return shlex.join(("swoosh", *words, "--project", self._project))

@@ -75,7 +75,7 @@ def derive_and_encode_record(
         "project": record.project,
         "transition": record.transition_name,
         "region": record.region,
-        "op_class": extract_op_class(record.idem_key),
+        "op_class": extract_operation_class(record.idem_key),
         "state_pre_hash": record.state_pre_hash,
         "state_post_hash": record.state_post_hash,
         "inputs_hash": record.inputs_hash,
@@ -123,7 +123,7 @@ def to_ucxl_component(project: str) -> str:
     return "".join(c if c in COMPONENT_CHARS else "-" for c in project)
 
 
-def extract_op_class(idem_key: str) -> str:
+def extract_operation_class(idem_key: str) -> str:
     """Return the part ``opClass`` of an idempotency key of the form ``goalId:beatIndex:opClass:uuid``, or an empty
     string for any other key.
     """

@@ -26,7 +26,7 @@ transition of ``@cluster`` is open to operators.
 _GRANTS_PREFIX = "grants:"
 
 
-class KeyHolder(Protocol):
+class KeyIdentityFields(Protocol):
     """Exposes a key's name, roles and projects, whether they come from the registry or from a receipt."""
 
     @property
@@ -44,15 +44,16 @@ def build_invitation_identity(name: str, roles: Iterable[str], project: str) -> 
     return Identity(name, (*sorted(_GRANTS_PREFIX + role for role in roles), INVITATION), (CLUSTER, project))
 
 
-def build_invited_identity(issuer: KeyHolder) -> Identity:
-    """Build the identity (name, roles and projects) of the key that joins the cluster with the invitation
-    ``issuer``.
+def build_invited_identity(issuer: KeyIdentityFields) -> Identity:
+    """Build the identity (name, roles and projects) for a key that joins the cluster with an invitation.
+
+    ``issuer`` is that invitation.
     """
     roles = tuple(role for role in GRANTABLE_ROLES if _GRANTS_PREFIX + role in issuer.roles)
     return Identity(issuer.name, roles, issuer.projects)
 
 
-def build_agent_identity(issuer: KeyHolder, name: str) -> Identity:
+def build_agent_identity(issuer: KeyIdentityFields, name: str) -> Identity:
     """Build the identity of an agent that the invited key ``issuer`` registers.
 
     The agent's name ends with the issuer's name, so that the agent cannot pose as another key's agent.
@@ -60,9 +61,10 @@ def build_agent_identity(issuer: KeyHolder, name: str) -> Identity:
     return Identity(f"{name}-{issuer.name}", ("agent",), tuple(each for each in issuer.projects if each != CLUSTER))
 
 
-def may_register_key(issuer: KeyHolder, subject: KeyHolder) -> bool:
-    """Return whether ``issuer``, an invitation or an invited key, may register a key with exactly the name, roles
-    and projects of ``subject``.
+def may_register_key(issuer: KeyIdentityFields, subject: KeyIdentityFields) -> bool:
+    """Return whether ``issuer`` may register a new key with exactly the name, roles and projects of ``subject``.
+
+    ``issuer`` is an invitation, or a key that has joined through an invitation.
     """
     if INVITATION in issuer.roles:
         allowed = build_invited_identity(issuer)

@@ -49,7 +49,7 @@ def _diff_values(path: str, before: Any, after: Any) -> Iterator[FieldChange]:
 
 
 def _diff_collections(path: str, before: MerkleMap[Any], after: MerkleMap[Any]) -> Iterator[FieldChange]:
-    moved = sorted(key for key, _ in islice(after.changes_since(before), COLLECTION_CHANGES_MAX + 1))
+    moved = sorted(key for key, _ in islice(after.iter_changes_since(before), COLLECTION_CHANGES_MAX + 1))
     if len(moved) > COLLECTION_CHANGES_MAX:
         yield FieldChange(path, f"{len(before)} entries", f"{len(after)} entries")
         return

@@ -160,13 +160,15 @@ def _build_diagram_region(chart: Chart, title: str, body: Mapping[str, Any], lit
 def _iter_phase_captions(chart: Chart, shape: RegionPhases, phase: str, arrows: Iterable[DiagramEdge]) -> Iterator[str]:
     yield from (f"↻ {name}" for edge in arrows if edge.source == phase == edge.target for name in edge.names)
     for transition in chart.project.transitions.values():
-        if _applies_from_any_phase(transition, shape) and phase in transition.targets.values():
+        if _should_draw_as_from_any_phase(transition, shape) and phase in transition.targets.values():
             yield f"from any phase: {_format_transition_label(transition, shape)}"
 
 
-def _applies_from_any_phase(transition: Transition, shape: RegionPhases) -> bool:
-    """Return whether ``transition`` leads from every phase of the region to the same phase, and the region has so
-    many phases that drawing an arrow from each would clutter the diagram.
+def _should_draw_as_from_any_phase(transition: Transition, shape: RegionPhases) -> bool:
+    """Return whether to draw ``transition`` as a line of text, "from any phase", instead of as arrows.
+
+    That is so if it leads from every phase of the region to the same phase, and so many arrows would clutter the
+    diagram.
     """
     everywhere = transition.region == shape.name and len(transition.sources) == len(shape.phases) > FAN_IN_ARROWS_MAX
     return everywhere and len(set(transition.targets.values())) == 1
@@ -178,7 +180,7 @@ def _build_region_edges(statechart: Statechart, shape: RegionPhases) -> Iterator
     """
     names: dict[tuple[str, str], list[str]] = {}
     for transition in statechart.transitions.values():
-        if not _applies_from_any_phase(transition, shape):
+        if not _should_draw_as_from_any_phase(transition, shape):
             for pair in iter_phase_changes(transition, shape):
                 names.setdefault(pair, []).append(_format_transition_label(transition, shape))
     order = shape.phases.index
@@ -232,8 +234,8 @@ def render_dot(chart: Chart, phases: ActivePhases | None = None) -> str:
     ]
     for box in shown.boxes:
         lines += _render_dot_box(box)
-    lines += _render_dot_box_edges(shown)
-    lines += _render_dot_layout_edges(shown.boxes)
+    lines += _render_dot_edges_between_boxes(shown)
+    lines += _render_dot_invisible_layout_edges(shown.boxes)
     lines.append(f'label="{_LEGEND_TEXT}"; labelloc=b;')  # last, or every box would inherit it
     return "\n".join((*lines, "}", ""))
 
@@ -278,7 +280,7 @@ def _format_dot_label(names: Iterable[str]) -> str:
     return '"' + "".join(f" {name} \\l" for name in names) + '"'
 
 
-def _render_dot_box_edges(shown: Diagram) -> Iterator[str]:
+def _render_dot_edges_between_boxes(shown: Diagram) -> Iterator[str]:
     """Yield the DOT lines for the arrows between the diagram's boxes.
 
     Graphviz clips these arrows at the borders of the boxes, so any node inside a box can serve as an arrow's end.
@@ -286,7 +288,7 @@ def _render_dot_box_edges(shown: Diagram) -> Iterator[str]:
     boxes = {box.name: box for box in shown.boxes}
     yield f'project [shape=circle, fillcolor="{_INK}", label="", width=0.16, fixedsize=true];'
     yield (
-        f"project -> {_get_entry_anchor(shown.boxes[0])} [label={_format_dot_label(shown.entry)}, "
+        f"project -> {_get_incoming_arrow_node(shown.boxes[0])} [label={_format_dot_label(shown.entry)}, "
         f"lhead=cluster_{shown.boxes[0].name}];"
     )
     for edge in shown.edges:
@@ -295,14 +297,16 @@ def _render_dot_box_edges(shown: Diagram) -> Iterator[str]:
             f", {end}=cluster_{box.name}" for end, box in (("ltail", source), ("lhead", target)) if box.regions
         )
         yield (
-            f"{_get_exit_anchor(source)} -> {_get_entry_anchor(target)} [label={_format_dot_label(edge.names)}, "
+            f"{_get_outgoing_arrow_node(source)} -> {_get_incoming_arrow_node(target)} "
+            f"[label={_format_dot_label(edge.names)}, "
             f"penwidth=1.6{ends}];"
         )
 
 
-def _render_dot_layout_edges(boxes: Iterable[DiagramBox]) -> Iterator[str]:
-    """Yield invisible DOT edges that make Graphviz stack the lifecycle's boxes in one column, and the boxes that
-    can hold a project in another column.
+def _render_dot_invisible_layout_edges(boxes: Iterable[DiagramBox]) -> Iterator[str]:
+    """Yield invisible DOT edges that make Graphviz arrange the diagram's boxes in two columns.
+
+    One column has the boxes of the project's lifecycle. The other has the boxes that can put a project on hold.
     """
     main = [box for box in boxes if not box.beside]
     for upper, lower in pairwise(main):
@@ -313,11 +317,11 @@ def _render_dot_layout_edges(boxes: Iterable[DiagramBox]) -> Iterator[str]:
         yield f"{above.name}_{above.phases[-1].name} -> {below.name} [style=invis];"
 
 
-def _get_entry_anchor(box: DiagramBox) -> str:
+def _get_incoming_arrow_node(box: DiagramBox) -> str:
     return _get_middle_region(box).name if box.regions else box.name
 
 
-def _get_exit_anchor(box: DiagramBox) -> str:
+def _get_outgoing_arrow_node(box: DiagramBox) -> str:
     return f"{_get_middle_region(box).name}_{_get_middle_region(box).phases[-1].name}" if box.regions else box.name
 
 

@@ -65,11 +65,11 @@ class FactItem(NamedTuple):
 
 
 class CheckpointItem(NamedTuple):
-    """Records the ``cluster_hash`` that a majority of members reported for the log index ``at``, and the ``nodes`` that
-    reported it.
+    """Records the result of comparing the members' state hashes at the log index ``at``.
 
-    An empty hash means that ``nodes`` have reported, but that no majority agrees. The cluster then accepts no proposals
-    until a later checkpoint has a hash.
+    ``cluster_hash`` is the hash that a majority reported, and ``nodes`` are the members that reported it. An empty hash
+    means that ``nodes`` have reported, but that no majority agrees. The cluster then accepts no proposals until a later
+    checkpoint has a hash.
     """
 
     at: int
@@ -118,10 +118,10 @@ class TimeGap(NamedTuple):
 
 
 class ObservedTimeItem(NamedTuple):
-    """Records that leaders have observed the log's time up to ``until_ms``, except for the ``gaps``
-    (swoosh/observed_time.py).
+    """Records how much of the log's time has passed while a leader was running (swoosh/observed_time.py).
 
-    Leaders write this note only from statechart version 7 on, because earlier releases cannot decode it.
+    That is all time up to ``until_ms``, except for the ``gaps``. Leaders write this note only from statechart version 7
+    on, because earlier releases cannot decode it.
     """
 
     until_ms: int
@@ -133,7 +133,7 @@ Note = CheckpointItem | HashRequestItem | OutboxDeliveredItem | OutboxSkippedIte
 NOTE_TYPES = (CheckpointItem, HashRequestItem, OutboxDeliveredItem, OutboxSkippedItem, ObservedTimeItem)
 
 
-def count_item_outcomes(item: Item | Note) -> int:
+def count_proposals_and_facts(item: Item | Note) -> int:
     """Count the outcomes of an item: one for each proposal or fact in it, and none for a note."""
     if isinstance(item, SignedBatchItem):
         return len(item.proposals)
@@ -234,17 +234,17 @@ def unpack_items(data: bytes) -> list[Item]:
 
 
 def list_item_signers(item: Item) -> list[str]:
-    """List the canonical principal that signed each proposal or fact of an item, one per outcome."""
+    """List who signed each proposal or fact in a log item, as canonical principals."""
     match item:
         case ProposalItem(sent):
-            return [normalise(_ItemSignerFields.from_json(sent).signer)]
+            return [normalise(_LogItemSignerFields.from_json(sent).signer)]
         case SignedBatchItem(signer, _, proposals):
             return [signer] * len(proposals)
         case FactItem(sent):
-            return [normalise(_ItemSignerFields.from_json(sent).provider)]
+            return [normalise(_LogItemSignerFields.from_json(sent).provider)]
 
 
-class _ItemSignerFields(msgspec.Struct):
+class _LogItemSignerFields(msgspec.Struct):
     """Decodes only the field that names the signer of a log item: ``signer`` in a proposal, or ``provider`` in a
     fact.
     """
@@ -253,7 +253,7 @@ class _ItemSignerFields(msgspec.Struct):
     provider: str = ""
 
     @classmethod
-    def from_json(cls, sent: bytes) -> _ItemSignerFields:
+    def from_json(cls, sent: bytes) -> _LogItemSignerFields:
         return msgspec.json.decode(sent, type=cls)
 
 

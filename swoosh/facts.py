@@ -216,7 +216,7 @@ def decode_fact(sent: bytes) -> SubmittedFact:
     return fact
 
 
-def check_new_fact(fact: SubmittedFact, *, any_severity: bool = False) -> None:
+def check_new_fact_values(fact: SubmittedFact, *, any_severity: bool = False) -> None:
     """Check that a newly submitted fact has only values that guards understand.
 
     These checks are separate from decoding, because the log may hold older facts that would fail them.
@@ -242,8 +242,8 @@ def build_stored_fact(fact: SubmittedFact, provider: str) -> StoredFact:
     return StoredFact(fact.kind, fact.subject, fact.observed_at, fact.seq, fact.expires_at, fact.body, provider, cited)
 
 
-class FactBoard:
-    """Stores the newest fact for each kind and subject. It is immutable, so ``set`` returns a new board."""
+class NewestFacts:
+    """Stores the newest fact for each kind and subject. It is immutable, so ``set`` returns a new instance."""
 
     __slots__ = ("entries",)
 
@@ -258,25 +258,26 @@ class FactBoard:
         return self.entries.get(f"{kind}/{subject}")
 
     def iter_facts_in_same_leaf(self, kind: str, subject: str) -> Iterator[StoredFact]:
-        """Yield the other facts that share a leaf of the Merkle tree with the fact of this ``kind`` and ``subject``.
+        """Yield the other facts that are stored in the same leaf of the Merkle tree as the fact with this ``kind`` and
+        ``subject``.
 
-        They are the candidates for removal when that fact arrives, because there are only a few of them, and they are
-        the same on every node.
+        When that fact arrives, only these facts are checked for removal. There are few of them, and they are the same
+        on every node.
         """
         return (
             known for key, known in self.entries.iter_leaf_entries(f"{kind}/{subject}") if key != f"{kind}/{subject}"
         )
 
-    def without_facts(self, outdated: Iterable[StoredFact]) -> FactBoard:
+    def without_facts(self, outdated: Iterable[StoredFact]) -> NewestFacts:
         """Return a copy of this fact board without the facts in ``outdated``, all of which must be on the board."""
         entries = self.entries
         for known in outdated:
-            entries = entries.without(f"{known.kind}/{known.subject}")
-        return FactBoard(entries)
+            entries = entries.without_key(f"{known.kind}/{known.subject}")
+        return NewestFacts(entries)
 
-    def set(self, fact: StoredFact) -> FactBoard:
+    def set(self, fact: StoredFact) -> NewestFacts:
         """Return a copy of the board in which ``fact`` replaces the fact of the same kind and subject."""
-        return FactBoard(self.entries.set(f"{fact.kind}/{fact.subject}", fact))
+        return NewestFacts(self.entries.set(f"{fact.kind}/{fact.subject}", fact))
 
 
 def explain_fact_refusal(

@@ -68,8 +68,9 @@ class Genesis(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class RestoreOrigin(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Identifies the state of an earlier cluster after the entry ``index``, by that cluster's genesis and the hash
-    of the state.
+    """Identifies the backup from which a cluster was restored.
+
+    It holds the earlier cluster's genesis, and the hash of that cluster's state after the log entry ``index``.
     """
 
     genesis: Genesis
@@ -112,7 +113,9 @@ def cluster_id(genesis: Genesis) -> str:
 
 
 def iter_genesis_lineage(genesis: Genesis) -> Iterator[Genesis]:
-    """Yield the genesis of this cluster, then that of the cluster it was restored from, and so on back to the first."""
+    """Yield this cluster's genesis, followed by the genesis of each earlier cluster that it was restored from, the
+    latest first.
+    """
     yield genesis
     if isinstance(genesis.origin, RestoreOrigin):
         yield from iter_genesis_lineage(genesis.origin.genesis)

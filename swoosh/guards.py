@@ -64,11 +64,9 @@ def explain_missing_permission(transition: Transition, roles: tuple[str, ...], *
 
 
 def _satisfies_required_role(roles: tuple[str, ...], entry: str, region: str) -> bool:
-    """Return whether a signer with ``roles`` satisfies ``entry``, one of the roles that may sign a transition of
-    ``region``.
+    """Return whether a signer with ``roles`` has the required role ``entry`` for a transition of ``region``.
 
-    The role ``proposer:<region>`` satisfies the entry ``proposer``, and a wildcard role ``x:*`` satisfies any entry
-    ``x:y``.
+    The role ``proposer:<region>`` counts as ``proposer``. A wildcard role ``x:*`` counts as any role ``x:y``.
     """
     if entry == "proposer":
         entry = f"proposer:{region}"
@@ -89,7 +87,7 @@ def signed_by_operator(c: Context) -> bool:
 
 def has_role(c: Context, principal: str, role: str) -> bool:
     """Return whether the principal has this role in the project and is not revoked."""
-    return holds(c.registry.identity(principal), role, c.project)
+    return holds(c.registry.get_active_identity(principal), role, c.project)
 
 
 def holds(identity: Identity | None, role: str, project: str) -> bool:
@@ -172,7 +170,7 @@ def is_blocking_severity(severity: str) -> bool:
     return severity.strip().lower() not in _MINOR_SEVERITIES
 
 
-def supports_any_severity(chart: Chart) -> bool:
+def supports_custom_severities(chart: Chart) -> bool:
     """Return whether the chart evaluates findings with ``is_blocking_severity``.
 
     In older charts, only the severity quarantine blocks.
@@ -180,11 +178,12 @@ def supports_any_severity(chart: Chart) -> bool:
     return "content_clear" in chart.project.transitions["INGESTION_VALIDATED"].guards
 
 
-def is_finding_released(policy: Policy, rule: str, location: str, value_hash: str) -> bool:
-    """Return whether a secret scanner's finding may be ignored, because a policy signer has released it from quarantine
-    or the project's policy allows it.
+def is_finding_released_or_allowed(policy: Policy, rule: str, location: str, value_hash: str) -> bool:
+    """Return whether a secret scanner's finding may be ignored.
 
-    Findings are matched by ``rule`` and ``value_hash``, or by ``rule`` and ``location`` if ``value_hash`` is empty.
+    It may if a policy signer has released it from quarantine, or if the project's policy allows it. A finding is
+    identified by ``rule`` and ``value_hash``. If ``value_hash`` is empty, it is identified by ``rule`` and
+    ``location``.
     """
     return any(
         each.rule == rule and (each.value_hash == value_hash if value_hash else location and each.location == location)

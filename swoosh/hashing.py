@@ -21,7 +21,7 @@ COMMIT_DIGITS_MIN = 7
 _HEX_DIGITS = frozenset("0123456789abcdef")
 
 
-def build_typed_preimage(kind: str, body: bytes) -> bytes:
+def prefix_with_type_tag(kind: str, body: bytes) -> bytes:
     """Prefix the body with ``swoosh/<kind>/v1`` and a line feed."""
     return _build_type_prefix(kind) + body
 
@@ -56,12 +56,15 @@ def digest(kind: str, value: Any) -> str:
     return HASH_PREFIX + compute_hex_digest(kind, canonical.encode(value))
 
 
-def hash_entries(entries: Mapping[str, Any]) -> str:
-    """Hash entries of a collection as ``GET /state`` serves them. None stands for an entry that does not exist."""
+def hash_collection_entries(entries: Mapping[str, Any]) -> str:
+    """Hash some entries of a collection, such as tasks, in the JSON form that ``GET /state`` returns.
+
+    None stands for an entry that does not exist.
+    """
     return digest("entries", entries)
 
 
-def digest_bytes(data: bytes) -> bytes:
+def compute_raw_sha256(data: bytes) -> bytes:
     """Compute the plain SHA-256 of ``data``, as raw bytes.
 
     Use the result only to recognise bytes that were seen before, and not to address content.
@@ -69,7 +72,7 @@ def digest_bytes(data: bytes) -> bytes:
     return sha256(data).digest()
 
 
-def digest_file(chunks: Iterable[bytes]) -> str:
+def compute_file_digest(chunks: Iterable[bytes]) -> str:
     """Compute the plain SHA-256 of a file's bytes as ``sha256-<hex>``, to check that a copy is complete."""
     found = sha256()
     for chunk in chunks:
@@ -93,7 +96,7 @@ def is_commit(text: str) -> bool:
     return len(text) in (40, 64) and is_hex(text, len(text))
 
 
-def refers_to_result(named: str, result: str) -> bool:
+def refers_to_commit_or_evidence(named: str, result: str) -> bool:
     """Return whether the text ``named`` refers to ``result``, a submission's commit or evidence.
 
     A commit may be abbreviated to its first digits, as in git.

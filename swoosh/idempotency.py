@@ -32,7 +32,10 @@ class LedgerEntry(msgspec.Struct, frozen=True):
 
 
 def compute_intent_hash(project: str, transition: str, inputs_hash: str, principal: str) -> str:
-    """Hash a proposal's intent: its project, transition, hash of the inputs, and principal."""
+    """Compute the hash that tells whether two proposals are the same operation.
+
+    It covers the project, the transition, the hash of the inputs, and the proposer.
+    """
     return digest("intent", [project, transition, inputs_hash, principal])
 
 
@@ -52,7 +55,7 @@ def build_ledger_entry(record: WalRecord, record_hash: str, decision: str) -> Le
     )
 
 
-def advance_ledger_digest(ledger_digest: str, idem_key: str, entry: LedgerEntry) -> str:
+def compute_next_ledger_digest(ledger_digest: str, idem_key: str, entry: LedgerEntry) -> str:
     """Return the ledger's rolling digest after ``entry`` is added."""
     return digest("ledger", [ledger_digest, idem_key, entry.intent, entry.record_hash])
 

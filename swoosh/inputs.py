@@ -158,9 +158,10 @@ class RoleDescriptionInput(Inputs, frozen=True):
     skills: Annotated[tuple[Word, ...], Meta(max_length=limits.AGENT_CAPABILITIES_MAX)] = ()
 
 
-class DescribedFormation(Formation, frozen=True):
-    """Tells the cluster to form a project's council, as ``Formation`` does, and also gives the project's name and
-    the descriptions of the roles, which the cluster sends to agents.
+class CouncilFormationWithDescriptions(Formation, frozen=True):
+    """Tells the cluster to form a project's council, as ``Formation`` does.
+
+    It adds the project's name and the descriptions of the roles, which the cluster sends to agents.
     """
 
     project_name: OptionalText = ""

@@ -41,12 +41,14 @@ size.
 """
 
 
-def check_changed_regions(transition: Transition, changed: Mapping[str, Any]) -> None:
-    """Check that the effect of ``transition`` has ``changed`` only the transition's own region and the regions that the
-    chart lists under ``also``. A transition that erases a project may change any region.
+def check_only_allowed_regions_changed(transition: Transition, changed: Mapping[str, Any]) -> None:
+    """Check that the effect of ``transition`` has changed only regions that it may change.
+
+    It may change its own region, and the regions that the chart lists under ``also``. A transition that erases a
+    project may change any region.
 
     Raises:
-        InvariantBroken: the effect has changed other regions, which the message names.
+        InvariantBroken: ``changed`` includes other regions, which the message names.
     """
     outside = set(changed) - {transition.region, *transition.also}
     if outside and not transition.erases:
@@ -64,25 +66,25 @@ def check(transition: Transition, before: Regions, after: Regions) -> None:
 
 
 def _find_invariant_violations(transition: Transition, before: Regions, after: Regions) -> Iterator[str]:
-    yield from _check_hlc_advances(before, after)
-    yield from _check_epochs_advance_once(transition, before, after)
+    yield from _find_hlc_order_violations(before, after)
+    yield from _find_epoch_increment_violations(transition, before, after)
     if isinstance(before, ProjectRegions) and isinstance(after, ProjectRegions):
-        yield from _check_execution_preconditions(before, after)
+        yield from _find_execution_start_violations(before, after)
         if after.council is not before.council:
-            yield from _check_council_certificate(after)
-        yield from _check_flags_match_phases(after)
-        yield from _check_collection_sizes(before, after)
-        yield from _check_task_limit(before.tasks, after.tasks)
+            yield from _find_council_certificate_violations(after)
+        yield from _find_flag_phase_mismatches(after)
+        yield from _find_oversized_collections(before, after)
+        yield from _find_task_limit_violations(before.tasks, after.tasks)
 
 
-def _check_hlc_advances(before: Regions, after: Regions) -> Iterator[str]:
+def _find_hlc_order_violations(before: Regions, after: Regions) -> Iterator[str]:
     old, new = before.hlc_last, after.hlc_last
     earlier, later = HLC.parse(old.hlc), HLC.parse(new.hlc)
     if (later, new.signer, new.idem_key) <= (earlier, old.signer, old.idem_key):
         yield f"time went from {earlier} to {later}"
 
 
-def _check_epochs_advance_once(transition: Transition, before: Regions, after: Regions) -> Iterator[str]:
+def _find_epoch_increment_violations(transition: Transition, before: Regions, after: Regions) -> Iterator[str]:
     names, expected = SERVED_REGION_NAMES[type(after)], dict(before.epoch)
     for region in (transition.region, *transition.also):
         expected[names[region]] = expected.get(names[region], 0) + 1
@@ -90,7 +92,7 @@ def _check_epochs_advance_once(transition: Transition, before: Regions, after: R
         yield f"epochs are {after.epoch}, expected was {expected}"
 
 
-def _check_execution_preconditions(before: ProjectRegions, after: ProjectRegions) -> Iterator[str]:
+def _find_execution_start_violations(before: ProjectRegions, after: ProjectRegions) -> Iterator[str]:
     begun = before.lifecycle.phase != "EXECUTION" and after.lifecycle.phase == "EXECUTION"
     locked = before.execution.phase == "PLAN" and after.execution.phase == "WORK"
     if begun or locked:
@@ -106,7 +108,7 @@ def _check_execution_preconditions(before: ProjectRegions, after: ProjectRegions
         yield f"execution in {after.execution.phase} while the lifecycle is in {after.lifecycle.phase}"
 
 
-def _check_council_certificate(after: ProjectRegions) -> Iterator[str]:
+def _find_council_certificate_violations(after: ProjectRegions) -> Iterator[str]:
     council = after.council
     if council.phase not in ("TOOLING_SYNC", "READY"):
         return
@@ -120,14 +122,14 @@ def _member_to_dict(member: Any) -> dict[str, str]:
     return {"role": member.role, "agent": member.agent, "principal": member.principal}
 
 
-def _check_flags_match_phases(after: ProjectRegions) -> Iterator[str]:
+def _find_flag_phase_mismatches(after: ProjectRegions) -> Iterator[str]:
     if after.policy.quarantined != (after.policy.phase == "QUARANTINED"):
         yield f"Policy.Quarantined is {after.policy.quarantined} in phase {after.policy.phase}"
     if after.boot.licensed != (after.boot.phase == "LICENSED"):
         yield f"Boot.Licensed is {after.boot.licensed} in phase {after.boot.phase}"
 
 
-def _check_collection_sizes(before: ProjectRegions, after: ProjectRegions) -> Iterator[str]:
+def _find_oversized_collections(before: ProjectRegions, after: ProjectRegions) -> Iterator[str]:
     for region, bounds in _COLLECTION_SIZE_LIMITS.items():
         region_state = getattr(after, region)
         if region_state is not getattr(before, region):
@@ -137,7 +139,7 @@ def _check_collection_sizes(before: ProjectRegions, after: ProjectRegions) -> It
                     yield f"{size} {what}, at most {maximum} are kept"
 
 
-def _check_task_limit(before: Tasks, after: Tasks) -> Iterator[str]:
+def _find_task_limit_violations(before: Tasks, after: Tasks) -> Iterator[str]:
     """Yield a violation if a transition has added tasks to the board beyond the limit on unfinished tasks.
 
     Finished tasks do not count toward the limit. Reopening a finished task is no violation, even on a full board.

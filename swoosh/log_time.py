@@ -36,22 +36,21 @@ def compute_entry_time_us(machine: Machine, wall_us: int) -> int:
 
 
 def is_clock_acceptance_active(machine: Machine, wall_us: int) -> bool:
-    """Return whether an admin's acceptance of the nodes' clocks is in effect, which lasts until real time has caught up
-    with the log's time.
+    """Return whether an admin's confirmation that the nodes' clocks are right is still in effect.
 
-    An acceptance that was given while the clocks were still wrong stops counting once they are right, because the log's
-    time would otherwise stand still until the acceptance ends.
+    An admin confirms the clocks when the log's time is ahead of them. The confirmation lasts until real time has caught
+    up with the log's time. If it was given while the clocks were still wrong, it stops counting once they are right.
+    Otherwise the log's time would stand still until it ends.
     """
     meeting_us = _get_catch_up_time_us(machine)
     return wall_us < meeting_us and machine.position.stamp_us <= (wall_us + meeting_us) // 2 + TOLERATED_LEAD_US
 
 
-def build_clock_acceptance(chart: Chart, wall_ms: int, ahead_ms: int) -> tuple[str, dict[str, Any]]:
-    """Return the transition and the inputs with which an admin accepts the nodes' clocks, although the log's time is
-    ``ahead_ms`` ahead of them.
+def build_clock_acceptance_step(chart: Chart, wall_ms: int, ahead_ms: int) -> tuple[str, dict[str, Any]]:
+    """Return the transition and the inputs with which an admin confirms that the nodes' clocks are right.
 
-    The log's time then runs at half speed, so the acceptance lasts for twice ``ahead_ms``, until real time has caught
-    up.
+    The log's time is ``ahead_ms`` ahead of the clocks. It then runs at half speed until real time has caught up, so the
+    confirmation lasts for twice ``ahead_ms``.
     """
     until_ms = wall_ms + 2 * max(0, ahead_ms) + CATCH_UP_MARGIN_MS
     if has_clock_accepted_transition(chart):
@@ -59,9 +58,10 @@ def build_clock_acceptance(chart: Chart, wall_ms: int, ahead_ms: int) -> tuple[s
     return _FIRST_TRANSITION, {"name": _FIRST_FLAG, "value": _ON, "expires_ms": until_ms}
 
 
-def is_clock_acceptance(chart: Chart, project: str, transition: str, inputs: object) -> bool:
-    """Return whether a proposal of ``transition`` with these ``inputs`` is the one by which an admin accepts the
-    nodes' clocks while the log's time is ahead of them.
+def is_clock_acceptance_proposal(chart: Chart, project: str, transition: str, inputs: object) -> bool:
+    """Return whether this proposal is an admin's confirmation that the nodes' clocks are right.
+
+    That confirmation is needed when the log's time is ahead of the clocks.
     """
     if has_clock_accepted_transition(chart):
         return (project, transition) == (CLUSTER, CLOCK_ACCEPTED_TRANSITION)

@@ -26,13 +26,22 @@ import msgspec
 import swoosh.regions  # noqa: F401  (registers every guard, effect and input the chart names)
 from swoosh import diff, facts, limits, proposal, retention, state, submission
 from swoosh import entry as log_entry
-from swoosh.catalog import SharedRegistry, check_chart_bindings
+from swoosh.catalog import SharedRegistry, check_chart_names_registered
 from swoosh.chart import Chart
 from swoosh.decision import DecisionRecord
-from swoosh.entry import NOTE_TYPES, FactItem, Item, LogEntry, Note, ProposalItem, SignedBatchItem, count_item_outcomes
+from swoosh.entry import (
+    NOTE_TYPES,
+    FactItem,
+    Item,
+    LogEntry,
+    Note,
+    ProposalItem,
+    SignedBatchItem,
+    count_proposals_and_facts,
+)
 from swoosh.errors import ChartError, CorruptDataError, InvariantBroken, Malformed
-from swoosh.facts import FactBoard, StoredFact
-from swoosh.hashing import digest, digest_bytes
+from swoosh.facts import NewestFacts, StoredFact
+from swoosh.hashing import compute_raw_sha256, digest
 from swoosh.idempotency import LedgerEntry
 from swoosh.merkle import MerkleMap
 from swoosh.outcome import Accepted, Code, FactAccepted, ItemOutcome, Refused
@@ -50,8 +59,9 @@ FATAL_ERRORS = (MemoryError, RecursionError, OSError, SystemError, CorruptDataEr
 They are never turned into refusals.
 """
 UNHASHED_PROJECTS_MAX = 256
-"""Limits how many projects may have changed before their hashes are updated in the Merkle tree of all projects, so
-that computing the cluster hash never takes long.
+"""Limits how many changed projects may wait for their hashes to be updated in the Merkle tree of all projects.
+
+The limit ensures that computing the cluster hash never takes long.
 """
 
 
@@ -139,9 +149,9 @@ class StateOverlay:
         return self._registry
 
     def rebase_onto(self, below: Machine) -> None:
-        """Put this overlay directly on the committed state ``below``.
+        """Base this layer of changes directly on the committed state ``below``.
 
-        Call this once the overlay beneath has been committed to that state.
+        Call this once the layer beneath it has been committed to that state.
         """
         self._below = below
 
@@ -154,7 +164,10 @@ class StateOverlay:
         return self._below.ledger(project_id, idem_key) if held is None else held
 
     def evaluate_item(self, place: Place, item: Item | Note) -> tuple[ItemOutcome, ...]:
-        """Reduce one item on this overlay, and keep the accepted changes. Return one outcome per proposal or fact."""
+        """Evaluate one item of a log entry, and add the changes of everything accepted to this layer of changes.
+
+        Return one outcome for each proposal or fact in the item.
+        """
         if isinstance(item, NOTE_TYPES):
             self.notes.append(item)
             return ()
@@ -167,9 +180,10 @@ class StateOverlay:
                 return (self._evaluate_fact(place, item),)
 
     def attach_field_changes(self, outcomes: Iterable[ItemOutcome]) -> tuple[ItemOutcome, ...]:
-        """Return the ``outcomes`` of this overlay's items for a dry run.
+        """Return a copy of ``outcomes`` in which each newly accepted outcome lists the fields that its proposal would
+        change.
 
-        Each newly accepted outcome gets a list of the fields that its proposal would change.
+        This is for a dry run. The proposals must have been evaluated on this layer of changes.
         """
         results: list[ItemOutcome] = []
         latest_projects: dict[str, Project] = {}
@@ -180,7 +194,9 @@ class StateOverlay:
                 continue
             after = next(steps).project
             before = (
-                latest_projects.get(after.id) or self._below.project(after.id) or state.build_absent_project(after.id)
+                latest_projects.get(after.id)
+                or self._below.project(after.id)
+                or state.build_uncreated_project_state(after.id)
             )
             latest_projects[after.id] = after
             field_changes = tuple(diff.diff_regions(before.regions, after.regions))
@@ -188,7 +204,7 @@ class StateOverlay:
         return tuple(results)
 
     def merge_overlay(self, above: StateOverlay) -> None:
-        """Merge the changes of ``above``, an overlay on top of this overlay, into this overlay."""
+        """Add the changes of ``above`` to this layer of changes. ``above`` is the layer on top of this one."""
         self.projects.update(above.projects)
         self.entries.update(above.entries)
         self.steps += above.steps
@@ -196,8 +212,8 @@ class StateOverlay:
         self.forgotten += above.forgotten
         self._registry = above.registry
 
-    def build_applied(self, position: Position, outcomes: Iterable[ItemOutcome]) -> Applied:
-        """Convert this overlay's changes to an ``Applied``, which holds the rows and records to write to the store."""
+    def build_changes_to_store(self, position: Position, outcomes: Iterable[ItemOutcome]) -> Applied:
+        """Convert this layer's changes to an ``Applied``, which holds the rows and records to write to the store."""
         changes = [(self._below.project(project_id), after) for project_id, after in self.projects.items()]
         rows = [row for before, after in changes for row in state.iter_changed_rows(before, after)]
         board = self._registry.facts
@@ -212,7 +228,7 @@ class StateOverlay:
             facts=tuple(fact for fact in self.known if board.get(fact.kind, fact.subject)),
             forgotten=tuple(self.forgotten),
             notes=tuple(self.notes),
-            removals=tuple(filter(None, starmap(retention.find_removal_between, changes))),
+            removals=tuple(filter(None, starmap(retention.find_records_removed_between, changes))),
         )
 
     def _evaluate_batch(self, place: Place, proposals: tuple[ProposalItem, ...]) -> Iterator[ItemOutcome]:
@@ -236,7 +252,7 @@ class StateOverlay:
         if sent.head == PREVIOUS_STATE_REF:
             head = (produced or {}).get(sent.project)
             if head is None:
-                return self._refuse_broken_chain(sent)
+                return self._refuse_missing_previous_proposal(sent)
             sent = sent._replace(head=head)
         try:
             result = reduce(self.chart, self, place, sent, voters=item.voters, trusting=item.trusted)
@@ -249,7 +265,7 @@ class StateOverlay:
             return result.outcome
         return result
 
-    def _refuse_broken_chain(self, sent: NormalizedProposal) -> Refused:
+    def _refuse_missing_previous_proposal(self, sent: NormalizedProposal) -> Refused:
         held = self.project(sent.project)
         head, last = (held.state_hash, held.regions.hlc_last.hlc) if held else (state.EMPTY_PROJECT_STATE_HASH, "")
         reason = "@prev refers to the proposal before it in the same batch and project, and none was accepted there"
@@ -299,10 +315,11 @@ class StateOverlay:
     def _find_outdated_facts(self, place: Place, fact: facts.SubmittedFact) -> list[StoredFact]:
         """Return the outdated stored facts to remove when the new ``fact`` arrives.
 
-        Only the few facts in the same leaf of the Merkle tree are checked. That is enough to keep the number of facts
-        small when agents come and go under new names. A fact is removed only when it is too old to be accepted again.
-        If the statechart keeps license facts, they are never removed: a license fact stays until the authority sends
-        another, and an earlier cluster's license fact counts until the restored cluster has its own.
+        A fact is outdated once it is too old to be accepted again. Only the few facts in the same leaf of the Merkle
+        tree are checked. That keeps the number of facts small when agents come and go under new names.
+
+        If the statechart keeps license facts, they are never removed. A license fact stays until the authority sends
+        another. After a restore, the earlier cluster's license fact counts until the new cluster has its own.
         """
         registry, now_ms = self._registry, place.stamp_us // 1000
         kept = "license" if self.chart.keeps_license_facts else None
@@ -315,7 +332,7 @@ class StateOverlay:
         ]
 
     def _explain_fact_refusal(self, place: Place, fact: facts.SubmittedFact, provider: str) -> str | None:
-        identity = self._registry.identity(provider)
+        identity = self._registry.get_active_identity(provider)
         roles = () if identity is None else identity.roles
         if f"provider:{fact.kind}" not in roles and "provider:*" not in roles:
             return f"{provider[:120]} lacks the role provider:{fact.kind}"
@@ -333,7 +350,7 @@ class StateOverlay:
         )
 
 
-class SpeculativeResult(msgspec.Struct, frozen=True):
+class UncommittedEntryResult(msgspec.Struct, frozen=True):
     """Holds the result of a log entry that the leader has evaluated before the entry was committed.
 
     ``digest`` is the hash of the entry's bytes, by which the result is matched to the committed entry.
@@ -347,36 +364,44 @@ class SpeculativeResult(msgspec.Struct, frozen=True):
 
 
 class PendingEntries:
-    """Holds the entries that the leader has appended and that are not committed yet, as one overlay per entry,
-    oldest first.
+    """Holds the log entries that the leader has appended but that are not committed yet, oldest first.
+
+    Each entry has one ``StateOverlay`` with the changes that it makes.
     """
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
-        self._speculations: deque[SpeculativeResult] = deque()
+        self._speculations: deque[UncommittedEntryResult] = deque()
 
-    def open_overlay(self) -> StateOverlay:
-        """Create an overlay on top of all uncommitted entries. It is discarded unless ``push`` adds it."""
+    def create_top_overlay(self) -> StateOverlay:
+        """Create an empty layer of changes on top of all uncommitted entries.
+
+        It is discarded unless ``add_pending_entry`` adds it.
+        """
         below = self._speculations[-1].layer if self._speculations else self._machine
         return StateOverlay(below, self._machine.chart_of(below.registry))
 
-    def push(self, place: Place, data: bytes, layer: StateOverlay, outcomes: Iterable[ItemOutcome]) -> None:
-        """Add the overlay ``layer`` and the ``outcomes`` of a log entry that the leader is now appending, so that
-        they can be reused when the entry is committed.
+    def add_pending_entry(
+        self, place: Place, data: bytes, layer: StateOverlay, outcomes: Iterable[ItemOutcome]
+    ) -> None:
+        """Remember the changes (``layer``) and the ``outcomes`` of a log entry that the leader is now appending.
+
+        They are reused when the entry is committed.
         """
-        applied = layer.build_applied(Position(place.index, place.term, place.stamp_us), outcomes)
-        self._speculations.append(SpeculativeResult(place.index, place.term, digest_bytes(data), layer, applied))
+        applied = layer.build_changes_to_store(Position(place.index, place.term, place.stamp_us), outcomes)
+        self._speculations.append(
+            UncommittedEntryResult(place.index, place.term, compute_raw_sha256(data), layer, applied)
+        )
 
-    def pop_matching_result(self, index: int, term: int, data: bytes) -> SpeculativeResult | None:
-        """Remove and return the oldest pending result if it belongs to the committed log entry with this ``index``,
-        ``term`` and ``data``.
+    def pop_matching_result(self, index: int, term: int, data: bytes) -> UncommittedEntryResult | None:
+        """Remove and return the oldest pending result, if it belongs to the log entry that was just committed.
 
-        Otherwise discard all pending results, because they are based on entries that were not committed, and return
-        None.
+        ``index``, ``term`` and ``data`` identify that entry. If the result belongs to another entry, return None and
+        discard all pending results, because they are based on entries that were not committed.
         """
         if self._speculations:
             oldest = self._speculations.popleft()
-            if (oldest.index, oldest.term) == (index, term) and oldest.digest == digest_bytes(data):
+            if (oldest.index, oldest.term) == (index, term) and oldest.digest == compute_raw_sha256(data):
                 return oldest
         self.clear()
         return None
@@ -386,8 +411,9 @@ class PendingEntries:
         return chain.from_iterable(speculation.layer.steps for speculation in self._speculations)
 
     def rebase_after_commit(self) -> None:
-        """Put the next overlay directly on the committed state once the oldest entry is committed, so that the
-        chain of overlays stays short.
+        """Base the next uncommitted entry's changes directly on the committed state.
+
+        Call this after the oldest entry is committed, so that lookups pass through few layers of changes.
         """
         if self._speculations:
             self._speculations[0].layer.rebase_onto(self._machine)
@@ -411,7 +437,7 @@ class Machine:
 
     def __init__(self, chart: Chart, cluster_id: str, source: StateSource) -> None:
         for each in chart.list_all_charts():
-            check_chart_bindings(each)
+            check_chart_names_registered(each)
         self.build = chart
         self.cluster_id = cluster_id
         self.position = source.position()
@@ -421,7 +447,7 @@ class Machine:
         self._heads: MerkleMap[ProjectHeadHashes] = MerkleMap(dict(source.projects()))
         self._moved: set[str] = set()
         self._ids = sorted(self._heads)
-        self._facts = FactBoard(MerkleMap({f"{f.kind}/{f.subject}": f for f in source.facts()}))
+        self._facts = NewestFacts(MerkleMap({f"{f.kind}/{f.subject}": f for f in source.facts()}))
         self._registry = self._build_registry(self._require_project(CLUSTER))
 
     @property
@@ -455,7 +481,7 @@ class Machine:
         """Return the hash that replicas compare. It covers every project with its WAL head and ledger, and the
         facts.
         """
-        self._update_changed_heads()
+        self._update_hashes_of_changed_projects()
         return digest("cluster", {"projects": self._heads.root, "facts": self._facts.entries.root})
 
     def project(self, project_id: str) -> Project | None:
@@ -493,7 +519,7 @@ class Machine:
         speculation = self.pending.pop_matching_result(index, term, data)
         if speculation is None:
             layer = StateOverlay(self, self.chart)
-            applied = self._reduce_entry(layer, index, term, data)
+            applied = self._evaluate_log_entry(layer, index, term, data)
         else:
             layer, applied = speculation.layer, speculation.applied
         self._commit_overlay(layer)
@@ -501,22 +527,22 @@ class Machine:
         self.pending.rebase_after_commit()
         return applied
 
-    def _reduce_entry(self, layer: StateOverlay, index: int, term: int, data: bytes) -> Applied:
+    def _evaluate_log_entry(self, layer: StateOverlay, index: int, term: int, data: bytes) -> Applied:
         try:
             entry = log_entry.decode_entry(data)
         except CorruptDataError as error:
             return Applied(Position(index, term, self.position.stamp_us), (_build_refusal(Code.INTERNAL, str(error)),))
-        refusal = self._check_entry_header(entry, term)
+        refusal = self._find_entry_header_refusal(entry, term)
         position = Position(index, term, max(entry.stamp_us, self.position.stamp_us))
         if refusal is not None:
-            return Applied(position, (refusal,) * sum(map(count_item_outcomes, entry.items)))
+            return Applied(position, (refusal,) * sum(map(count_proposals_and_facts, entry.items)))
         if self.lacking is not None:
             raise ChartError(f"chart {self.lacking} judges entry {index}, and this build lacks it")
         place = Place(index, term, entry.stamp_us)
         outcomes = [outcome for item in entry.items for outcome in layer.evaluate_item(place, item)]
-        return layer.build_applied(position, outcomes)
+        return layer.build_changes_to_store(position, outcomes)
 
-    def _check_entry_header(self, entry: LogEntry, term: int) -> Refused | None:
+    def _find_entry_header_refusal(self, entry: LogEntry, term: int) -> Refused | None:
         if entry.term != term:
             return _build_refusal(
                 Code.INTERNAL, f"the log entry names term {entry.term}, but Raft committed it in term {term}"
@@ -543,9 +569,9 @@ class Machine:
         self._facts = layer.registry.facts
         self._registry = layer.registry
         if len(self._moved) >= UNHASHED_PROJECTS_MAX:
-            self._update_changed_heads()
+            self._update_hashes_of_changed_projects()
 
-    def _update_changed_heads(self) -> None:
+    def _update_hashes_of_changed_projects(self) -> None:
         moved, self._moved = self._moved, set()
         self._heads = self._heads.update((pid, self._get_head_hashes(pid)) for pid in sorted(moved))
 

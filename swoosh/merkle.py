@@ -120,13 +120,13 @@ class MerkleMap(Mapping[str, V], Generic[V]):
             node = _insert_entry(node, key, _build_entry(key, value), 0)
         return self._from_node(node)
 
-    def without(self, key: str) -> MerkleMap[V]:
+    def without_key(self, key: str) -> MerkleMap[V]:
         """Return a new map without ``key``, which must be present."""
         if key not in self:
             raise KeyError(key)
         return self._from_node(_remove_entry(self._node, key, compute_merkle_path(key), 0))
 
-    def changes_since(self, older: MerkleMap[V]) -> Iterator[tuple[str, V | None]]:
+    def iter_changes_since(self, older: MerkleMap[V]) -> Iterator[tuple[str, V | None]]:
         """Yield the key and value of each entry that differs from ``older``, with None for a removed key.
 
         The cost depends on the number of differences.
@@ -134,10 +134,10 @@ class MerkleMap(Mapping[str, V], Generic[V]):
         yield from _diff_nodes(older._node, self._node)
 
     def iter_leaf_entries(self, key: str) -> Iterator[tuple[str, V]]:
-        """Yield the keys and values in the Merkle tree's leaf in which ``key`` belongs, including ``key`` itself if it
-        is present.
+        """Yield the keys and values in the leaf of the Merkle tree where ``key`` belongs.
 
-        A leaf has at most ``LEAF_ENTRIES_MAX`` entries, and equal maps have the same leaves.
+        ``key`` itself is included if it is present. A leaf has at most ``LEAF_ENTRIES_MAX`` entries, and equal maps
+        have the same leaves.
         """
         entries = self._find_leaf(key).entries
         yield from ((name, entries[name].value) for name in sorted(entries))

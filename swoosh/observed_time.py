@@ -32,9 +32,9 @@ The limit is the retention period divided by this number.
 
 
 class RetentionCutoff(NamedTuple):
-    """Holds the time ``before_ms`` up to which records are older than the retention period.
+    """Says which records have outlived the retention period: those written up to the time ``before_ms``.
 
-    ``uncounted`` lists the later gaps in the observed time that were not counted toward the records' age.
+    ``uncounted`` lists later spans of time that no leader has observed, and that did not count toward the records' age.
     """
 
     before_ms: int
@@ -47,11 +47,10 @@ def is_time_observation_supported(chart: Chart) -> bool:
 
 
 def extend_observed_time(observed: ObservedTimeItem, now_ms: int, lived_ms: int) -> ObservedTimeItem:
-    """Return ``observed`` extended up to the log's time ``now_ms``, given that a leader has observed ``lived_ms``
-    passing since ``observed`` ended.
+    """Extend the record of observed time, ``observed``, up to the log's time ``now_ms``, and return the result.
 
-    Any remaining time becomes a new gap. The gap is placed at the end, so that no record is taken for older than it is,
-    whenever the clock actually jumped.
+    ``lived_ms`` is the time that a leader has measured since that record ended. Any remaining time becomes a new gap.
+    The gap is placed at the end, wherever the clock really jumped, so that no record seems older than it is.
     """
     now_ms, lived_until_ms = max(now_ms, observed.until_ms), observed.until_ms + lived_ms
     gaps = (
@@ -71,10 +70,10 @@ def drop_accepted_gaps(observed: ObservedTimeItem, accepted: Collection[tuple[in
 
 
 def compute_retention_cutoff(observed: ObservedTimeItem, period_ms: int) -> RetentionCutoff:
-    """Return the time up to which records are older than the retention period ``period_ms``.
+    """Compute which records have outlived the retention period ``period_ms``.
 
-    Go back by ``period_ms`` from the end of the observed time. Go back further by the length of each gap that is too
-    long to count without an admin's acceptance.
+    The cutoff lies ``period_ms`` before the end of the time that leaders have observed. Each gap in that time moves the
+    cutoff further back, if the gap is too long to count without an admin's acceptance.
     """
     before_ms, tolerated_ms = observed.until_ms - period_ms, period_ms // TOLERATED_GAP_DIVISOR
     uncounted: list[TimeGap] = []

@@ -310,22 +310,21 @@ class Unavailable(msgspec.Struct, frozen=True, tag=True):
 Answer = Accepted | Refused | FactAccepted | Unavailable
 
 
-def build_not_admitted(code: Code, reason: str) -> Unavailable:
+def build_not_admitted_response(code: Code, reason: str) -> Unavailable:
     """Build the response for a proposal that was not applied and never will be."""
     return Unavailable(code, False, reason)
 
 
-def build_unknown_outcome(reason: str) -> Unavailable:
+def build_unknown_outcome_response(reason: str) -> Unavailable:
     """Build the response for a proposal that may have been applied, or may be applied later."""
     return Unavailable(Code.OUTCOME_UNKNOWN, True, reason)
 
 
-def adjust_answers_for_retry(answers: Sequence[Answer]) -> list[Answer]:
-    """Return the ``answers`` to a repeated request, adjusted for the fact that an earlier attempt has an unknown
-    outcome.
+def convert_inconclusive_refusals_to_unknown(answers: Sequence[Answer]) -> list[Answer]:
+    """Adjust the ``answers`` to a repeated request whose earlier attempt has an unknown outcome.
 
-    Unless every refusal proves that the earlier attempt can no longer be applied, all refusals are replaced with
-    unknown outcomes.
+    Keep the refusals only if each of them proves that the earlier attempt can no longer be applied. Otherwise replace
+    all refusals with unknown outcomes.
     """
     open_ones = [each for each in answers if isinstance(each, Refused | Unavailable)]
     if all(each.code in CONCLUSIVE_REFUSAL_CODES for each in open_ones):
@@ -334,4 +333,6 @@ def adjust_answers_for_retry(answers: Sequence[Answer]) -> list[Answer]:
 
 
 def _convert_to_unknown_outcome(answer: Refused | Unavailable) -> Unavailable:
-    return build_unknown_outcome(f"an earlier attempt may still be applied; the last one ended with {answer.code}")
+    return build_unknown_outcome_response(
+        f"an earlier attempt may still be applied; the last one ended with {answer.code}"
+    )

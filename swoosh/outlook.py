@@ -28,11 +28,11 @@ class GuardPreview(NamedTuple):
     reasons: tuple[str, ...]
 
 
-class NextStep(NamedTuple):
+class PossibleTransition(NamedTuple):
     """Describes a transition that can start from the current phase of its region.
 
-    ``held`` describes each hold on the project, and each wrong phase of another region, that prevents the transition
-    now.
+    ``held`` describes what prevents the transition now: holds on the project, and other regions that are in the wrong
+    phase.
     """
 
     transition: Transition
@@ -71,14 +71,17 @@ class _PreviewContext(Context):
         raise _DependsOnProposal("depends on the evidence")
 
 
-def iter_next_steps(chart: Chart, project: Project, registry: SharedRegistry, now_us: int) -> Iterator[NextStep]:
-    """Yield the transitions that can start from the project's current phases, in the order of the chart, with their
-    guards evaluated at the time ``now_us``.
+def iter_possible_transitions(
+    chart: Chart, project: Project, registry: SharedRegistry, now_us: int
+) -> Iterator[PossibleTransition]:
+    """Yield the transitions that can start from the project's current phases, in the order of the chart.
+
+    Each comes with the predicted results of its guards at the time ``now_us``.
     """
     for transition in chart.get_statechart(project.id).transitions.values():
         if getattr(project.regions, transition.region).phase in transition.sources:
             context = _build_preview_context(chart, project, registry, transition, now_us)
-            yield NextStep(
+            yield PossibleTransition(
                 transition=transition,
                 inputs=INPUTS[transition.inputs].__struct_encode_fields__,
                 held=tuple(holds(transition, project)),

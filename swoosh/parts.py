@@ -2,7 +2,8 @@
 
 A proposal may name the hash of that part instead of HEAD, so that other transitions in a busy project do not invalidate
 it. The part follows from the chart and the inputs, so callers need not specify it. A reader of ``GET /state`` can
-compute every hash: that of a region is in the response, and ``hash_entries`` needs only the entries as they are served.
+compute every hash: that of a region is in the response, and ``hash_collection_entries`` needs only the entries as they
+are served.
 """
 
 from __future__ import annotations
@@ -11,8 +12,8 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from swoosh.chart import Chart, Transition
-from swoosh.hashing import GENESIS_STATE_HASH, HASH_PREFIX, hash_entries
-from swoosh.state import SERVED_REGION_NAMES, Project, compute_region_hash, get_served_names
+from swoosh.hashing import GENESIS_STATE_HASH, HASH_PREFIX, hash_collection_entries
+from swoosh.state import SERVED_REGION_NAMES, Project, compute_region_hash, get_http_field_names
 
 
 class ProjectPart(NamedTuple):
@@ -46,15 +47,17 @@ def find_affected_part(
     held, (collection, member) = getattr(project.regions, transition.region), transition.entry
     named, entries = inputs[member], getattr(held, collection)
     names = [named] if isinstance(named, str) else named
-    path = [region, get_served_names(type(held))[collection], *names[: len(names) == 1]]
-    return ProjectPart(".".join(path), hash_entries({name: entries.get(name) for name in names}))
+    path = [region, get_http_field_names(type(held))[collection], *names[: len(names) == 1]]
+    return ProjectPart(".".join(path), hash_collection_entries({name: entries.get(name) for name in names}))
 
 
-def match_part_hash(
+def find_affected_part_if_hash_matches(
     chart: Chart, transition: Transition, project: Project, inputs: Mapping[str, Any], head: str
 ) -> ProjectPart | None:
-    """Return the part of ``project`` that ``transition`` affects, if the proposal's state hash ``head`` is that part's
-    current hash. Otherwise return None, which means that the caller has not seen the part's current state.
+    """Return the part of ``project`` that ``transition`` affects, if the proposal is based on that part's current
+    state.
+
+    ``head`` is the hash that the proposal names. Return None if it is not the part's current hash.
 
     A ``head`` of ``genesis`` means that the caller has read nothing. That is accepted for a transition marked
     ``unseen``, whose guards check everything that the caller would look at.

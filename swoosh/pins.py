@@ -39,9 +39,11 @@ class VersionBound(NamedTuple):
     numbers: VersionNumbers
 
 
-class ToolPin(NamedTuple):
-    """Holds a parsed version pin for a tool server: the version as written, its bounds if it is a range, and the
-    hash of the server's list of tools. Each field may be empty.
+class ToolVersionPin(NamedTuple):
+    """Says which versions of a tool server a council accepts.
+
+    ``version`` is the version as it was written, and ``bounds`` are its comparisons if it is a range. ``tools_hash`` is
+    the required hash of the server's list of tools. Each field may be empty.
     """
 
     version: str
@@ -66,7 +68,7 @@ class ToolPin(NamedTuple):
         return numbers is not None and all(_COMPARISON_OPERATORS[b.comparison](numbers, b.numbers) for b in self.bounds)
 
 
-def parse(text: str) -> ToolPin:
+def parse(text: str) -> ToolVersionPin:
     """Parse the text of a pin.
 
     Raises:
@@ -77,11 +79,11 @@ def parse(text: str) -> ToolPin:
         raise ValueError(f"expected sha256- and 64 lower-case hex digits after #, got {tools_hash[:80]!r}")
     if not version and not mark:
         raise ValueError("expected a version, a range of versions, or # and the hash of the tools")
-    bounds = tuple(map(_parse_bound, version.split(","))) if version.startswith(_RANGE_PREFIXES) else ()
-    return ToolPin(version, bounds, tools_hash)
+    bounds = tuple(map(_parse_version_bound, version.split(","))) if version.startswith(_RANGE_PREFIXES) else ()
+    return ToolVersionPin(version, bounds, tools_hash)
 
 
-def _parse_bound(text: str) -> VersionBound:
+def _parse_version_bound(text: str) -> VersionBound:
     comparison = next((sign for sign in _COMPARISON_OPERATORS if text.startswith(sign)), None)
     numbers = None if comparison is None else _parse_version_numbers(text.removeprefix(comparison))
     if comparison is None or numbers is None:

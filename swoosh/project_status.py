@@ -18,9 +18,9 @@ from swoosh import canonical, retry_hints
 from swoosh.board_council import BoardCouncil
 from swoosh.catalog import INPUTS, Context, SharedRegistry, run_guard
 from swoosh.chart import Chart
-from swoosh.council_description import describe_council
+from swoosh.council_description import build_board_council
 from swoosh.council_review import CouncilReview
-from swoosh.council_waits import CouncilWaitFinder
+from swoosh.council_waits import CouncilWaitReasonFinder
 from swoosh.proposal import CLUSTER
 from swoosh.regions.license import is_license_active
 from swoosh.settings import REVIEW_OPTIONAL, tidal_schedule
@@ -80,11 +80,11 @@ def compute_project_status(
     condition = get_project_condition(regions)
     if condition in (ProjectCondition.CLOSED, ProjectCondition.ERASED):
         return ProjectStatus(condition)
-    waits = _WaitFinder(chart, project_id, regions, registry, now_ms)
-    return ProjectStatus(condition, tuple(map(waits.replace_if_window_never_opens, waits.iter_waits())))
+    waits = _ProjectWaitReasonFinder(chart, project_id, regions, registry, now_ms)
+    return ProjectStatus(condition, tuple(map(waits.replace_wait_if_window_never_opens, waits.iter_wait_reasons())))
 
 
-class _WaitFinder:
+class _ProjectWaitReasonFinder:
     """Finds everything that one open project waits for."""
 
     def __init__(
@@ -98,39 +98,41 @@ class _WaitFinder:
             now_ms,
         )
 
-    def iter_waits(self) -> Iterator[WaitReason]:
+    def iter_wait_reasons(self) -> Iterator[WaitReason]:
         """Yield everything that the project waits for.
 
         If the project is on hold, yield the reasons for the hold. Otherwise yield the next steps of its council and its
         board.
         """
         regions = self._regions
-        if holds := list(self._iter_hold_waits()):
+        if holds := list(self._iter_hold_wait_reasons()):
             yield from holds
             if regions.council.phase == "ELECT" and regions.recovery.phase == "RECOVERY":
-                yield from self._iter_council_waits()
+                yield from self._iter_council_wait_reasons()
             return
         if regions.license.phase == "GRACE":
-            yield self._describe_license_wait("a new license, before the grace period ends", "LICENSE_RENEWED")
+            yield self._build_license_wait_reason("a new license, before the grace period ends", "LICENSE_RENEWED")
         if regions.tasks.rules.paused:
             resume = SuggestedCommand("To resume them", self._format_command("resume"))
             yield WaitReason("the end of its agents' pause", ResponsibleParty.OPERATOR, "AGENTS_RESUMED", (resume,))
-        yield from self._iter_degraded_environment_waits()
-        if on_board := describe_council(regions, self._registry, self._now_ms):
-            yield from self._list_board_council_waits(on_board)
+        yield from self._iter_degraded_environment_wait_reasons()
+        if on_board := build_board_council(regions, self._registry, self._now_ms):
+            yield from self._list_board_council_wait_reasons(on_board)
             return
         has_council = regions.council.phase != "PLAN_ROLES" or regions.meta.formation or regions.meta.planned_roles
         if has_council:
-            yield from self._iter_life_cycle_waits()
-        yield from self._iter_board_waits()
+            yield from self._iter_life_cycle_wait_reasons()
+        yield from self._iter_board_wait_reasons()
         if not has_council and not regions.tasks.entries:
             add = SuggestedCommand("To add a task", self._format_command("task", "add", "Say what should be done"))
             council = SuggestedCommand("To elect a council instead", "swoosh transitions COUNCIL_PROFILES_LOADED")
             yield WaitReason(UNUSED_PROJECT_WAIT_TEXT, ResponsibleParty.OPERATOR, "TASKS_ADDED", (add, council))
 
-    def replace_if_window_never_opens(self, awaited: WaitReason) -> WaitReason:
-        """Return ``awaited`` unchanged, unless the setting ``tidal_schedule`` never opens the time window of the
-        awaited transition. In that case, return a wait for an admin to set a new schedule.
+    def replace_wait_if_window_never_opens(self, awaited: WaitReason) -> WaitReason:
+        """Replace the wait ``awaited`` if the time window of its transition never opens.
+
+        That happens if the setting ``tidal_schedule`` leaves the window out. The project then waits for an admin to set
+        a new schedule. Otherwise return ``awaited`` unchanged.
         """
         transition = self._chart.project.transitions.get(awaited.step or "")
         if transition is None or transition.window is None or self._registry.setting("window_source") != "tidal":
@@ -146,7 +148,7 @@ class _WaitFinder:
 
     # --- holds --------------------------------------------------------------------------------------------------------
 
-    def _iter_hold_waits(self) -> Iterator[WaitReason]:
+    def _iter_hold_wait_reasons(self) -> Iterator[WaitReason]:
         regions = self._regions
         if regions.policy.phase == "QUARANTINED":
             show = SuggestedCommand("To see the findings", self._format_command("quarantine", "show"))
@@ -164,41 +166,45 @@ class _WaitFinder:
                 (resume,),
             )
         if regions.license.phase == "EXPIRED":
-            yield self._describe_license_wait(
+            yield self._build_license_wait_reason(
                 "a new license, since the last one was denied or has expired", "LICENSE_RENEWED"
             )
         if regions.lifecycle.phase == "BOOT":
-            yield self._describe_boot_wait()
+            yield self._build_boot_wait_reason()
         if regions.recovery.phase == "RECOVERY":
             yield WaitReason(
                 "a majority of its council to be present again", ResponsibleParty.MEMBERS, "CONTROL_RECOVERED"
             )
 
-    def _describe_boot_wait(self) -> WaitReason:
+    def _build_boot_wait_reason(self) -> WaitReason:
         step = "BOOT_CONFIGURED" if self._regions.boot.phase == "UNINITIALIZED" else "BOOT_LICENSE_GRANTED"
-        fact = self._registry.fact("license", self._registry.cluster_id)
+        fact = self._registry.get_newest_fact("license", self._registry.cluster_id)
         if not is_license_active(fact, self._now_ms):
-            return self._describe_license_wait("a license", step)
+            return self._build_license_wait_reason("a license", step)
         return WaitReason("its license check", ResponsibleParty.LEADER, step)
 
-    def _describe_license_wait(self, what: str, step: str) -> WaitReason:
+    def _build_license_wait_reason(self, what: str, step: str) -> WaitReason:
         look = SuggestedCommand("To see what is missing, read the leader's providers in", "swoosh health -o json")
         return WaitReason(what, ResponsibleParty.ADMIN, step, (look,))
 
     # --- ingestion, council and environment ---------------------------------------------------------------------------
 
-    def _iter_life_cycle_waits(self) -> Iterator[WaitReason]:
+    def _iter_life_cycle_wait_reasons(self) -> Iterator[WaitReason]:
         regions = self._regions
         if regions.execution.plan is not None:
-            yield from self._iter_council_waits(wants_tools=False)
-            yield from self._iter_running_plan_waits()
+            yield from self._iter_council_wait_reasons(wants_tools=False)
+            yield from self._iter_running_plan_wait_reasons()
             return
-        preparations = [*self._iter_ingestion_waits(), *self._iter_council_waits(), *self._iter_environment_waits()]
+        preparations = [
+            *self._iter_ingestion_wait_reasons(),
+            *self._iter_council_wait_reasons(),
+            *self._iter_environment_wait_reasons(),
+        ]
         yield from preparations
         if preparations or regions.environment.phase == "DEGRADED":
             return
         if regions.lifecycle.phase == "PROJECT_LIFECYCLE":
-            yield self._describe_helper_wait("the start of its first cycle", "EXECUTION_BEGUN")
+            yield self._describe_wait_for_helper("the start of its first cycle", "EXECUTION_BEGUN")
         else:
             what = "a new plan" if regions.cycle > 1 else "a plan"
             purpose = (
@@ -208,7 +214,7 @@ class _WaitFinder:
                 what, ResponsibleParty.HELPER, "EXECUTION_PLAN_LOCKED", (SuggestedCommand(purpose, "swoosh helper"),)
             )
 
-    def _iter_ingestion_waits(self) -> Iterator[WaitReason]:
+    def _iter_ingestion_wait_reasons(self) -> Iterator[WaitReason]:
         ingestion = self._regions.ingestion
         steps = {
             "DISCOVER": "INGESTION_SOURCES_RESOLVED",
@@ -226,9 +232,9 @@ class _WaitFinder:
             yield WaitReason("a repository to ingest", ResponsibleParty.OPERATOR, step, (name,))
             return
         failure = f" (the last try failed: {ingestion.last_error})" if ingestion.last_error else ""
-        yield self._describe_helper_wait(f"its content to be ingested{failure}", steps[ingestion.phase])
+        yield self._describe_wait_for_helper(f"its content to be ingested{failure}", steps[ingestion.phase])
 
-    def _iter_council_waits(self, *, wants_tools: bool = True) -> Iterator[WaitReason]:
+    def _iter_council_wait_reasons(self, *, wants_tools: bool = True) -> Iterator[WaitReason]:
         council, ingestion = self._regions.council, self._regions.ingestion
         has_tools = council.phase == "READY" and council.basis == ingestion.content_hash
         if council.phase == "PLAN_ROLES":
@@ -239,15 +245,15 @@ class _WaitFinder:
                 inputs = SuggestedCommand("To see the inputs", f"swoosh transitions {step}")
                 yield WaitReason("the roles and electors of its council", ResponsibleParty.OPERATOR, step, (inputs,))
         elif council.phase == "ELECT":
-            yield self._describe_election_wait()
+            yield self._build_election_wait_reason()
         elif wants_tools and ingestion.phase == "READY" and not has_tools:
-            yield self._describe_tools_wait()
+            yield self._build_tools_wait_reason()
 
-    def _describe_tools_wait(self) -> WaitReason:
+    def _build_tools_wait_reason(self) -> WaitReason:
         step, pins = "COUNCIL_TOOLING_SYNCED", self._regions.council.tool_pins
         inputs = {"content_hash": self._regions.ingestion.content_hash, "pins": pins}
         if not (reasons := self._predict_guard_refusals(step, inputs)):
-            return self._describe_helper_wait("the council's tools to be checked", step)
+            return self._describe_wait_for_helper("the council's tools to be checked", step)
         if pins:
             return WaitReason(f"its pinned tools ({reasons[0]})", ResponsibleParty.OPERATOR, step)
         none = SuggestedCommand("To say that it uses none", self._format_propose_command(step, **inputs))
@@ -255,7 +261,7 @@ class _WaitFinder:
             "the pins of its tools, since the cluster knows tool servers", ResponsibleParty.OPERATOR, step, (none,)
         )
 
-    def _describe_election_wait(self) -> WaitReason:
+    def _build_election_wait_reason(self) -> WaitReason:
         council = self._regions.council
         if open_roles := [role for role in council.planned_roles if role not in council.claims]:
             return WaitReason(
@@ -267,7 +273,7 @@ class _WaitFinder:
         vote = () if council.formation else (SuggestedCommand("To vote", self._format_command("council", "vote")),)
         return WaitReason(what, ResponsibleParty.ELECTORS, "COUNCIL_QUORUM_CERT", vote)
 
-    def _iter_environment_waits(self) -> Iterator[WaitReason]:
+    def _iter_environment_wait_reasons(self) -> Iterator[WaitReason]:
         environment, ingestion = self._regions.environment, self._regions.ingestion
         is_current = environment.phase == "READY" and environment.basis == ingestion.content_hash
         if environment.phase == "PROVISION":
@@ -287,9 +293,9 @@ class _WaitFinder:
             what = "its assets to be allocated, since the cluster has an effect receiver"
             yield WaitReason(what, ResponsibleParty.OPERATOR, "ENVIRONMENT_CAPACITY_ALLOCATED", (none,))
         else:
-            yield self._describe_helper_wait("its environment to be prepared", "ENVIRONMENT_HEALTHY")
+            yield self._describe_wait_for_helper("its environment to be prepared", "ENVIRONMENT_HEALTHY")
 
-    def _iter_degraded_environment_waits(self) -> Iterator[WaitReason]:
+    def _iter_degraded_environment_wait_reasons(self) -> Iterator[WaitReason]:
         environment, step = self._regions.environment, "ENVIRONMENT_HEALTHY"
         if environment.phase != "DEGRADED":
             return
@@ -301,18 +307,18 @@ class _WaitFinder:
             who = ResponsibleParty.EFFECT_RECEIVER if environment.assets else ResponsibleParty.HELPER
             yield WaitReason("its degraded environment to be healthy again", who, step)
 
-    def _list_board_council_waits(self, council: BoardCouncil) -> list[WaitReason]:
+    def _list_board_council_wait_reasons(self, council: BoardCouncil) -> list[WaitReason]:
         """Return what a council that works on the task board is waiting for.
 
         Waits for its tools and environment are included only after its trial run has passed.
         """
-        board, preparations = self._regions.tasks, list(self._iter_ingestion_waits())
+        board, preparations = self._regions.tasks, list(self._iter_ingestion_wait_reasons())
         if not council.has_election_begun:
-            preparations += self._iter_council_waits()
-        elif council.is_elected and council.has_passed_trial(board.rules):
-            preparations += [*self._iter_council_waits(), *self._iter_environment_waits()]
+            preparations += self._iter_council_wait_reasons()
+        elif council.is_elected and council.has_passed_trial_run(board.rules):
+            preparations += [*self._iter_council_wait_reasons(), *self._iter_environment_wait_reasons()]
         unfinished = (name for name, _ in board.iter_unfinished_tasks())
-        waits = CouncilWaitFinder(self._id, council, board.rules, board.entries, unfinished).list_wait_reasons(
+        waits = CouncilWaitReasonFinder(self._id, council, board.rules, board.entries, unfinished).list_wait_reasons(
             preparations
         )
         is_degraded = self._regions.environment.phase == "DEGRADED"
@@ -320,7 +326,7 @@ class _WaitFinder:
 
     # --- the cycle ----------------------------------------------------------------------------------------------------
 
-    def _iter_running_plan_waits(self) -> Iterator[WaitReason]:
+    def _iter_running_plan_wait_reasons(self) -> Iterator[WaitReason]:
         regions, plan = self._regions, self._regions.execution.plan
         assert plan is not None
         pinned = (plan.content_hash, plan.member_set_hash, plan.environment_hash)
@@ -336,13 +342,13 @@ class _WaitFinder:
             what = "its plan to be dropped, since the council, content or environment has changed"
             yield WaitReason(what, ResponsibleParty.OPERATOR, "EXECUTION_PLAN_CHANGED", (drop,))
         elif regions.execution.phase == "WORK":
-            yield from self._iter_work_waits()
+            yield from self._iter_work_phase_wait_reasons()
         elif regions.execution.phase == "REVIEW":
-            yield self._describe_review_wait()
+            yield self._build_review_phase_wait_reason()
         else:
-            yield self._describe_reverb_wait()
+            yield self._build_reverb_phase_wait_reason()
 
-    def _iter_work_waits(self) -> Iterator[WaitReason]:
+    def _iter_work_phase_wait_reasons(self) -> Iterator[WaitReason]:
         tasks = self._regions.execution.tasks
         unclaimed, claimed = tasks.count(_is_open), tasks.count(_is_claimed)
         listing = (SuggestedCommand("To see them", self._format_command("tasks")),)
@@ -363,16 +369,16 @@ class _WaitFinder:
                 listing,
             )
         if not unclaimed and not claimed:
-            yield self._describe_helper_wait("its review to begin", "EXECUTION_REVIEW_OPENED")
+            yield self._describe_wait_for_helper("its review to begin", "EXECUTION_REVIEW_OPENED")
 
-    def _describe_review_wait(self) -> WaitReason:
+    def _build_review_phase_wait_reason(self) -> WaitReason:
         review = CouncilReview(self._id, self._regions, self._registry)
         tasks = [task for _, task in self._regions.execution.tasks.entries()]
         undecided = [task for task in tasks if not review.is_approved(task)]
         if not undecided:
-            return self._describe_helper_wait("its reviewed work to be accepted", "EXECUTION_APPROVED")
+            return self._describe_wait_for_helper("its reviewed work to be accepted", "EXECUTION_APPROVED")
         if rejected := sum(map(review.is_rejected, undecided)):
-            return self._describe_helper_wait(
+            return self._describe_wait_for_helper(
                 f"the reopening of {format_task_count(rejected, 'rejected')}", "EXECUTION_REVIEW_REJECTED"
             )
         step = "EXECUTION_APPROVAL_RECORDED"
@@ -381,7 +387,7 @@ class _WaitFinder:
         if not review.is_optional:
             setting = self._format_propose_command("SETTING_SET", CLUSTER, name="council_review", value=REVIEW_OPTIONAL)
             remedies.append(SuggestedCommand("If the agents never review, an admin makes reviews optional", setting))
-        if not self._chart.lets_operators_review:
+        if not self._chart.allows_operator_reviews:
             remedies.insert(
                 0, SuggestedCommand("First, an admin activates the new statechart", "swoosh upgrade activate")
             )
@@ -392,17 +398,17 @@ class _WaitFinder:
         who = ResponsibleParty.MEMBERS if members_can_decide else ResponsibleParty.OPERATOR
         return WaitReason(what, who, step, tuple(remedies), self._compute_ms_until_window_opens(step))
 
-    def _describe_reverb_wait(self) -> WaitReason:
+    def _build_reverb_phase_wait_reason(self) -> WaitReason:
         execution = self._regions.execution
         assert execution.plan is not None
         this_cycle = (execution.plan.plan_hash, execution.active_window_id)
         if all((each.plan_hash, each.window_id) != this_cycle for each in execution.submissions):
-            return self._describe_helper_wait("its results to be submitted", "EXECUTION_SUBMITTED")
-        return self._describe_helper_wait("the end of its cycle", "EXECUTION_NEXT_WINDOW")
+            return self._describe_wait_for_helper("its results to be submitted", "EXECUTION_SUBMITTED")
+        return self._describe_wait_for_helper("the end of its cycle", "EXECUTION_NEXT_WINDOW")
 
     # --- the board ----------------------------------------------------------------------------------------------------
 
-    def _iter_board_waits(self) -> Iterator[WaitReason]:
+    def _iter_board_wait_reasons(self) -> Iterator[WaitReason]:
         board = self._regions.tasks
         if not board.unfinished_count:
             return
@@ -416,9 +422,10 @@ class _WaitFinder:
 
     # --- shared -------------------------------------------------------------------------------------------------------
 
-    def _describe_helper_wait(self, what: str, step: str) -> WaitReason:
-        """Describe the wait for the transition ``step``, which `swoosh helper` or a worker proposes as soon as the
-        transition's time window is open.
+    def _describe_wait_for_helper(self, what: str, step: str) -> WaitReason:
+        """Describe that the project is waiting for `swoosh helper` or a worker to propose the transition ``step``.
+
+        They do so as soon as the transition's time window is open.
         """
         if opens_in_ms := self._compute_ms_until_window_opens(step):
             return WaitReason(what, ResponsibleParty.CLOCK, step, (), opens_in_ms)
@@ -427,7 +434,10 @@ class _WaitFinder:
         )
 
     def _predict_guard_refusals(self, step: str, inputs: dict[str, Any]) -> list[str]:
-        """Return the reasons for which the guards of a step would refuse these inputs from anybody but an operator."""
+        """Predict why the guards of the transition ``step`` would refuse these inputs, and return the reasons.
+
+        Assume that the proposer is not an operator.
+        """
         transition = self._chart.project.transitions[step]
         context = Context(
             project=self._id,

@@ -117,7 +117,7 @@ def normalize_proposal(proposal: TransitionProposal, *, trusting: bool = False) 
         idem_key=validate_idem_key(proposal.idem_key),
         hlc=HLC.parse(proposal.hlc),
         window_id=_normalize_window_id(proposal.window_id),
-        evidence=_validate_evidence(proposal.evidence),
+        evidence=_validate_evidence_addresses(proposal.evidence),
     )
 
 
@@ -184,7 +184,7 @@ def _normalize_window_id(text: str) -> str:
     return bare
 
 
-def _validate_evidence(sent: tuple[str, ...]) -> tuple[str, ...]:
+def _validate_evidence_addresses(sent: tuple[str, ...]) -> tuple[str, ...]:
     if len(sent) > limits.EVIDENCE_MAX:
         raise Malformed(f"evidence: more than {limits.EVIDENCE_MAX} addresses")
     for position, text in enumerate(sent):

@@ -17,7 +17,7 @@ from swoosh import limits
 from swoosh.hashing import digest
 from swoosh.inputs import Count, Principal
 from swoosh.principal import normalise
-from swoosh.signing import vote_preimage
+from swoosh.signing import build_vote_bytes_to_sign
 
 APPROVE_MOTION = "approve"
 REELECT_MOTION = "reelect"
@@ -57,12 +57,12 @@ class SubmittedVote(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     signature: Signature
 
     @property
-    def preimage(self) -> bytes:
+    def signed_bytes(self) -> bytes:
         """Return the bytes that the vote's signature covers."""
-        return vote_preimage(self.cluster_id, self.project, self.election, self.member_set_hash, self.vote)
+        return build_vote_bytes_to_sign(self.cluster_id, self.project, self.election, self.member_set_hash, self.vote)
 
     @property
-    def ballot(self) -> dict[str, str]:
+    def certificate_entry(self) -> dict[str, str]:
         """Return the fields of this vote that a quorum certificate lists for each elector.
 
         The vote's other fields are the same for all votes in a certificate.
@@ -84,11 +84,11 @@ def member_set_hash(members: Iterable[tuple[str, str, str]]) -> str:
 
 
 def extract_votes(transition: str, inputs: Mapping[str, Any], cluster_id: str, project: str) -> list[SignedVote]:
-    """Extract the votes that a proposal carries for its own transition, so that they can be verified before it enters
-    the log.
+    """Extract the electors' votes from a proposal's inputs, so that their signatures can be verified before the
+    proposal enters the log.
 
-    ``transition`` is the canonical name, and ``inputs`` is the object as it was sent. Malformed votes are skipped
-    without an error, because the reducer refuses them later.
+    Only votes for the proposal's own transition are returned. ``transition`` is the canonical name, and ``inputs`` is
+    the object as it was sent. Malformed votes are skipped without an error, because the reducer refuses them later.
     """
     motion = _MOTION_BY_TRANSITION.get(transition)
     election, set_hash, votes = inputs.get("election"), inputs.get("member_set_hash", ""), inputs.get("votes")
@@ -97,7 +97,7 @@ def extract_votes(transition: str, inputs: Mapping[str, Any], cluster_id: str, p
     if not isinstance(election, int) or not isinstance(set_hash, str):
         return []
     wanted = motion(inputs)
-    preimage = vote_preimage(cluster_id, project, election, set_hash, wanted)
+    preimage = build_vote_bytes_to_sign(cluster_id, project, election, set_hash, wanted)
     return [
         SignedVote(normalise(vote["voter"]), preimage, vote["signature"])
         for vote in votes

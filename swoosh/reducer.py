@@ -86,13 +86,13 @@ def reduce(
     statechart = chart.get_statechart(proposal.project)
     transition = statechart.find_transition(proposal.transition)
     held = view.project(proposal.project)
-    project = state.build_absent_project(proposal.project) if held is None else held
+    project = state.build_uncreated_project_state(proposal.project) if held is None else held
     refuse = _RefusalBuilder(project, proposal, transition)
 
     # 1. A used key: return the recorded outcome for the same operation, refuse another one.
     remembered = view.ledger(proposal.project, proposal.idem_key)
     if remembered is not None and _is_idem_key_retained(remembered, project, view.registry):
-        return _answer_repeated_key(remembered, proposal, transition, project, refuse)
+        return _build_outcome_for_reused_idem_key(remembered, proposal, transition, project, refuse)
 
     # 2. Refuse unknown names, and inputs that do not fit the transition.
     if transition is None:
@@ -106,10 +106,10 @@ def reduce(
 
     # 3. Refuse a proposal that is so old that its key may be forgotten, and one that was decided neither on HEAD nor on
     # the present state of the part that it concerns.
-    removed = retention.get_removed_records(project.regions)
+    removed = retention.get_removed_records_summary(project.regions)
     if removed and proposal.hlc <= HLC.parse(removed.hlc):
         return refuse(Code.HLC_REGRESSION, _describe_hlc_before_retention(proposal, removed))
-    part = _match_expected_state(chart, transition, proposal, project)
+    part = _find_part_matching_expected_hash(chart, transition, proposal, project)
     if part is None:
         return _refuse_stale_state(chart, transition, proposal, project, refuse)
 
@@ -202,11 +202,10 @@ def _describe_unknown_transition(chart: Chart, proposal: NormalizedProposal) -> 
 def _is_idem_key_retained(entry: LedgerEntry, project: Project, registry: SharedRegistry) -> bool:
     """Return whether the idempotency key of the ledger ``entry`` still counts as used.
 
-    It no longer does once the ledger was pruned past the entry, or the entry's record was removed.
-
-    Only the replicated state decides that, so it does not matter when a node's store deletes the key's row.
+    A key stops counting once it has been pruned from the ledger, or its record has been removed. Only the replicated
+    state decides that, so it does not matter when a node's store deletes the key's row.
     """
-    removed = retention.get_removed_records(project.regions)
+    removed = retention.get_removed_records_summary(project.regions)
     is_pruned = entry.index < registry.cluster.ledgers.horizons.get(project.id, 0)
     return not is_pruned and not (removed and entry.seq <= removed.seq)
 
@@ -218,7 +217,7 @@ def _describe_hlc_before_retention(proposal: NormalizedProposal, removed: Remove
     )
 
 
-def _answer_repeated_key(
+def _build_outcome_for_reused_idem_key(
     entry: LedgerEntry,
     proposal: NormalizedProposal,
     transition: Transition | None,
@@ -240,28 +239,26 @@ def _answer_repeated_key(
 
 
 def _resolve_expected_state_hash(proposal: NormalizedProposal, project: Project) -> str:
-    """Return the state hash on which ``proposal`` was decided, with the placeholder ``genesis`` resolved to the hash of
-    the project's first state.
+    """Return the state hash that ``proposal`` is based on.
 
-    The project `default` exists from the start, so its first state differs from the empty state of a project that is
-    not created yet.
+    If the proposal names the placeholder ``genesis``, return the hash of the project's first state. That is usually the
+    empty state, but not for the project `default`, which exists from the start.
     """
     if proposal.head != GENESIS_STATE_HASH:
         return proposal.head
     return state.EMPTY_PROJECT_STATE_HASH if project.seq else project.state_hash
 
 
-def _match_expected_state(
+def _find_part_matching_expected_hash(
     chart: Chart, transition: Transition, proposal: NormalizedProposal, project: Project
 ) -> ProjectPart | None:
-    """Return the part of the state whose hash ``proposal`` names: either the whole project, or the part that the
-    transition affects.
+    """Return the part of the state whose current hash ``proposal`` names. Return None if the proposal is stale.
 
-    Return None if the proposal's hash matches neither, which means that the proposal is stale.
+    The hash may match either the whole project, or the part that the transition affects.
     """
     if _resolve_expected_state_hash(proposal, project) == project.state_hash:
         return WHOLE_PROJECT
-    return parts.match_part_hash(chart, transition, project, proposal.inputs, proposal.head)
+    return parts.find_affected_part_if_hash_matches(chart, transition, project, proposal.inputs, proposal.head)
 
 
 def _refuse_stale_state(
@@ -278,11 +275,12 @@ def _refuse_stale_state(
 def _find_hlc_problem(
     proposal: NormalizedProposal, project: Project, place: Place, registry: SharedRegistry, part: ProjectPart
 ) -> tuple[Code, str] | None:
-    """Return a refusal code and reason if the proposal's HLC is earlier than the project's last HLC, tied with it, or
-    too far in the future. Otherwise return None.
+    """Check the proposal's time stamp (HLC). Return a refusal code and reason, or None if the time stamp is acceptable.
 
-    A proposal that names the hash of only a ``part`` may be up to ``max_skew_ms`` earlier than the last HLC, because
-    such callers do not wait for each other and their clocks differ. A request that was delayed for longer is still
+    It is refused if it is earlier than the project's last HLC, tied with it, or too far in the future.
+
+    A proposal that is based on only a ``part`` of the project may be up to ``max_skew_ms`` earlier than the last HLC.
+    Such callers do not wait for each other, and their clocks differ. A request that was delayed for longer is still
     refused.
     """
     last, allowed = project.regions.hlc_last, registry.setting("max_skew_ms")
@@ -300,11 +298,11 @@ def _find_hlc_problem(
 
 
 def _advance_hlc_if_needed(proposal: NormalizedProposal, project: Project, part: ProjectPart) -> NormalizedProposal:
-    """Return ``proposal`` with an HLC that is later than the project's last HLC, so that the project's transitions stay
-    in order.
+    """Move the proposal's time stamp (HLC) past the project's last one if it is too early, so that the project's
+    transitions stay in order.
 
-    The HLC is replaced only if it is too early and the proposal names the hash of a ``part`` instead of the whole
-    state.
+    Do so only if the proposal is based on a ``part`` of the project instead of the whole state. Otherwise return
+    ``proposal`` unchanged.
     """
     last = HLC.parse(project.regions.hlc_last.hlc)
     return (
@@ -369,8 +367,10 @@ def _select_logged_inputs(transition: Transition, inputs: object) -> dict[str, A
 def build_applied_transition(
     project: Project, record: WalRecord, regions: Regions, region_hashes: dict[str, str], redactions: Sequence[str]
 ) -> AppliedTransition:
-    """Build the results of applying ``record``, the next WAL record of ``project``: the project's new state, the
-    Decision Record, the ledger entry and the outcome. ``regions`` are the project's regions after the record.
+    """Build the results of applying ``record``, the next WAL record of ``project``.
+
+    The results are the project's new state, the Decision Record, the ledger entry and the outcome. ``regions`` are the
+    project's regions after the record.
     """
     record_bytes = wal.encode(record)
     record_hash = wal.compute_record_hash(record_bytes)
@@ -384,7 +384,7 @@ def build_applied_transition(
         seq=record.seq,
         wal_head=record_hash,
         dr_head=decided.dr_id,
-        ledger_digest=idempotency.advance_ledger_digest(project.ledger_digest, record.idem_key, entry),
+        ledger_digest=idempotency.compute_next_ledger_digest(project.ledger_digest, record.idem_key, entry),
     )
     outcome = Accepted(
         project=record.project,
@@ -443,7 +443,7 @@ def _compute_changed_regions(
     The effect sets the data, and the chart sets phases and epochs.
     """
     changed = dict(EFFECTS[transition.effect](context)) if transition.effect else {}
-    invariants.check_changed_regions(transition, changed)
+    invariants.check_only_allowed_regions_changed(transition, changed)
     source = getattr(project.regions, transition.region).phase
     target = CHOICES[transition.choice.name](context) if transition.choice else transition.targets[source]
     epoch = dict(project.regions.epoch)

@@ -24,14 +24,15 @@ _SOURCE_HASH_DIGITS = 16
 _OUTCOME_BY_STATE = {"MERGED": "merged", "DROPPED": "dropped"}
 
 
-def build_removed_task(task: BoardTask) -> BoardTask:
+def strip_task_after_retention(task: BoardTask) -> BoardTask:
     """Return a copy of the finished ``task`` with only the fields that remain after the retention period.
 
     A task that a caller of WHOOSH's routes has completed becomes ACCEPTED.
 
     The task's commits stay, because the user may not have taken its work yet, and a rebuilt target branch must keep
     that work. Its origin and source stay, so that a plan item or an issue can find the task. Its authors stay if a
-    stranger may have written the task, because tasks that those agents have added then count as a stranger's too.
+    stranger may have written the task, because any tasks that those agents have added are then treated as a stranger's
+    too.
     """
     origin, may_be_strangers = task.origin, task.outside or task.added_by or task.part_of
     return BoardTask(
@@ -67,10 +68,10 @@ def _hash_source(source: str) -> str:
 
 
 def _collect_agents_with_keys(task: BoardTask) -> dict[str, int]:
-    """Collect the principals of the agents that have worked on ``task`` or reviewed it, in the form of the field
-    ``authors``.
+    """Collect the agents that have worked on ``task`` or reviewed it, and that have a key of their own.
 
-    WHOOSH's callers, which have no key, are left out, because only an agent with a key can add tasks.
+    The result has the same form as the task's field ``authors``. WHOOSH's callers have no key, and are left out because
+    only an agent with a key can add tasks.
     """
     agents = {task.owner, *(task.authors or ()), *(each.owner for each in task.attempts or ())}
     return {each: 0 for each in sorted(agents) if each and not each.startswith(WHOOSH_CALLER_PREFIX)}

@@ -15,8 +15,9 @@ KEEP_EVERYTHING = RetentionPolicy()
 
 
 class RecordRemoval(NamedTuple):
-    """Identifies the records of a project that one log entry removes: those after the sequence number ``after``, up
-    to ``upto``.
+    """Identifies a range of a project's records that one log entry removes.
+
+    The range begins after the sequence number ``after``, and ends at ``upto``.
     """
 
     project: str
@@ -30,7 +31,7 @@ def get_retention_policy(cluster: ClusterRegions, regions: ProjectRegions) -> Re
     return regions.retention.policy or cluster.settings.retention or KEEP_EVERYTHING
 
 
-def get_removed_records(regions: Regions) -> RemovedRecords | None:
+def get_removed_records_summary(regions: Regions) -> RemovedRecords | None:
     """Return the description of the old records that have been removed from a project, or None if the project still
     has all its records.
     """
@@ -42,10 +43,10 @@ def get_last_erasure(regions: Regions) -> Erasure | None:
     return regions.retention.erasure or None if isinstance(regions, ProjectRegions) else None
 
 
-def find_removal_between(before: Project | None, after: Project) -> RecordRemoval | None:
+def find_records_removed_between(before: Project | None, after: Project) -> RecordRemoval | None:
     """Return the range of records that were removed between two states of a project, or None if there are none."""
-    now = get_removed_records(after.regions)
-    then = None if before is None else get_removed_records(before.regions)
+    now = get_removed_records_summary(after.regions)
+    then = None if before is None else get_removed_records_summary(before.regions)
     if now is None or now == then:
         return None
     return RecordRemoval(after.id, then.seq if then else 0, now.seq, get_last_erasure(after.regions) is not None)

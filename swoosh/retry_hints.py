@@ -1,7 +1,8 @@
-"""Computes how long a refused caller should wait before retrying: until a time window opens, or longer in the middle of
-a period of the tidal schedule.
+"""Computes how long a refused caller should wait before retrying.
 
-These are only hints for callers. No guard reads them, so they never decide what is valid (Brief §6).
+A caller may have to wait until a time window opens. A tidal schedule, which opens windows by the clock, also makes
+retry delays longer in the middle of its period. These are only hints for callers. No guard reads them, so they never
+decide what is valid (Brief §6).
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ def compute_ms_until_window_opens(window_class: str, active: str, board: windows
     if source == "tidal":
         return windows.compute_ms_until_tide_opens(board.setting("tidal_schedule"), window_class, now_ms)
     return _estimate_ms_until_beat_phase(
-        window_class == "review", board.fact("beat", windows.BEAT_FACT_SUBJECT), now_ms
+        window_class == "review", board.get_newest_fact("beat", windows.BEAT_FACT_SUBJECT), now_ms
     )
 
 
@@ -45,16 +46,18 @@ def compute_ms_until_next_window(board: windows.Board, now_ms: int) -> int | Non
             schedule = board.setting("tidal_schedule")
             return int(schedule["period_ms"] - (now_ms - schedule["origin_ms"]) % schedule["period_ms"])
         case "backbeat":
-            return _estimate_ms_until_beat_phase(False, board.fact("beat", windows.BEAT_FACT_SUBJECT), now_ms)
+            return _estimate_ms_until_beat_phase(
+                False, board.get_newest_fact("beat", windows.BEAT_FACT_SUBJECT), now_ms
+            )
         case _:
             return None
 
 
 def compute_retry_delay_increase_percent(board: windows.Board, now_ms: int) -> int:
-    """Return the percentage by which the tidal schedule lengthens the retry delays that callers are told at ``now_ms``.
+    """Return the percentage by which callers' retry delays are lengthened at ``now_ms``.
 
-    The percentage rises evenly from 0 at the start of the schedule's period to the schedule's ``amplitude`` in the
-    middle, and then falls again. It is 0 without a tidal schedule.
+    The percentage follows the tidal schedule, which repeats with a fixed period. It rises evenly from 0 at the start of
+    the period to the schedule's ``amplitude`` in the middle, and then falls again. It is 0 without a tidal schedule.
     """
     schedule = board.setting("tidal_schedule")
     if board.setting("window_source") != "tidal" or "amplitude" not in schedule:
@@ -65,8 +68,11 @@ def compute_retry_delay_increase_percent(board: windows.Board, now_ms: int) -> i
 
 
 def _estimate_ms_until_beat_phase(wants_review: bool, frame: StoredFact | None, now_ms: int) -> int:
-    """Estimate the milliseconds until the beat phase ``review`` begins if ``wants_review`` is true, and otherwise
-    until the next beat begins. ``frame`` is the newest BACKBEAT frame. A beat has three phases of equal length.
+    """Estimate the milliseconds until the next BACKBEAT beat begins.
+
+    If ``wants_review`` is true, estimate the time until a beat's phase ``review`` begins instead.
+
+    ``frame`` is the newest BACKBEAT frame. A beat has three phases of equal length.
     """
     if frame is None or frame.body["tempo_mbpm"] <= 0:
         return _WAIT_WITHOUT_BEATS_MS

@@ -17,7 +17,7 @@ from nacl.bindings import crypto_sign_open
 from nacl.exceptions import BadSignatureError
 
 from swoosh import canonical
-from swoosh.hashing import build_typed_preimage
+from swoosh.hashing import prefix_with_type_tag
 
 SIGNATURE_BYTES = 64
 
@@ -32,25 +32,25 @@ def proposal_preimage(sent: Mapping[str, Any], cluster_id: str) -> bytes:
     """Build the bytes that a proposal's signature covers: the object as sent, without ``signature``, plus
     ``cluster_id``.
     """
-    return _build_object_preimage("proposal", sent, cluster_id)
+    return _build_object_bytes_to_sign("proposal", sent, cluster_id)
 
 
-def build_fact_preimage(sent: Mapping[str, Any], cluster_id: str) -> bytes:
+def build_fact_bytes_to_sign(sent: Mapping[str, Any], cluster_id: str) -> bytes:
     """Build the bytes that a fact's signature covers."""
-    return _build_object_preimage("fact", sent, cluster_id)
+    return _build_object_bytes_to_sign("fact", sent, cluster_id)
 
 
-def build_order_preimage(sent: Mapping[str, Any], cluster_id: str) -> bytes:
+def build_admin_order_bytes_to_sign(sent: Mapping[str, Any], cluster_id: str) -> bytes:
     """Build the bytes that are signed for an admin's order to one node."""
-    return _build_object_preimage("order", sent, cluster_id)
+    return _build_object_bytes_to_sign("order", sent, cluster_id)
 
 
-def build_batch_preimage(proposals: list[Any], cluster_id: str) -> bytes:
+def build_batch_bytes_to_sign(proposals: list[Any], cluster_id: str) -> bytes:
     """Build the bytes that the single signature of a batch covers."""
-    return build_typed_preimage("batch", canonical.encode({"cluster_id": cluster_id, "proposals": proposals}))
+    return prefix_with_type_tag("batch", canonical.encode({"cluster_id": cluster_id, "proposals": proposals}))
 
 
-def vote_preimage(cluster_id: str, project: str, election: int, member_set_hash: str, vote: str) -> bytes:
+def build_vote_bytes_to_sign(cluster_id: str, project: str, election: int, member_set_hash: str, vote: str) -> bytes:
     """Build the bytes that are signed for an elector's vote. ``vote`` is ``approve``, ``eject:<role>`` or
     ``reelect``.
     """
@@ -61,15 +61,15 @@ def vote_preimage(cluster_id: str, project: str, election: int, member_set_hash:
         "member_set_hash": member_set_hash,
         "vote": vote,
     }
-    return build_typed_preimage("vote", canonical.encode(ballot))
+    return prefix_with_type_tag("vote", canonical.encode(ballot))
 
 
-def sign(key: Signer, data: bytes) -> str:
+def sign_to_base64url(key: Signer, data: bytes) -> str:
     """Sign ``data`` with Ed25519, and return the signature as unpadded base64url."""
     return base64.urlsafe_b64encode(key.sign(data)).rstrip(b"=").decode()
 
 
-def verify(public_key: bytes, data: bytes, signature: str) -> bool:
+def is_signature_valid(public_key: bytes, data: bytes, signature: str) -> bool:
     """Return whether ``signature`` is a valid Ed25519 signature of ``data`` by ``public_key``.
 
     The signature may be in base64url or base64, with or without padding.
@@ -84,10 +84,10 @@ def verify(public_key: bytes, data: bytes, signature: str) -> bool:
     return True
 
 
-def _build_object_preimage(kind: str, sent: Mapping[str, Any], cluster_id: str) -> bytes:
+def _build_object_bytes_to_sign(kind: str, sent: Mapping[str, Any], cluster_id: str) -> bytes:
     body = {name: value for name, value in sent.items() if name != "signature"}
     body["cluster_id"] = cluster_id
-    return build_typed_preimage(kind, canonical.encode(body))
+    return prefix_with_type_tag(kind, canonical.encode(body))
 
 
 def _decode_signature(signature: str) -> bytes | None:

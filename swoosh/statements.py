@@ -16,12 +16,12 @@ import unicodedata
 from collections.abc import Iterable
 
 from swoosh import canonical, principal, signing
-from swoosh.hashing import build_typed_preimage, digest, is_hex
+from swoosh.hashing import digest, is_hex, prefix_with_type_tag
 
 
 def build_submission_statement(project: str, task: str, commit: str) -> bytes:
     """Build the bytes that an agent signs when it submits a commit."""
-    return build_typed_preimage(
+    return prefix_with_type_tag(
         "task-submission", canonical.encode({"project": project, "task": task, "commit": commit})
     )
 
@@ -29,13 +29,13 @@ def build_submission_statement(project: str, task: str, commit: str) -> bytes:
 def verdict(project: str, task: str, commit: str, verdict: str, reason_hash: str) -> bytes:
     """Build the bytes that a reviewer signs to approve or reject a commit."""
     members = {"project": project, "task": task, "commit": commit, "verdict": verdict, "reason": reason_hash}
-    return build_typed_preimage("task-verdict", canonical.encode(members))
+    return prefix_with_type_tag("task-verdict", canonical.encode(members))
 
 
 def build_identity_statement(key: str, name: str, roles: Iterable[str], projects: Iterable[str]) -> bytes:
     """Build the bytes that an admin signs to certify the name, roles and projects of the principal ``key``."""
     members = {"key": key, "name": unicodedata.normalize("NFC", name), "roles": sorted(roles)}
-    return build_typed_preimage("identity", canonical.encode({**members, "projects": sorted(projects)}))
+    return prefix_with_type_tag("identity", canonical.encode({**members, "projects": sorted(projects)}))
 
 
 def hash_free_text(text: str) -> str:
@@ -43,14 +43,14 @@ def hash_free_text(text: str) -> str:
     return digest("text", unicodedata.normalize("NFC", text))
 
 
-def sign(key: signing.Signer, statement: bytes) -> str:
+def sign_statement_as_hex(key: signing.Signer, statement: bytes) -> str:
     """Sign a statement, and return the signature as 128 hex digits."""
     return key.sign(statement).hex()
 
 
-def verify(signer: str, statement: bytes, signature: str) -> bool:
+def is_statement_signed_by(signer: str, statement: bytes, signature: str) -> bool:
     """Return whether the principal ``signer`` has signed this statement."""
     key = principal.parse_public_key(signer)
     if key is None or not is_hex(signature, 2 * signing.SIGNATURE_BYTES):
         return False
-    return signing.verify(key, statement, base64.b64encode(bytes.fromhex(signature)).decode())
+    return signing.is_signature_valid(key, statement, base64.b64encode(bytes.fromhex(signature)).decode())

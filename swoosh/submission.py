@@ -101,8 +101,10 @@ def encode(submission: SlurpSubmissionRecord) -> bytes:
 
 
 def check(data: bytes | None, record: WalRecord, dr_id: str) -> None:
-    """Check that ``data``, the stored submission record or None, is consistent with the WAL ``record`` and its Decision
-    Record ``dr_id``. The submission's content can be checked only by replaying the log.
+    """Check that a stored submission record is consistent with the WAL ``record`` that it belongs to.
+
+    ``data`` is the stored submission record, or None if there is none. ``dr_id`` is the id of the WAL record's Decision
+    Record. The submission's content can be checked only by replaying the log.
 
     Raises:
         CorruptDataError: the submission record is missing or should not exist, its id does not match its content, or it
@@ -125,7 +127,10 @@ def check(data: bytes | None, record: WalRecord, dr_id: str) -> None:
 
 
 def format_submission_address(project: str, seq: int) -> str:
-    """Format the strict UCXL address of the submission that the project's record number ``seq`` accepted."""
+    """Format the UCXL address of a submission, in the strict grammar.
+
+    ``seq`` is the sequence number of the project's record that accepted the submission.
+    """
     return f"ucxl://swoosh:orchestrator@{decision.to_ucxl_component(project)}:submission/*~{seq}/submission.json"
 
 

@@ -72,7 +72,7 @@ def parse_json(text: str) -> Any:
         ValueError: it is not JSON, is nested too deeply, or has a duplicate field.
     """
     try:
-        return json.loads(text, object_pairs_hook=reject_duplicate_fields, parse_int=_parse_json_integer)
+        return json.loads(text, object_pairs_hook=build_dict_rejecting_duplicates, parse_int=_parse_json_integer)
     except json.JSONDecodeError as error:
         raise ValueError(describe_json_error(error)) from None
     except RecursionError:
@@ -86,7 +86,7 @@ def _parse_json_integer(text: str) -> int:
         raise ValueError(_TOO_LONG) from None
 
 
-def reject_duplicate_fields(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def build_dict_rejecting_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     """Build a dict from the fields of a JSON object. Raise ValueError if a field occurs twice."""
     found = dict(pairs)
     if len(found) != len(pairs):

@@ -32,12 +32,14 @@ class Board(Protocol):
 
     def setting(self, name: str) -> Any: ...
 
-    def fact(self, kind: str, subject: str) -> StoredFact | None: ...
+    def get_newest_fact(self, kind: str, subject: str) -> StoredFact | None: ...
 
 
 class TimeWindow(NamedTuple):
-    """Describes the current time window, and lists the classes of transitions (plan, work, review, reverb) that are
-    ``open`` in it now. ``why`` explains why the other classes are closed.
+    """Describes the current time window.
+
+    ``open`` lists the classes of transitions (plan, work, review, reverb) that are allowed now. ``why`` explains why
+    the other classes are not.
     """
 
     id: str
@@ -71,10 +73,10 @@ def find_current_window(board: Board, now_ms: int) -> TimeWindow | None:
 
 
 def verdict(window_class: str, named: str, active: str, board: Board, now_ms: int) -> Opening:
-    """Decide whether a transition of the class ``window_class`` may happen at ``now_ms``, given that its proposal names
-    the time window ``named``.
+    """Decide whether the time windows allow a transition of the class ``window_class`` at ``now_ms``.
 
-    ``active`` is the window in which the project last worked, and is empty if there was none.
+    ``named`` is the window that the proposal names. ``active`` is the window in which the project last worked, and is
+    empty if there was none.
     """
     if window_class == "reverb":
         if not active:
@@ -129,7 +131,7 @@ def beat_index(board: Board) -> int:
 
     Even an outdated beat is used, because beat indexes only increase.
     """
-    frame = board.fact("beat", BEAT_FACT_SUBJECT)
+    frame = board.get_newest_fact("beat", BEAT_FACT_SUBJECT)
     return 0 if frame is None else max(0, frame.body["beat_index"])
 
 
@@ -146,17 +148,20 @@ def age_limit_ms(board: Board, kind: str, now_ms: int) -> int:
 
 
 def compute_ms_until_tide_opens(schedule: dict[str, Any], window_class: str, now_ms: int) -> int | None:
-    """Return the milliseconds until the tidal ``schedule`` next opens the time window of ``window_class``, which
-    must be closed now. Return None if the schedule never opens it.
+    """Return the milliseconds until ``schedule`` next opens the time window of ``window_class``.
+
+    Return None if it never does.
+
+    ``schedule`` is a tidal schedule, which opens windows by the clock. Call this only while the window is closed.
     """
-    offset, period = _compute_tide_offset_ms(schedule, now_ms), schedule["period_ms"]
+    offset, period = _compute_ms_into_tide_period(schedule, now_ms), schedule["period_ms"]
     waits = [(span["from_ms"] - offset) % period for span in schedule["phases"] if span["class"] == window_class]
     return min(waits, default=None)
 
 
 def _get_fresh_beat_frame(board: Board, now_ms: int) -> StoredFact | None:
     """Return the newest BACKBEAT frame, or None if it is outdated or none was ever received."""
-    frame = board.fact("beat", BEAT_FACT_SUBJECT)
+    frame = board.get_newest_fact("beat", BEAT_FACT_SUBJECT)
     return (
         None
         if frame is None or now_ms >= _compute_frame_expiry_ms(frame, board.setting("beat_stale_after_beats"))
@@ -190,19 +195,20 @@ def _convert_beats_to_ms(beats: int, tempo_mbpm: int) -> int:
 def _build_tidal_window(schedule: dict[str, Any], now_ms: int) -> TimeWindow:
     number, offset = (
         (now_ms - schedule["origin_ms"]) // schedule["period_ms"],
-        _compute_tide_offset_ms(schedule, now_ms),
+        _compute_ms_into_tide_period(schedule, now_ms),
     )
     listed = {span["class"] for span in schedule["phases"] if span["from_ms"] <= offset < span["to_ms"]}
     return TimeWindow(f"tidal:{number}", tuple(sorted(listed)), f"{offset} of {schedule['period_ms']} ms into the tide")
 
 
-def _compute_tide_offset_ms(schedule: dict[str, Any], now_ms: int) -> int:
+def _compute_ms_into_tide_period(schedule: dict[str, Any], now_ms: int) -> int:
     return int((now_ms - schedule["origin_ms"]) % schedule["period_ms"])
 
 
 def _check_window_ended(active: str, window: TimeWindow, board: Board) -> Opening:
-    """Decide whether ``active``, the time window in which the project last worked, has ended, so that the phase REVERB
-    may proceed.
+    """Decide whether the time window ``active``, in which the project last worked, has ended.
+
+    The phase REVERB must wait for that.
 
     With BACKBEAT, the window has ended if there is a bar report on it, or if the newest frame belongs to another
     window. Only the newest bar report is needed, because an older report implies a frame of a later window. A tidal
@@ -210,7 +216,7 @@ def _check_window_ended(active: str, window: TimeWindow, board: Board) -> Openin
     """
     if board.setting("window_source") == "tidal" or window.id != active:
         return Opening(True, f"reverb of window {active} is open: {window.why}", window.facts)
-    report = board.fact("bar_report", BEAT_FACT_SUBJECT)
+    report = board.get_newest_fact("bar_report", BEAT_FACT_SUBJECT)
     if report is not None and report.body["window_id"] == active:
         return Opening(True, f"window {active} has its bar report", (*window.facts, report.digest))
     why = f"window {active} has not ended yet; wait for its bar report or for the next window"
@@ -218,7 +224,9 @@ def _check_window_ended(active: str, window: TimeWindow, board: Board) -> Openin
 
 
 def _describe_next_opening(window_class: str, window: TimeWindow, board: Board, now_ms: int) -> str:
-    """Return the end of a refusal's sentence that says when the closed time window of ``window_class`` opens next.
+    """Describe when the closed time window of ``window_class`` opens next.
+
+    The text completes the sentence of a refusal.
 
     Only a tidal schedule can predict that, so with BACKBEAT the text describes the current beat instead.
     """

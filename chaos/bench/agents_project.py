@@ -17,9 +17,9 @@ from typing import Any
 
 from chaos.bench import load
 from chaos.live.tools import git
-from cluster.agents.git.branches import task_branch
+from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.git.command import AGENT_EMAIL_SUFFIX
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.plans.sync_steps import build_sync_steps
 from cluster.chaos.programs import BackgroundProgram, ExpectationFailed, find_free_port
@@ -120,8 +120,8 @@ class Project:
     @asynccontextmanager
     async def board(self, agent: str | None = None) -> AsyncIterator[Board]:
         """The board, with the key of the user or of a new agent."""
-        home = await find_home(self.top)
-        member, key = home.membership(), home.key()
+        home = await find_repository_home(self.top)
+        member, key = home.read_membership(), home.load_signing_key()
         if agent:
             async with member.open_client(key) as admin:
                 key, _ = await home.register_agent(agent, admin, member.project)
@@ -138,7 +138,7 @@ class Project:
         """Add tasks and hand in their work, without running an agent. Each task adds one file: {task: file}."""
         await self.add([task(name) for name in files])
         commits = (
-            f"commit refs/heads/{task_branch(name)}\nmark :{mark}\n"
+            f"commit refs/heads/{format_task_branch_name(name)}\nmark :{mark}\n"
             f"committer {agent} <{agent}{AGENT_EMAIL_SUFFIX}> now\n"
             f"data <<END\nWrite {name}\nEND\nfrom refs/heads/main\n"
             f"M 644 inline {file}\ndata <<END\n{name}\nEND\n\nget-mark :{mark}\n"
@@ -148,7 +148,7 @@ class Project:
         async with self.board(agent) as board:
             for name, commit in zip(files, made.decode().split(), strict=True):
                 self._require(await board.claim(name, agent=agent, seconds=PATIENCE_SECONDS))
-                self._require(await board.done(name, commit=commit, branch=task_branch(name)))
+                self._require(await board.done(name, commit=commit, branch=format_task_branch_name(name)))
 
     def _require(self, outcome: Outcome) -> None:
         if not isinstance(outcome, Accepted):

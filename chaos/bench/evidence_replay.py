@@ -15,17 +15,17 @@ from tempfile import TemporaryDirectory
 import click
 
 from cluster.agents.evidence.checker import GitEvidenceChecker
-from cluster.agents.evidence.examiner import ExaminationFailure, ExaminedWork, SubmissionExaminer
-from cluster.agents.evidence.policy.conclusions import EvidenceMode, build_evidence
+from cluster.agents.evidence.examiner import ExaminedWork, FailureCausedByWork, SubmissionExaminer
+from cluster.agents.evidence.policy.conclusions import EvidenceMode, build_submission_evidence
 from cluster.agents.evidence.policy.diff import ClassifiedDiff
-from cluster.agents.git.command import git
-from cluster.agents.home import find_home
+from cluster.agents.git.command import run_git_in_folder
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.submissions.findings import SubmissionEvidence, format_finding
-from cluster.agents.policy.submissions.gate_rules import GateContext
+from cluster.agents.policy.submissions.gate_rules import GateProjectFacts
 from cluster.agents.workspace.factory import WorkspaceFactory
-from cluster.agents.workspace.gate_facts import GateInspector
+from cluster.agents.workspace.gate_facts import SubmissionGateInspector
 from cluster.runtime.clock import SystemClock
 from swoosh.state import BoardTask, TaskRules
 
@@ -37,24 +37,34 @@ class Replay:
         self._home, self._rules = workspaces.home, rules
         self._examiner = SubmissionExaminer(GitEvidenceChecker(workspaces, CHECK_SECONDS), EvidenceMode.ON)
 
-    async def examine(self, base: str, commit: str) -> SubmissionEvidence | ExaminationFailure:
+    async def examine(self, base: str, commit: str) -> SubmissionEvidence | FailureCausedByWork:
         """What would be recorded with this change, or why it would go back."""
-        inspection = await GateInspector(self._home, SystemClock(), base, GateContext()).inspect_tree(commit)
+        inspection = await SubmissionGateInspector(self._home, SystemClock(), base, GateProjectFacts()).inspect_tree(
+            commit
+        )
         diff = ClassifiedDiff(inspection.changes, self._rules)
-        results = await self._examiner.examine(ExaminedWork(base, commit, diff, self._rules))
-        return results if isinstance(results, ExaminationFailure) else build_evidence(BoardTask(commit), diff, results)
+        results = await self._examiner.run_pre_review_tests(ExaminedWork(base, commit, diff, self._rules))
+        return (
+            results
+            if isinstance(results, FailureCausedByWork)
+            else build_submission_evidence(BoardTask(commit), diff, results)
+        )
 
 
 async def _replay(clone: Path, rules: TaskRules, commits: int, root: Path) -> None:
-    replay = Replay(WorkspaceFactory(await find_home(clone), SystemClock(), SandboxMode.PROTECT, root=root), rules)
-    history = await git(clone, "log", "--first-parent", "--reverse", f"-{commits}", "--format=%H %P%x09%s")
+    replay = Replay(
+        WorkspaceFactory(await find_repository_home(clone), SystemClock(), SandboxMode.PROTECT, root=root), rules
+    )
+    history = await run_git_in_folder(
+        clone, "log", "--first-parent", "--reverse", f"-{commits}", "--format=%H %P%x09%s"
+    )
     counts = Counter[str]()
     for line in history.splitlines():
         ids, _, subject = line.partition("\t")
         commit, base = ids.split()[:2]
         print(commit[:10], subject, flush=True)
         result = await replay.examine(base, commit)
-        if isinstance(result, ExaminationFailure):
+        if isinstance(result, FailureCausedByWork):
             print("    goes back:", result.reason.splitlines()[0])
             counts["went back"] += 1
             continue

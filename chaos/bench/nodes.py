@@ -49,13 +49,13 @@ class Nodes(Requests):
         trusts_proxy: bool = False,
         sections: str = "",
     ) -> None:
-        self._cluster = cluster = LiveCluster.create(directory, "--windows", "always_open")
+        self._cluster = cluster = LiveCluster.create_on_free_ports(directory, "--windows", "always_open")
         cluster.apart = apart
         if read_token:
-            cluster.write_sealed_file("read-tokens.age", read_token)
+            cluster.write_encrypted_file_to_nodes("read-tokens.age", read_token)
             self._configure_http('read_tokens = "read-tokens.age"')
         if whoosh_token:
-            cluster.write_sealed_file("whoosh-tokens.age", f"bench service,agent {whoosh_token}")
+            cluster.write_encrypted_file_to_nodes("whoosh-tokens.age", f"bench service,agent {whoosh_token}")
             cluster.append_config_section('[whoosh]\ntokens = "whoosh-tokens.age"\nrate_per_minute = 0')
         if trusts_proxy:
             self._configure_http(f'trusted_proxies = ["{LOOPBACK}"]')

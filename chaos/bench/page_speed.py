@@ -23,9 +23,9 @@ from chaos.demo.screenshots import HEIGHT, WIDTH
 from chaos.live.browser import launch
 from chaos.live.tools import git, require
 from chaos.output import append
-from cluster.agents.git.branches import task_branch
+from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.git.command import AGENT_EMAIL_SUFFIX
-from cluster.agents.home import Home, find_home
+from cluster.agents.home import RepositoryHome, find_repository_home
 from cluster.agents.page.address import build_page_url, load_or_create_token, read_stored_port
 from cluster.agents.transcripts import files
 from cluster.chaos.faults import ProgressPrinter
@@ -89,7 +89,7 @@ class Drawn:
 class Site:
     """A project with its `swoosh up`, and a browser to look at its page. ``board`` signs as an agent."""
 
-    def __init__(self, project: Project, home: Home, board: Board, browser: Browser) -> None:
+    def __init__(self, project: Project, home: RepositoryHome, board: Board, browser: Browser) -> None:
         self._project, self._home, self._board, self._browser = project, home, board, browser
 
     async def fill(self, size: Size, rounds: int) -> None:
@@ -109,7 +109,7 @@ class Site:
                 )
 
     async def _submit(self, name: str, contents: Mapping[str, str]) -> None:
-        branch = task_branch(name)
+        branch = format_task_branch_name(name)
         committer = f"{AUTHOR} <{AUTHOR}{AGENT_EMAIL_SUFFIX}>"
         head = f"commit refs/heads/{branch}\ncommitter {committer} now\ndata 0\nfrom refs/heads/main\n"
         added = "".join(f"M 644 inline {path}\ndata <<END\n{text}END\n" for path, text in contents.items())
@@ -185,7 +185,7 @@ def _write_transcript(output: Path, size: int) -> None:
     pair = b"".join(msgspec.json.encode(entry) + b"\n" for entry in entries)
     output.parent.mkdir(exist_ok=True)
     output.touch()
-    files.get_entries_path(output).write_bytes(
+    files.get_entries_file_path(output).write_bytes(
         pair * (size // len(pair) + 1) + b'{"kind":"message","text":"The end."}\n'
     )
 
@@ -195,7 +195,7 @@ async def _site(folder: Path, size: Size, rounds: int, browser: Browser) -> Asyn
     with Project(folder) as project:
         project.up("", 1)
         async with project.board(AUTHOR) as board:
-            site = Site(project, await find_home(project.top), board, browser)
+            site = Site(project, await find_repository_home(project.top), board, browser)
             await site.fill(size, rounds)
             yield site
 

@@ -42,7 +42,7 @@ class RequestForm:
     read_query: str = ""
 
     @classmethod
-    def of_sdk(cls, *, token: str = "", wait: str = retry.format_prefer_wait(Policy().attempt)) -> RequestForm:
+    def of_sdk(cls, *, token: str = "", wait: str = retry.format_prefer_wait_header(Policy().attempt)) -> RequestForm:
         """What the SDK sends with this read token. ``wait`` is the value of `Prefer`."""
         start = f"{bearer(token) if token else ''}Accept: application/json\r\nPrefer: {wait}"
         return cls(

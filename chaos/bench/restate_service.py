@@ -52,7 +52,7 @@ async def transitions(context: restate.Context, proposals: list[dict[str, Any]])
 
 def judged(state: dict[str, Any], signed: dict[str, Any]) -> dict[str, Any] | str:
     """What a proposal changes in the state, or the code of its refusal."""
-    if not signing.verify(PUBLIC_KEY, signing.proposal_preimage(signed, CLUSTER), signed["signature"]):
+    if not signing.is_signature_valid(PUBLIC_KEY, signing.proposal_preimage(signed, CLUSTER), signed["signature"]):
         return "INVALID_SIGNATURE"
     if signed["current_state_hash"] not in (GENESIS_STATE_HASH, state["head"]):
         return "STALE_STATE"

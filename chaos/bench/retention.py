@@ -141,7 +141,7 @@ def contents_of(kv: KeyValue) -> Contents:
         records, kept = records + project.seq, kept + project.seq + 1 - store.read_first_stored_seq(name)
         if isinstance(project.regions, ProjectRegions):
             removed = (task for task, found in project.regions.tasks.entries.items() if found.removed)
-            keys = (layout.join_key(name, "tasks", "entries", task) for task in removed)
+            keys = (layout.join_key_parts(name, "tasks", "entries", task) for task in removed)
             of_removed_tasks += [len(key) + len(kv.get(ColumnFamily.PROJECT, key) or b"") for key in keys]
 
     def size(*families: ColumnFamily) -> int:

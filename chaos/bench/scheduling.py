@@ -76,7 +76,7 @@ def _begin(by_addition: bool) -> None:
         return {name: task_order.TaskRank(place, PRIORITY_NORMAL, 1) for place, name in enumerate(unfinished)}
 
     if by_addition:
-        wrap(task_order, "rank_tasks", lambda _: as_added)
+        wrap(task_order, "compute_start_order_ranks", lambda _: as_added)
 
 
 def _figures(plans: Sequence[Plan], *, by_addition: bool = False) -> list[Mapping[str, int]]:

@@ -16,7 +16,7 @@ from chaos.bench.load import Unavailable
 from chaos.bench.peer import Project
 from swoosh import hlc, statements
 from swoosh.client import Key
-from swoosh.hashing import GENESIS_STATE_HASH, digest_bytes
+from swoosh.hashing import GENESIS_STATE_HASH, compute_raw_sha256
 from swoosh.outcome import Code
 from swoosh.proposal import inputs_hash
 
@@ -106,7 +106,7 @@ class Steps(ABC):
 
 def task_steps(key: Key, project: str, task: str, agent: str) -> list[tuple[str, dict[str, Any]]]:
     """The transitions of one task, with the inputs that the SDK's `Board` gives them."""
-    commit = digest_bytes(task.encode()).hex()
+    commit = compute_raw_sha256(task.encode()).hex()
     work = {"task": task, "commit": commit}
     submission = key.sign_statement(statements.build_submission_statement(project, task, commit))
     verdict = key.sign_statement(statements.verdict(project, task, commit, "approve", statements.hash_free_text("")))

@@ -22,7 +22,7 @@ from pathlib import Path
 import msgspec
 
 from chaos.live.tools import git
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.ecosystems.javascript import NPM
 from cluster.chaos.programs import SWOOSH_COMMAND, BackgroundProgram, ExpectationFailed, find_free_port
@@ -128,9 +128,9 @@ async def _board(top: Path) -> AsyncIterator[Board]:
         up = _start(top, "up", "--port", find_free_port())
         running.callback(up.stop)
         up.wait_for_log_pattern("Ctrl-C")
-        home = await find_home(top)
-        member = home.membership()
-        async with member.open_client(home.key()) as client:
+        home = await find_repository_home(top)
+        member = home.read_membership()
+        async with member.open_client(home.load_signing_key()) as client:
             yield Board(client, member.project)
 
 

@@ -17,7 +17,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.programs import SWOOSH_COMMAND, BackgroundProgram, ExpectationFailed, find_free_ports
 from cluster.chaos.result import RunVerdict
@@ -120,11 +120,11 @@ async def play(book: Book, say: Callable[[str], None], *, shown: bool = False) -
     port = str(find_free_ports(3)[0])
     rules = ("--check", "make test", "--tries", str(TRIES))
     book.type("up", "--nodes", "3", "--port", port, "--tasks", "PLAN.md", *rules, shown=shown)
-    home = await find_home(book.top)
+    home = await find_repository_home(book.top)
     while not home.cluster_file.exists():
         await asyncio.sleep(0.1)
-    nodes, joined = LiveCluster(home.folder / "cluster"), home.membership()
-    async with Client(joined.endpoints, key=home.key()) as client:
+    nodes, joined = LiveCluster(home.folder / "cluster"), home.read_membership()
+    async with Client(joined.endpoints, key=home.load_signing_key()) as client:
         board = Board(client, joined.project)
 
         async def until(what: str, found: Callable[[BoardSnapshot], T | None]) -> T:
@@ -167,7 +167,7 @@ def _held_by(agent: str, seen: BoardSnapshot) -> str | None:
 
 
 async def _leader(nodes: LiveCluster) -> str | None:
-    reports = (await nodes.survey()).reports.values()
+    reports = (await nodes.fetch_all_status_reports()).reports.values()
     return next((report["consensus"]["leader"] for report in reports if report["consensus"]["leader"]), None)
 
 

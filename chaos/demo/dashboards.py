@@ -21,7 +21,9 @@ async def conduct(folder: Path) -> None:
     """
     require("prometheus")
     with ExitStack() as stack:
-        cluster = stack.enter_context(closing(LiveCluster.create(folder / "cluster", "--windows", "always_open")))
+        cluster = stack.enter_context(
+            closing(LiveCluster.create_on_free_ports(folder / "cluster", "--windows", "always_open"))
+        )
         cluster.start(environment={"SWOOSH_PROJECTS_PER_SIGNER": "0"})
         await cluster.wait_until_ready()
         prometheus = stack.enter_context(closing(Prometheus(folder, cluster.endpoints)))

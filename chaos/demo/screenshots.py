@@ -14,7 +14,7 @@ from playwright.async_api import Page, async_playwright
 
 from chaos.live.browser import launch
 from chaos.live.tools import require
-from cluster.agents.home import Home, find_home
+from cluster.agents.home import RepositoryHome, find_repository_home
 from cluster.agents.page.address import build_page_url, load_or_create_token, read_stored_port
 from cluster.chaos.programs import SWOOSH_COMMAND, BackgroundProgram, ExpectationFailed, find_free_ports
 from cluster.chaos.result import RunVerdict
@@ -32,7 +32,7 @@ HELD_TASK = "expiring-links"
 class Camera:
     """A tab on the page of the sample. Its pictures go into ``target``."""
 
-    def __init__(self, home: Home, page: Page, target: Path) -> None:
+    def __init__(self, home: RepositoryHome, page: Page, target: Path) -> None:
         self._home, self.page, self._target = home, page, target
 
     async def visit(self, route: str, shown: str) -> None:
@@ -94,7 +94,12 @@ async def conduct(target: Path, folder: Path) -> RunVerdict:
     options = ("--nodes", 3, "--port", find_free_ports(3)[0], "--protect", "migrations")
     variables = {"XDG_CACHE_HOME": str(folder / "cache")}
     up = BackgroundProgram(
-        folder / "up.log", *SWOOSH_COMMAND, "up", *repository.build_up_arguments(top), *options, variables=variables
+        folder / "up.log",
+        *SWOOSH_COMMAND,
+        "up",
+        *repository.build_swoosh_up_arguments(top),
+        *options,
+        variables=variables,
     )
     async with async_playwright() as playwright:
         browser = await launch(playwright)
@@ -102,9 +107,9 @@ async def conduct(target: Path, folder: Path) -> RunVerdict:
         up.start()
         try:
             await asyncio.to_thread(up.wait_for_log_pattern, "Ctrl-C stops", PATIENCE_SECONDS)
-            home = await find_home(top)
-            async with home.membership().open_client(home.key()) as client:
-                await _take_all(Board(client, home.membership().project), Camera(home, page, target))
+            home = await find_repository_home(top)
+            async with home.read_membership().open_client(home.load_signing_key()) as client:
+                await _take_all(Board(client, home.read_membership().project), Camera(home, page, target))
         finally:
             up.stop()
         await browser.close()

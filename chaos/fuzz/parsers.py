@@ -29,7 +29,7 @@ from cluster.agents.policy.plans.model import PlanError
 from cluster.agents.policy.plans.validation import validate_plans
 from cluster.agents.receipts.audit import AuditedHistory, AuditRequirements, audit_history
 from cluster.agents.receipts.format import TRAILER, VERSION, RawCommit, parse_commit, parse_receipt
-from cluster.agents.receipts.text import format_audit
+from cluster.agents.receipts.text import format_audit_report
 from cluster.agents.receipts.trust import parse_trusted_keys
 from cluster.integrity.stored import decode_json_object
 from cluster.providers import hmmm_votes, lenient
@@ -37,12 +37,17 @@ from cluster.raft import wire
 from cluster.raft.journal import verify_journal_row
 from cluster.runtime import exits
 from cluster.security import bearer_tokens
-from cluster.security.bearer_tokens import BearerAccessConfig, JwtProvider, build_shared_secret_key
+from cluster.security.bearer_tokens import BearerAccessConfig, JwtProvider, build_jwt_key_from_shared_secret
 from cluster.security.certificates import get_latest_expiry
 from cluster.security.secret_files import SecretError
 from cluster.storage import backup, history
 from cluster.storage.kv import ColumnFamily
-from cluster.storage.snapshot_install import OFFER_FILE_NAME, READY_MARKER_FILE_NAME, DiskSnapshotInbox, ReadyMarker
+from cluster.storage.snapshot_install import (
+    OFFER_FILE_NAME,
+    READY_MARKER_FILE_NAME,
+    DiskSnapshotInbox,
+    InstallReadyMarker,
+)
 from swoosh import canonical, entry, facts, genesis, hlc, principal, proposal, snapshot, wal
 from swoosh.chart import load_chart
 from swoosh.errors import SwooshError
@@ -123,15 +128,17 @@ def _records() -> list[bytes]:
 def _head_of_backup(data: bytes) -> object:
     member = tarfile.TarInfo(backup.CONTENTS_FILE_NAME)
     member.size = len(data)
-    return _zipped(_file(backup.read_backup_contents))(member.tobuf() + data + bytes(3 * tarfile.BLOCKSIZE))
+    return _zipped(_file(backup.read_backup_table_of_contents))(member.tobuf() + data + bytes(3 * tarfile.BLOCKSIZE))
 
 
 def _state_of_history(path: Path) -> object:
-    return history.read_part_state(history.HistoryPart(path.parent, history.LogMark(0, 0), ()), frozenset({"atlas"}))
+    return history.read_part_initial_state(
+        history.HistoryPart(path.parent, history.LogMark(0, 0), ()), frozenset({"atlas"})
+    )
 
 
 def _states_of_history() -> list[bytes]:
-    opening = history.StateHeader(_solo().machine.position, (b"{}",))
+    opening = history.StateFileHeader(_solo().machine.position, (b"{}",))
     return [
         b"".join(
             map(history.encode_frame, (history.HISTORY_FORMAT_VERSION, opening, "atlas", [(("atlas", "tasks"), b"{}")]))
@@ -158,7 +165,7 @@ def _hellos() -> list[bytes]:
         ("cluster_id", "genesis_hash", "member_set_hash", "node", "chart_hash", "reducer_version"), "x"
     )
     counts = dict.fromkeys(("config_epoch", "boots", "barrier_seq", "term", "last_index", "last_term"), 1)
-    hello = wire.Hello(**names, **counts, incarnation="ab", rejoining=False, seen={"x": ("ab", 1)})  # type: ignore[arg-type]
+    hello = wire.PeerHello(**names, **counts, incarnation="ab", rejoining=False, seen={"x": ("ab", 1)})  # type: ignore[arg-type]
     return [wire.encode_hello(hello)[4:]]
 
 
@@ -186,7 +193,7 @@ def _votes() -> list[bytes]:
 
 def _identify(token: str) -> object:
     access = BearerAccessConfig(
-        provider=JwtProvider(keys=(build_shared_secret_key("a secret that two share, long enough"),))
+        provider=JwtProvider(keys=(build_jwt_key_from_shared_secret("a secret that two share, long enough"),))
     )
     return bearer_tokens.identify_caller(access, token, 1_800_000_000)
 
@@ -201,7 +208,7 @@ def _configuration() -> list[bytes]:
 
 
 def _event(forge: WebhookReader, data: bytes) -> object:
-    return forge.read_event(LenientJson(lenient.parse_json_object(data)))
+    return forge.parse_issue_event(LenientJson(lenient.parse_json_object(data)))
 
 
 def _audited(commit: RawCommit) -> object:
@@ -210,7 +217,7 @@ def _audited(commit: RawCommit) -> object:
         {receipts.KEYS["admin"].principal: None},
         AuditRequirements(True, 1),
     )
-    return list(format_audit(found, all_others=False)), msgspec.json.encode(found)
+    return list(format_audit_report(found, all_others=False)), msgspec.json.encode(found)
 
 
 def _merge_commits() -> list[bytes]:
@@ -239,11 +246,15 @@ PARSERS = {
     "genesis": Parser(genesis.decode_genesis, lambda: [genesis.encode(_solo().genesis)]),
     "offer of a snapshot": Parser(
         _file(lambda path: _place(path.parents[1]).read_current_offer(), f"incoming/{OFFER_FILE_NAME}"),
-        lambda: [msgspec.json.encode(backup.read_backup_contents(BACKUP).offer)],
+        lambda: [msgspec.json.encode(backup.read_backup_table_of_contents(BACKUP).offer)],
     ),
     "note of a received snapshot": Parser(
         _file(lambda path: _place(path.parent).read_ready_manifest(), READY_MARKER_FILE_NAME),
-        lambda: [msgspec.json.encode(ReadyMarker(backup.read_backup_contents(BACKUP).offer.manifest, "store-1"))],
+        lambda: [
+            msgspec.json.encode(
+                InstallReadyMarker(backup.read_backup_table_of_contents(BACKUP).offer.manifest, "store-1")
+            )
+        ],
     ),
     "record": Parser(wal.decode_wal_record, _records),
     "stored object": Parser(decode_json_object, _records),
@@ -252,7 +263,9 @@ PARSERS = {
     "archive in a backup": Parser(
         _zipped(_file(backup.verify_backup)), lambda: [gzip.decompress(BACKUP.read_bytes())[: 12 * tarfile.BLOCKSIZE]]
     ),
-    "head of a backup": Parser(_head_of_backup, lambda: [msgspec.json.encode(backup.read_backup_contents(BACKUP))]),
+    "head of a backup": Parser(
+        _head_of_backup, lambda: [msgspec.json.encode(backup.read_backup_table_of_contents(BACKUP))]
+    ),
     "JSON of a request": Parser(canonical.parse, _proposals),
     "proposal": Parser(
         lambda data: proposal.normalize_proposal(proposal.decode_proposal(data)), _proposals, OF_THE_REDUCER
@@ -273,7 +286,7 @@ PARSERS = {
         (SwooshError, SecretError, config.Misconfigured, ValueError),
     ),
     "keys of an identity provider": Parser(
-        bearer_tokens.parse_key_set,
+        bearer_tokens.parse_json_web_key_set,
         lambda: [b'{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}'],
         (SwooshError, ValueError),
     ),

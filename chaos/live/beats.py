@@ -117,7 +117,7 @@ async def conduct(beats: int, score: BackbeatSimulationSettings, directory: Path
                 if fault is not None:
                     await nemesis.run_step_once(fault)
                     await project.follow()
-            await nemesis.cluster.wait_for_agreement()
+            await nemesis.cluster.wait_for_equal_states()
             return await _result(project, score)
         finally:
             await project.close()

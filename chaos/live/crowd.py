@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from chaos.live.ballot import certificate
-from cluster.chaos.checker.history import Attempt, ProposalVerdict, Read
+from cluster.chaos.checker.history import Attempt, ProposalResponseKind, Read
 from cluster.chaos.checker.recording import HistoryJournal
 from cluster.chaos.live_cluster import LiveCluster
 from swoosh import canonical, hlc, quorum
@@ -315,18 +315,18 @@ class Crowd:
                 reply = await self._request("POST", node, sending.path, sending.body)
                 verdicts = self._heard(sending, node, start, reply)
             except RequestNotSent:
-                verdicts = [ProposalVerdict.NOT_ADMITTED]
+                verdicts = [ProposalResponseKind.NOT_ADMITTED]
             except ResponseLost:
-                verdicts = [ProposalVerdict.UNKNOWN] * len(sending.proposals)
+                verdicts = [ProposalResponseKind.UNKNOWN] * len(sending.proposals)
                 self._note(sending, node, start, verdicts, [{}] * len(verdicts))
-            if not {ProposalVerdict.NOT_ADMITTED, ProposalVerdict.UNKNOWN} & set(verdicts):
+            if not {ProposalResponseKind.NOT_ADMITTED, ProposalResponseKind.UNKNOWN} & set(verdicts):
                 return
-            if ProposalVerdict.UNKNOWN in verdicts and chance.random() < DOUBT_SHARE:
+            if ProposalResponseKind.UNKNOWN in verdicts and chance.random() < DOUBT_SHARE:
                 return
             await asyncio.sleep(pause * (0.5 + chance.random()))
             pause = min(2 * pause, 0.5)
 
-    def _heard(self, sending: Sending, node: str, start: float, reply: HttpReply) -> list[ProposalVerdict]:
+    def _heard(self, sending: Sending, node: str, start: float, reply: HttpReply) -> list[ProposalResponseKind]:
         document = retry.parse_error_body(reply)
         answers = document.get("outcomes") if sending.path == "/transitions" else [document | {"status": reply.status}]
         if answers is None:
@@ -338,7 +338,12 @@ class Crowd:
         return verdicts
 
     def _note(
-        self, sending: Sending, node: str, start: float, verdicts: list[ProposalVerdict], answers: list[dict[str, Any]]
+        self,
+        sending: Sending,
+        node: str,
+        start: float,
+        verdicts: list[ProposalResponseKind],
+        answers: list[dict[str, Any]],
     ) -> None:
         end = time.monotonic()
         for proposal, verdict, answer in zip(sending.proposals, verdicts, answers, strict=True):
@@ -355,16 +360,20 @@ class Crowd:
                 state_pre_hash=answer.get("state_pre_hash", ""),
                 state_post_hash=answer.get("state_post_hash", ""),
                 seq=answer.get("seq", 0),
-                head="" if verdict is ProposalVerdict.ACCEPTED else answer.get("state_hash", ""),
+                head="" if verdict is ProposalResponseKind.ACCEPTED else answer.get("state_hash", ""),
             )
-            self._journal.add(attempt)
+            self._journal.record_event(attempt)
 
-    def _learn(self, picture: Picture, verdict: ProposalVerdict, answer: dict[str, Any]) -> None:
+    def _learn(self, picture: Picture, verdict: ProposalResponseKind, answer: dict[str, Any]) -> None:
         """Note the new HEAD after a transition from the known one. After most answers, the state must be read again."""
-        if verdict is ProposalVerdict.REFUSED and answer.get("state_hash") == picture.head:
+        if verdict is ProposalResponseKind.REFUSED and answer.get("state_hash") == picture.head:
             return
         picture.regions = None
-        if verdict is ProposalVerdict.ACCEPTED and not answer["duplicate"] and answer["state_pre_hash"] == picture.head:
+        if (
+            verdict is ProposalResponseKind.ACCEPTED
+            and not answer["duplicate"]
+            and answer["state_pre_hash"] == picture.head
+        ):
             picture.head, picture.hlc = answer["state_post_hash"], HLC.parse(answer["hlc"])
             picture.known_heads.append(picture.head)
 
@@ -379,9 +388,9 @@ class Crowd:
         document = retry.parse_error_body(reply)
         picture = self._pictures[project]
         if reply.status == 404:
-            self._journal.add(Read(project, node, start, time.monotonic(), EMPTY_PROJECT_STATE_HASH))
+            self._journal.record_event(Read(project, node, start, time.monotonic(), EMPTY_PROJECT_STATE_HASH))
         elif reply.status == 200:
-            self._journal.add(Read(project, node, start, time.monotonic(), document["state_hash"]))
+            self._journal.record_event(Read(project, node, start, time.monotonic(), document["state_hash"]))
             picture.head, picture.regions = document["state_hash"], document["projection"]
             picture.hlc = HLC.parse(document["hlc_last"])
             picture.known_heads.append(picture.head)
@@ -438,14 +447,14 @@ _SHARES: dict[Callable[[Crowd, str, str, random.Random], Sending], int] = {
 _KINDS, _WEIGHTS = list(_SHARES), list(_SHARES.values())
 
 
-def _verdict(answer: Mapping[str, Any]) -> ProposalVerdict:
+def _verdict(answer: Mapping[str, Any]) -> ProposalResponseKind:
     """The verdict in an answer. As in swoosh/client/retry.py, "not admitted" only counts if a node says so."""
     status = answer["status"]
     if status < 300:
-        return ProposalVerdict.ACCEPTED
+        return ProposalResponseKind.ACCEPTED
     if status in (408, 429) or (status == 503 and answer.get("admitted") is False):
-        return ProposalVerdict.NOT_ADMITTED
-    return ProposalVerdict.UNKNOWN if status >= 500 else ProposalVerdict.REFUSED
+        return ProposalResponseKind.NOT_ADMITTED
+    return ProposalResponseKind.UNKNOWN if status >= 500 else ProposalResponseKind.REFUSED
 
 
 def _now_ms() -> int:

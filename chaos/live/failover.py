@@ -54,12 +54,12 @@ async def tried(cluster: LiveCluster, crowd: Crowd, fault: str, times: int) -> R
     nemesis, done = Nemesis(cluster), asyncio.Event()
     working = asyncio.create_task(crowd.run(done))
     try:
-        await nemesis.run([msgspec.structs.replace(FAULTS[fault], times=times)])
+        await nemesis.run_steps([msgspec.structs.replace(FAULTS[fault], times=times)])
         await asyncio.sleep(CALM_SECONDS)
     finally:
         done.set()
         await working
-    await cluster.wait_for_agreement()
+    await cluster.wait_for_equal_states()
     calls = crowd.calls
     on_record = await legacy.applied(cluster.endpoints[0], calls)
     return Result(
@@ -94,7 +94,7 @@ async def conduct(fault: str, times: int, directory: Path) -> Result:
         Unfit: haproxy is not installed.
     """
     require("haproxy")
-    cluster = LiveCluster.create(directory / "cluster", "--windows", "always_open", "--insecure-signers")
+    cluster = LiveCluster.create_on_free_ports(directory / "cluster", "--windows", "always_open", "--insecure-signers")
     balancer = Haproxy.of_nodes(directory, cluster.endpoints)
     try:
         cluster.start()

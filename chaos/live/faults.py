@@ -20,7 +20,7 @@ from cluster.chaos.faults import InjectedFault
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, Plan, StoreFileKind
 from cluster.chaos.programs import UnsupportedOnMachine
-from cluster.cli.inspect import STATUS_TIMEOUT_SECONDS, ClusterHealth, fetch_member_reports, survey_endpoints
+from cluster.cli.inspect import STATUS_TIMEOUT_SECONDS, ClusterHealth, fetch_health_of_endpoints, fetch_member_reports
 from cluster.runtime.exits import ExitCode
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "reference" / "faults.md"
@@ -119,10 +119,10 @@ async def shown(cluster: LiveCluster, fault: InjectedFault, names: str = "") -> 
     """What another node says about the fault, once that contains ``names``; None before."""
     asked = [cluster.nodes[witness(cluster, fault)]]
     found, (members, _) = await asyncio.gather(
-        survey_endpoints(asked, STATUS_TIMEOUT_SECONDS), fetch_member_reports(asked, STATUS_TIMEOUT_SECONDS)
+        fetch_health_of_endpoints(asked, STATUS_TIMEOUT_SECONDS), fetch_member_reports(asked, STATUS_TIMEOUT_SECONDS)
     )
     if (
-        found.verdict is ClusterHealth.NO_LEADER
+        found.overall_health is ClusterHealth.NO_LEADER
         and len(fault.nodes) > 1
         and not set(fault.nodes) & set(cluster.running)
     ):
@@ -137,7 +137,7 @@ async def shown(cluster: LiveCluster, fault: InjectedFault, names: str = "") -> 
 
 async def is_well(cluster: LiveCluster, fault: InjectedFault) -> bool:
     """True once every node is healthy, and the other one says so."""
-    is_healthy = (await cluster.survey()).verdict is ClusterHealth.HEALTHY
+    is_healthy = (await cluster.fetch_all_status_reports()).overall_health is ClusterHealth.HEALTHY
     return is_healthy and await shown(cluster, fault) is None
 
 
@@ -148,14 +148,14 @@ async def measured(nemesis: Nemesis, row: Row) -> str:
         UnsupportedOnMachine: this machine cannot do that.
     """
     cluster = nemesis.cluster
-    fault = await nemesis.cause(row.step)
+    fault = await nemesis.begin_fault(row.step)
     said = await cluster.wait_for(row.name, lambda: shown(cluster, fault, row.names))
     after = time.monotonic() - fault.start
     if fault.wrong:
         said = f"{said}; {fault.wrong}"
     ending = "".join(f"; it exits with {int(ExitCode[code])}" for code in fault.exits.values())
     began = time.monotonic()
-    await nemesis.end(fault)
+    await nemesis.end_fault(fault)
     await cluster.wait_for("all to be well", lambda: is_well(cluster, fault))
     healed = time.monotonic() - began
     place = f"[steps](../troubleshooting.md#{row.help})"

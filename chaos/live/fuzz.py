@@ -52,7 +52,7 @@ class Result(msgspec.Struct, frozen=True):
 
 async def conduct(each: int, seed: int, directory: Path) -> Result:
     """Send every operation ``each`` generated requests on every node, and those at the boundaries of its schema."""
-    cluster = LiveCluster.create(directory / "cluster", "--insecure-signers")
+    cluster = LiveCluster.create_on_free_ports(directory / "cluster", "--insecure-signers")
     configuration = directory / "schemathesis.toml"
     configuration.write_text(CONFIGURATION)
     cluster.start(environment=NO_RATE_LIMITS)
@@ -92,7 +92,7 @@ def _count(text: str) -> int:
 async def _agree(cluster: LiveCluster) -> bool:
     """Whether all nodes come to the same state once they have applied everything."""
     try:
-        await cluster.wait_for_agreement()
+        await cluster.wait_for_equal_states()
     except ExpectationFailed:
         return False
     return True

@@ -19,7 +19,7 @@ from cluster.integrity.keep_history import update_history
 from cluster.raft.journal import Journal
 from cluster.storage.kv import KeyValue, RocksKeyValue
 from cluster.storage.store import Store
-from cluster.storage.sync_marker import FileWitness
+from cluster.storage.sync_marker import FileSyncMarker
 from swoosh import canonical, entry
 from swoosh.client import Key
 from swoosh.entry import LogEntry, ProposalItem
@@ -47,13 +47,13 @@ def fill(home: Path, key: Key, transitions: int, projects: int) -> None:
     settings = config.load_config(home / "swoosh.toml")
     with (
         closing(RocksKeyValue.open(settings.store_path)) as kv,
-        closing(FileWitness.open(settings.witness_path)) as witness,
+        closing(FileSyncMarker.open(settings.witness_path)) as witness,
         closing(Journal.open(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id)) as journal,
     ):
         store = Store(kv)
         machine, term = Machine(config.packaged_chart(), settings.cluster_id, store), max(journal.last_term, 1)
         for index, its_term, data in stored.read_log(kv, store.position().index + 1, journal.last_index):
-            store.commit(machine.apply(index, its_term, data))
+            store.commit_applied_entry(machine.apply(index, its_term, data))
         names = cycle([name_of(number) for number in range(projects)])
         for number in range(1, transitions // TOGETHER + 1):
             data, index = _entry(machine, key, list(islice(names, TOGETHER)), term), journal.last_index + 1
@@ -61,7 +61,7 @@ def fill(home: Path, key: Key, transitions: int, projects: int) -> None:
             applied = machine.apply(index, term, data)
             if len(applied.records) != TOGETHER:
                 raise ExpectationFailed(f"a generated entry was refused: {applied.outcomes}")
-            store.commit(applied)
+            store.commit_applied_entry(applied)
             if number % CUT_EVERY == 0:
                 _cut(settings, kv, journal)
         _cut(settings, kv, journal)
@@ -94,10 +94,10 @@ def _proposal(machine: Machine, key: Key, project: str, stamp_us: int) -> Propos
 def _cut(settings: NodeConfig, kv: KeyValue, journal: Journal) -> None:
     """Keep the entries in the history, and leave as many in the log as a node does."""
     journal.setRaftCommitIndex(journal.last_index)
-    journal.barrier()
+    journal.sync_changes_blocking()
     update_history(settings.history_path, settings.history, kv, None)
     last = journal.last_index
-    journal.cut_before(
+    journal.delete_entries_before(
         min(max(last - settings.keep.entries, journal.find_first_index_within_size(settings.keep.size)), last - 1)
     )
-    journal.barrier()
+    journal.sync_changes_blocking()

@@ -84,7 +84,7 @@ Add = Callable[[int], Awaitable[None]]
 
 async def conduct(nodes: int, transitions: int, projects: int | None, directory: Path) -> Result:
     """Take a new cluster to so many transitions, and measure it on the way. With ``projects``, they are generated."""
-    cluster = LiveCluster.create(directory / "cluster", nodes=1 if projects else nodes)
+    cluster = LiveCluster.create_on_free_ports(directory / "cluster", nodes=1 if projects else nodes)
     for variables in cluster.environment.values():
         variables["SWOOSH_PROJECTS_PER_SIGNER"] = "0"  # one key creates all projects
     cluster.start()
@@ -180,7 +180,7 @@ def _steps() -> Iterator[tuple[str, Mapping[str, Any]]]:
 
 
 async def _measure(cluster: LiveCluster, transitions: int, took: float) -> Measurement:
-    found = await cluster.wait_for_agreement(timeout=SETTLED_SECONDS)
+    found = await cluster.wait_for_equal_states(timeout=SETTLED_SECONDS)
     last_index = next(iter(found.reports.values()))["log"]["last_index"]
     memory = {node: resident_bytes(pid) // MIB for node, pid in zip(cluster.running, cluster.pids, strict=True)}
     last = cluster.running[-1]
@@ -214,7 +214,7 @@ async def _checked(cluster: LiveCluster, node: str, since: int) -> None:
 
         async def checked() -> bool:
             taken = max((each["lastAppliedIndex"] for each in (await client.get("/snapshots"))["snapshots"]), default=0)
-            kept = History(cluster.get_node_directory(node) / "history").parts()[-1].end.index
+            kept = History(cluster.get_node_directory(node) / "history").list_parts()[-1].end_position.index
             return since <= taken <= kept and not _children(cluster.pid(node))
 
         await cluster.wait_for("the first snapshot to be checked", checked, SETTLED_SECONDS)
@@ -251,8 +251,8 @@ async def _restore(cluster: LiveCluster, backup: Path) -> float:
 
 
 async def _look_back(cluster: LiveCluster, node: str) -> float:
-    parts = History(cluster.get_node_directory(node) / "history").parts()
-    middle = (parts[0].begin.index + parts[-1].end.index) // 2
+    parts = History(cluster.get_node_directory(node) / "history").list_parts()
+    middle = (parts[0].begin.index + parts[-1].end_position.index) // 2
     async with Client(cluster.nodes[node], policy=PATIENCE) as client:
         before = _spent()
         await client.get("/state", project=name_of(1), at=str(middle))

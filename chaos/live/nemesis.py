@@ -35,7 +35,7 @@ from cluster.cli.keys import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.exits import ExitCode
 from cluster.security import certificates, secret_files
-from cluster.security.certificates import KeyPair
+from cluster.security.certificates import CertificateAndKey
 from cluster.security.tls import PeerName
 
 ENDS_WITHIN_SECONDS = 30.0
@@ -75,10 +75,10 @@ class Nemesis(LocalFaultInjector):
         self.tools = tools or Tools(LinkProxies(), {}, cluster.directory)
         super().__init__(cluster, self.tools.network, seed)
 
-    async def _has_effect(self, fault: InjectedFault) -> bool:
+    async def _did_fault_have_effect(self, fault: InjectedFault) -> bool:
         if fault.do in _SCARCE:
-            return not set(fault.nodes) & set((await self.cluster.survey()).reports)
-        return await super()._has_effect(fault)
+            return not set(fault.nodes) & set((await self.cluster.fetch_all_status_reports()).reports)
+        return await super()._did_fault_have_effect(fault)
 
     # --- processes ----------------------------------------------------------------------------------------------------
 
@@ -90,7 +90,7 @@ class Nemesis(LocalFaultInjector):
             if await self.cluster.wait_for_exit(node, READY_TIMEOUT_SECONDS) != -signal.SIGKILL:
                 fault.wrong = f"{node} ended before it came to {step.place}"
         yield
-        await self._start(*fault.nodes)
+        await self._start_nodes_and_wait(*fault.nodes)
 
     async def _starve(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         """Limit a resource to what the process uses now. The process may end because of that, with a proper exit
@@ -104,11 +104,11 @@ class Nemesis(LocalFaultInjector):
             fault.said = f"no more than {most}"
         yield
         for node, limits in before.items():
-            if self.cluster.exit_code(node) is None:
+            if self.cluster.get_node_exit_code(node) is None:
                 resource.prlimit(self.cluster.pid(node), limit, limits)
             else:
                 fault.exits[node] = _name(await self.cluster.wait_for_exit(node))
-        await self._start(*fault.nodes)
+        await self._start_nodes_and_wait(*fault.nodes)
 
     _few_files = _little_memory = _starve
 
@@ -126,7 +126,7 @@ class Nemesis(LocalFaultInjector):
         for each in disks:
             await disk.in_thread(each.restore_power)
         yield
-        await self._start(*fault.nodes)
+        await self._start_nodes_and_wait(*fault.nodes)
 
     async def _fail_sync(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         self._need_sync_library(fault)
@@ -136,7 +136,7 @@ class Nemesis(LocalFaultInjector):
         yield
         for node in fault.nodes:
             self.tools.sync_flag(node).unlink()
-        await self._start(*fault.nodes)
+        await self._start_nodes_and_wait(*fault.nodes)
 
     async def _slow_disk(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         self._need_sync_library(fault)
@@ -160,7 +160,7 @@ class Nemesis(LocalFaultInjector):
         yield
         for each in self._disks(fault):
             each.empty()
-        await self._start(*fault.nodes)
+        await self._start_nodes_and_wait(*fault.nodes)
 
     async def _read_only(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         for each in self._disks(fault):
@@ -169,7 +169,7 @@ class Nemesis(LocalFaultInjector):
         yield
         for each in self._disks(fault):
             await disk.in_thread(each.restore_power)
-        await self._start(*fault.nodes)
+        await self._start_nodes_and_wait(*fault.nodes)
 
     def _disks(self, fault: InjectedFault) -> list[Disk]:
         if not set(fault.nodes) <= set(self.tools.disks):
@@ -202,11 +202,11 @@ class Nemesis(LocalFaultInjector):
             self.cluster.start(node)
         await self._must_end(step, fault, or_serve=not step.ends_with)
         yield
-        if not fault.exits and self.cluster.exit_code(node) is not None:
+        if not fault.exits and self.cluster.get_node_exit_code(node) is not None:
             await self._must_end(step, fault, or_serve=not step.ends_with)
         if step.do is FaultKind.SWAP:
             await disk.in_thread(disk.put_back, self.cluster.get_node_directory(node), self.tools.flags / "taken-out")
-            await self._start(node)
+            await self._start_nodes_and_wait(node)
         elif fault.exits or step.file is StoreFileKind.SST:
             self._restart(node, "--rejoin", "--yes")
             await self._accept(node)
@@ -265,11 +265,11 @@ class Nemesis(LocalFaultInjector):
         wanted = step.ends_with or (ALLOWED_EXIT_CODES if or_serve else (ExitCode.DISK.name,))
         deadline = time.monotonic() + ENDS_WITHIN_SECONDS
         for node in fault.nodes:
-            while self.cluster.exit_code(node) is None and time.monotonic() < deadline:
+            while self.cluster.get_node_exit_code(node) is None and time.monotonic() < deadline:
                 if or_serve and await self._serves(node):
                     break
                 await asyncio.sleep(0.2)
-            if self.cluster.exit_code(node) is not None:
+            if self.cluster.get_node_exit_code(node) is not None:
                 fault.exits[node] = _name(await self.cluster.wait_for_exit(node))
                 if fault.exits[node] not in wanted:
                     fault.wrong = f"{node} ended with {fault.exits[node]}, not {' or '.join(wanted)}"
@@ -277,7 +277,7 @@ class Nemesis(LocalFaultInjector):
                 fault.wrong = f"{node} went on serving; it should have ended with {' or '.join(wanted)}"
 
     async def _serves(self, node: str) -> bool:
-        report = (await self.cluster.survey()).reports.get(node)
+        report = (await self.cluster.fetch_all_status_reports()).reports.get(node)
         return report is not None and not report["missing"]
 
     # --- clocks and certificates --------------------------------------------------------------------------------------
@@ -312,13 +312,13 @@ class Nemesis(LocalFaultInjector):
         await self._must_end(step, fault)
         yield
         self._certify(node)
-        await self._start(node)
+        await self._start_nodes_and_wait(node)
 
     def _certify(self, node: str, days: int = 900) -> None:
         """Give a node a certificate that is valid for so many days from now."""
         top, home, now = self.cluster.directory, self.cluster.get_node_directory(node), datetime.now(UTC)
         life = {"not_before": now + timedelta(days=min(0, days) - 1), "not_after": now + timedelta(days=days)}
-        issuer = KeyPair((top / certificates.AUTHORITY).read_bytes(), (top / "ca.key").read_bytes())
+        issuer = CertificateAndKey((top / certificates.AUTHORITY).read_bytes(), (top / "ca.key").read_bytes())
         made = certificates.issue_node_certificate(issuer, PeerName(node, self.cluster.cluster_id), **life)
         replace_file_keeping_owner(
             home / config.TLS_KEY_FILE_NAME,
@@ -344,7 +344,7 @@ class Nemesis(LocalFaultInjector):
             yield
         finally:
             other.close()
-        await self._start(node)
+        await self._start_nodes_and_wait(node)
 
     async def _stop_broker(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         if self.tools.broker is None:
@@ -368,7 +368,9 @@ class Nemesis(LocalFaultInjector):
 
     async def _leader_finds(self, server: Server, *, well: bool) -> bool:
         async def found() -> bool:
-            troubles = (report["providers"] for report in (await self.cluster.survey()).reports.values())
+            troubles = (
+                report["providers"] for report in (await self.cluster.fetch_all_status_reports()).reports.values()
+            )
             return any(each and (each[server.provider] is None) is well for each in troubles)
 
         with suppress(ExpectationFailed):

@@ -82,22 +82,22 @@ class Namespaces:
     async def open(self) -> None:
         """Start to carry traffic."""
 
-    def cut(self, source: str, target: str) -> None:
+    def cut_link(self, source: str, target: str) -> None:
         """Block all traffic from ``source`` to ``target``."""
         _ip("-n", self._space(source), "route", "replace", "blackhole", f"{self.hosts[target]}/32")
 
-    def mend(self, source: str, target: str) -> None:
+    def restore_link(self, source: str, target: str) -> None:
         """Allow this traffic again."""
         with suppress(subprocess.CalledProcessError):
             _ip("-n", self._space(source), "route", "del", "blackhole", f"{self.hosts[target]}/32")
 
-    def slow(self, node: str, rate_kbit: int, delay_ms: int) -> None:
+    def throttle_node(self, node: str, rate_kbit: int, delay_ms: int) -> None:
         """Slow down all that a node sends. The queue of a token bucket causes the delay: the kernel may have no other
         means."""
         bucket = ["rate", f"{rate_kbit}kbit", "burst", "4kb", "latency", f"{max(delay_ms, 50)}ms"]
         _run("ip", "netns", "exec", self._space(node), "tc", "qdisc", "replace", "dev", "eth0", "root", "tbf", *bucket)
 
-    def normal(self, node: str) -> None:
+    def unthrottle_node(self, node: str) -> None:
         with suppress(subprocess.CalledProcessError):
             _run("ip", "netns", "exec", self._space(node), "tc", "qdisc", "del", "dev", "eth0", "root")
 

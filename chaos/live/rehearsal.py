@@ -28,8 +28,8 @@ from chaos.live.scripted import TOOL, TOOL_VERSION, ScriptedProject
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.programs import ExpectationFailed, find_free_ports, run_swoosh_checked
 from cluster.chaos.result import RunVerdict
-from cluster.from_whoosh.parts import WHOOSH_PARTS, find_part_for_path
-from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget, build_swoosh_command
+from cluster.from_whoosh.parts import WHOOSH_PARTS, find_api_part_for_path
+from cluster.runtime.children import ChildProcess, ProcessGroupMode, StdioTarget, build_swoosh_command
 from swoosh.client import Client
 from swoosh.proposal import CLUSTER
 
@@ -131,7 +131,7 @@ class Callers:
                     last = f"{reply.status} {(await reply.text())[:300]}"
                     if reply.status < 300:
                         side = "swoosh" if "X-Swoosh-Node" in reply.headers else "whoosh"
-                        self.answered[find_part_for_path(f"/api/v1{path}") or "council"][side] += 1
+                        self.answered[find_api_part_for_path(f"/api/v1{path}") or "council"][side] += 1
                         return side
                     if reply.status not in (404, 409, 502, 503):
                         break
@@ -218,7 +218,7 @@ async def conduct(directory: Path, *, say: Callable[[str], object] = str) -> Res
     """Replace the WHOOSH. ``say`` hears of each command."""
     [port] = find_free_ports(1)
     url = f"http://127.0.0.1:{port}"
-    cluster = LiveCluster.create(directory / "cluster", "--windows", "always_open", "--replaces", url)
+    cluster = LiveCluster.create_on_free_ports(directory / "cluster", "--windows", "always_open", "--replaces", url)
     for node in cluster.nodes:
         config = cluster.get_node_directory(node) / "swoosh.toml"
         allowed = f"[whoosh]\nanonymous = {json.dumps(ROLES)}\nrate_per_minute = 0"
@@ -290,7 +290,9 @@ async def _plan(cluster: LiveCluster, operator: Operator, whoosh: str) -> None:
             *("--brief-file", str(briefs / f"{MOVED}.md"), "--work", str(cluster.directory / "work")),
             *("--key", str(cluster.keys / "proposer.pem"), "--endpoint", cluster.endpoints[0]),
         )
-        worker = ChildProcess(command, stderr=StdioTarget.INHERITED, group=ProcessGroup.INHERITED).start_blocking()
+        worker = ChildProcess(
+            command, stderr=StdioTarget.INHERITED, group=ProcessGroupMode.INHERITED
+        ).start_without_event_loop()
         try:
             await project.reaches("Execution", "WORK")
         finally:

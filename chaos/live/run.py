@@ -31,9 +31,9 @@ from cluster.chaos.plan import FILE_SYSTEM_FAULTS, NETWORK_FAULTS, FaultKind, Pl
 from cluster.chaos.programs import ExpectationFailed, UnsupportedOnMachine
 from cluster.chaos.proxies import LinkProxies
 from cluster.chaos.result import ChaosResult, ChaosRun
-from cluster.chaos.run import observe_run, run_callers
+from cluster.chaos.run import inject_faults_and_observe, run_callers_in_background
 from cluster.chaos.traffic import TrafficGenerator
-from cluster.providers.broker import BrokerAccess
+from cluster.providers.broker import BrokerCredentials
 from cluster.providers.nats import NatsBroker
 from cluster.runtime.children import PACKAGE_ROOT
 from cluster.runtime.clock import SystemClock
@@ -68,24 +68,24 @@ async def conduct(
         cluster = nemesis.cluster
         cluster.start()
         await cluster.wait_until_ready()
-        observed = await observe_run(
+        observed = await inject_faults_and_observe(
             plan,
             nemesis,
             callers=at_work(cluster, directory / HISTORY, plan, seed),
-            faults=lambda journal: drive(nemesis, journal) if drive else nemesis.run(plan.steps),
+            faults=lambda journal: drive(nemesis, journal) if drive else nemesis.run_steps(plan.steps),
             records=partial(_records, nemesis),
             network=type(nemesis.tools.network).__name__.lower(),
             command=command or f"make chaos PLAN={plan.name} SEED={seed}",
         )
-        recording.write_dumps(observed.dumps, directory / RECORDS)
+        recording.write_node_dumps(observed.dumps, directory / RECORDS)
         (directory / RUN).write_bytes(msgspec.json.encode(observed.run))
-        return result.judge_run(*observed)
+        return result.judge_chaos_run(*observed)
 
 
 async def _records(nemesis: Nemesis, troubles: list[str]) -> dict[str, NodeDump]:
     cluster = nemesis.cluster
     if troubles:  # those that are left can still show that nothing was lost
-        cluster.kill(*(node for node in cluster.running if cluster.exit_code(node) is not None))
+        cluster.kill(*(node for node in cluster.running if cluster.get_node_exit_code(node) is not None))
     dumps = await dumped(cluster)
     if isinstance(sink := nemesis.tools.servers.get(FaultKind.STOP_SINK), Sink):
         try:
@@ -98,7 +98,9 @@ async def _records(nemesis: Nemesis, troubles: list[str]) -> dict[str, NodeDump]
 def judged_again(directory: Path) -> ChaosResult:
     """The verdict on a run that was kept, from its files alone."""
     run = msgspec.json.decode((directory / RUN).read_bytes(), type=ChaosRun)
-    return result.judge_run(run, recording.read_history(directory / HISTORY), recording.read_dumps(directory / RECORDS))
+    return result.judge_chaos_run(
+        run, recording.read_history(directory / HISTORY), recording.read_node_dumps(directory / RECORDS)
+    )
 
 
 @asynccontextmanager
@@ -106,7 +108,9 @@ async def at_work(cluster: LiveCluster, history: Path, plan: Plan, seed: int = 0
     """The callers of a plan work during the block. Each request and its answer is in the history."""
     journal = HistoryJournal(history)
     traffic = TrafficGenerator(cluster, cluster.load_key("operator"), journal, plan, seed)
-    async with run_callers(journal, traffic.run, Crowd(cluster, journal, plan.crowd, seed, plan.proposals).run):
+    async with run_callers_in_background(
+        journal, traffic.run, Crowd(cluster, journal, plan.crowd, seed, plan.proposals).run
+    ):
         yield journal
 
 
@@ -116,7 +120,7 @@ async def dumped(cluster: LiveCluster) -> dict[str, NodeDump]:
     Raises:
         ExpectationFailed: they do not agree in time.
     """
-    agreement = (await cluster.wait_for_agreement(nodes=len(cluster.running))).find_agreement()
+    agreement = (await cluster.wait_for_equal_states(nodes=len(cluster.running))).find_largest_agreeing_group()
     assert agreement is not None
     return {node: await fetch_node_records(cluster.nodes[node], agreement.at_index) for node in cluster.running}
 
@@ -145,7 +149,9 @@ async def world(
     flags = directory / "flags"
     flags.mkdir()
     async with AsyncExitStack() as stack:
-        cluster = LiveCluster.create(directory / "cluster", "--windows", windows, nodes=plan.nodes, version=version)
+        cluster = LiveCluster.create_on_free_ports(
+            directory / "cluster", "--windows", windows, nodes=plan.nodes, version=version
+        )
         network = _network(proxies)
         stack.push_async_callback(network.close)
         cluster = network.attach(cluster)
@@ -160,7 +166,7 @@ async def world(
             url = f"nats://{broker.address}"
             unheard: Callable[[str], object] = str  # that beats are lost while the broker is stopped
             playing = asyncio.ensure_future(
-                publish_beats(NatsBroker(BrokerAccess()), url, score, SystemClock(), span=span, complain=unheard)
+                publish_beats(NatsBroker(BrokerCredentials()), url, score, SystemClock(), span=span, complain=unheard)
             )
             stack.push_async_callback(cancel_and_wait, [playing])
             for variables in cluster.environment.values():

@@ -18,7 +18,7 @@ from chaos.live.disk import run, unmount
 from chaos.live.tools import require
 from chaos.power.recorder import MARK
 from cluster.chaos.programs import UnsupportedOnMachine
-from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget, build_python_command
+from cluster.runtime.children import ChildProcess, ProcessGroupMode, StdioTarget, build_python_command
 
 SECTOR = 512
 SIZE_MB = 768
@@ -53,8 +53,8 @@ class RecordedDisk:
         self._device.touch()
         command = build_python_command("chaos.power.recorder", self._image, self.record, self._device)
         self._recorder = ChildProcess(
-            command, stderr=StdioTarget.INHERITED, group=ProcessGroup.INHERITED
-        ).start_blocking()
+            command, stderr=StdioTarget.INHERITED, group=ProcessGroupMode.INHERITED
+        ).start_without_event_loop()
         deadline = time.monotonic() + SECONDS
         while not self._device.stat().st_size:
             if self._recorder.poll() is not None or time.monotonic() > deadline:

@@ -28,7 +28,7 @@ from cluster.chaos.result import RunVerdict
 from cluster.integrity import store_files
 from cluster.raft.journal import Journal
 from cluster.storage.kv import RocksKeyValue
-from cluster.storage.sync_marker import FileWitness
+from cluster.storage.sync_marker import FileSyncMarker
 from swoosh.client.answers import Accepted, ClientError
 
 CALLERS = 8
@@ -59,7 +59,7 @@ async def conduct(
     for kind in kinds:
         place = directory / kind
         place.mkdir()
-        cluster = LiveCluster.create(place / "cluster", nodes=1)
+        cluster = LiveCluster.create_on_free_ports(place / "cluster", nodes=1)
         try:
             steps = await record(cluster, place, kind, seconds)
         except UnsupportedOnMachine as error:
@@ -168,7 +168,7 @@ def last_index(settings: config.NodeConfig) -> int:
     with ExitStack() as stack:
         kv = RocksKeyValue.open(settings.store_path)
         stack.callback(kv.close)
-        witness = FileWitness.open(settings.witness_path)
+        witness = FileSyncMarker.open(settings.witness_path)
         stack.callback(witness.close)
         return Journal.open_read_only(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id).last_index
 

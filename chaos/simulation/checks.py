@@ -85,13 +85,13 @@ class Checks(NodeObserver):
     def on_start(self, process: NodeProcess) -> None:
         node = process.node
         node.on_applied.append(lambda applied: self._on_applied(process, applied))
-        node_on_role = node.on_role
+        node_on_role = node.on_role_changed
 
         def on_role(role: Role, term: int, leader: str | None) -> None:
             self._on_role(process, role, term)
             node_on_role(role, term, leader)
 
-        node.on_role = on_role  # type: ignore[method-assign]
+        node.on_role_changed = on_role  # type: ignore[method-assign]
 
     def on_stop(self, process: Process, stop: Stop) -> None:
         """Only a node whose disk had a fault may end itself."""
@@ -126,7 +126,7 @@ class Checks(NodeObserver):
                 "applied before commit", f"{process.name} applied {index}, commit is {process.raft.commit_index}"
             )
         if index > 1:  # the first is in every log by definition, and on disk with the second
-            self._on_entry(process, index, process.host.kv.durable.get(ColumnFamily.LOG, index.to_bytes(8)))
+            self._on_entry(process, index, process.host.kv.durable_tables.get(ColumnFamily.LOG, index.to_bytes(8)))
 
     def _on_entry(self, process: NodeProcess, index: int, entry: bytes | None) -> None:
         if entry is None:
@@ -154,7 +154,7 @@ class Checks(NodeObserver):
 
     def on_send(self, process: Process, message: Message) -> None:
         """What a message promises must be on the sender's disk."""
-        disk = self._hosts[process.name].kv.durable
+        disk = self._hosts[process.name].kv.durable_tables
         if message["type"] in WITH_TERM:
             spoken, self._terms[process.name] = self._terms.get(process.name, 0), message["term"]
             if message["term"] < spoken:
@@ -202,7 +202,7 @@ class Checks(NodeObserver):
         holders = [
             host.name
             for host in (self._hosts[name] for name in members)
-            if any(_keeps(disk, index, entry) for disk in (host.kv.durable, *host.lost))
+            if any(_keeps(disk, index, entry) for disk in (host.kv.durable_tables, *host.lost))
         ]
         if 2 * len(holders) <= len(members):
             self.broken(
@@ -282,7 +282,7 @@ def _base(host: NodeHost) -> KeyValue | None:
     """The oldest snapshot that the log of this node still follows, to begin a replay from. None stands for the genesis.
     It is None as well if the node has just installed its state from a peer and has no such snapshot."""
     first = stored.read_first_log_index(host.kv)
-    taken = [manifest.last_applied_index for manifest in host.shelf.manifests()]
+    taken = [manifest.last_applied_index for manifest in host.shelf.list_manifests()]
     return next((host.shelf.get_store_copy(index) for index in taken if index + 1 >= first > 1), None)
 
 
@@ -293,7 +293,7 @@ def _keeps(disk: MemoryTables, index: int, entry: bytes) -> bool:
 
 
 def _last_index(disk: MemoryTables) -> int:
-    newest = disk.last_key(ColumnFamily.LOG)
+    newest = disk.get_last_key(ColumnFamily.LOG)
     return 0 if newest is None else int.from_bytes(newest)
 
 

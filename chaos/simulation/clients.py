@@ -22,7 +22,7 @@ from chaos.simulation.plan import Step
 from chaos.simulation.retention import planted
 from chaos.simulation.retention.old_requests import OldRequests, RecordingHttp
 from chaos.workload.solo import next_chart
-from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalVerdict, Read
+from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalResponseKind, Read
 from cluster.runtime.randomness import SeededEntropy
 from swoosh.client import Client
 from swoosh.client.answers import Accepted, Outcome, Refused, Rejected, Unavailable
@@ -360,7 +360,7 @@ class Clients:
             case Accepted():
                 event = Attempt(
                     *asked,
-                    verdict=ProposalVerdict.ACCEPTED,
+                    verdict=ProposalResponseKind.ACCEPTED,
                     state_pre_hash=outcome.state_pre_hash,
                     state_post_hash=outcome.state_post_hash,
                     seq=outcome.seq,
@@ -369,9 +369,11 @@ class Clients:
                 )
                 self._seen[name] = max(self._seen[name], outcome.index)
             case Refused():
-                event = Attempt(*asked, verdict=ProposalVerdict.REFUSED, code=outcome.code, head=outcome.state_hash)
+                event = Attempt(
+                    *asked, verdict=ProposalResponseKind.REFUSED, code=outcome.code, head=outcome.state_hash
+                )
             case _:
-                event = Attempt(*asked, verdict=ProposalVerdict.UNKNOWN)
+                event = Attempt(*asked, verdict=ProposalResponseKind.UNKNOWN)
         self.history.append(event)
 
     def _key_for(self, name: str) -> str:

@@ -40,7 +40,7 @@ def is_license_seen_to(hosts: Iterable[NodeHost]) -> bool:
         return False
     registry = leader.node.machine.registry
     has_asked = any(isinstance(each, KachingProvider) and each.problem for each in leader.node.providers)
-    return has_asked or registry.fact("license", registry.cluster_id) is not None
+    return has_asked or registry.get_newest_fact("license", registry.cluster_id) is not None
 
 
 def are_effects_done(hosts: Iterable[NodeHost]) -> bool:

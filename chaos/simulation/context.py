@@ -21,7 +21,7 @@ from swoosh import genesis as genesis_document
 from swoosh.chart import Chart
 from swoosh.client import Key
 from swoosh.genesis import Genesis, GenesisIdentity
-from swoosh.hashing import digest_bytes
+from swoosh.hashing import compute_raw_sha256
 from swoosh.principal import NODE_ROLES
 
 GRACE_MS = 3_000
@@ -81,7 +81,7 @@ def make_context(plan: Plan, loop: VirtualLoop, log: Log) -> Context:
     """The context of a run at its beginning."""
     chance = Chance(plan.seed)
     node_keys = {name: node_key(f"{plan.seed}/{name}") for name in plan.names}
-    client_keys = {name: Key.from_seed(digest_bytes(name.encode())) for name in KEY_ROLES}
+    client_keys = {name: Key.from_seed(compute_raw_sha256(name.encode())) for name in KEY_ROLES}
     first = plan.names[: plan.nodes]
     nodes = [GenesisIdentity(name, node_keys[name].principal, NODE_ROLES) for name in first]
     clients = [GenesisIdentity(name, key.principal, KEY_ROLES[name]) for name, key in client_keys.items()]
@@ -114,4 +114,4 @@ def make_context(plan: Plan, loop: VirtualLoop, log: Log) -> Context:
 
 def node_key(seed: str) -> NodeKey:
     """The same key for the same text."""
-    return NodeKey.from_private_key(Ed25519PrivateKey.from_private_bytes(digest_bytes(seed.encode())))
+    return NodeKey.from_private_key(Ed25519PrivateKey.from_private_bytes(compute_raw_sha256(seed.encode())))

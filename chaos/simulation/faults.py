@@ -281,10 +281,10 @@ class Faults:
         """Whether every other member runs and relies on the store that this one has now."""
         processes = [self._hosts[name].process for name in self._context.members]
         rafts = {each.name: each.raft for each in processes if each is not None and each.listening}
-        if len(rafts) < len(processes) or host.name not in rafts or any(raft.rejoining for raft in rafts.values()):
+        if len(rafts) < len(processes) or host.name not in rafts or any(raft.is_rejoining for raft in rafts.values()):
             return False
         others = [raft for name, raft in rafts.items() if name != host.name]
-        return all(peer.counts for raft in others for peer in raft.peers() if peer.id == host.name)
+        return all(peer.counts for raft in others for peer in raft.list_peer_statuses() if peer.id == host.name)
 
     def _damaged(self, host: NodeHost, step: Step) -> None:
         host.damaged = True
@@ -335,12 +335,12 @@ class Faults:
     def _do_snapshot(self, name: str, step: Step) -> None:
         process = self._hosts[name].process
         if process is not None and process.listening and not process.frozen:
-            process.node.snapshots.force()
+            process.node.snapshots.request_urgent_snapshot()
             self._later(ORDER_SECONDS, partial(self._expect_snapshot, process, process.raft.applied_index))
 
     def _expect_snapshot(self, process: NodeProcess, index: int) -> None:
         """Busy cores are no excuse for a late snapshot. Any other fault is."""
-        newest = process.node.snapshots.newest
+        newest = process.node.snapshots.newest_manifest
         if self.counts.keys() <= {"busy", "snapshot"} and (newest is None or newest.last_applied_index < index):
             self._checks.broken("late snapshot", f"{process.name} has not taken the one ordered at index {index}")
 

@@ -14,7 +14,7 @@ from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import KeyValue, KeyValueBatch, MemoryKeyValue, MemoryTables
 from cluster.storage.snapshot_install import MemorySnapshotInbox
 from cluster.storage.snapshots import MemorySnapshotStorage
-from cluster.storage.sync_marker import MemoryWitness, SyncMark
+from cluster.storage.sync_marker import MemorySyncMarker, SyncMark
 from swoosh.snapshot import SnapshotManifest
 
 P = TypeVar("P", bound=Process)
@@ -64,17 +64,17 @@ class Host(Generic[P]):
     def new_store(self, *, rejoining: bool) -> None:
         """Make a store as `swoosh init` does or, `rejoining`, as `swoosh serve --rejoin` does."""
         if self.stores:
-            self.lost.append(self.kv.durable)
+            self.lost.append(self.kv.durable_tables)
         self.stores += 1
         self.gone = False
         self.place = MemorySnapshotInbox(lambda: Disk(self), self.examine)
-        self.witness, self.shelf = MemoryWitness(), MemorySnapshotStorage()
+        self.witness, self.shelf = MemorySyncMarker(), MemorySnapshotStorage()
         self.fill(f"{self.name}/{self.stores}".encode().rjust(16), rejoining=rejoining)
 
     def back_up(self) -> None:
         """Copy the whole disk, as an image of the machine would."""
         kv = Disk(self)
-        kv.load(self.kv.dump())
+        kv.load_encoded_rows(self.kv.encode_all_rows())
         self._backup = (kv, self.witness.read(), deepcopy(self.shelf))
 
     def has_backup(self) -> bool:
@@ -84,11 +84,11 @@ class Host(Generic[P]):
     def put_back(self) -> None:
         """Reset the disk to its copy, sync marker and all."""
         if self._backup is not None:
-            self.lost.append(self.kv.durable)
+            self.lost.append(self.kv.durable_tables)
             kv, mark, shelf = self._backup
             self.place = MemorySnapshotInbox(lambda: Disk(self), self.examine)
             self.place.store = kv
-            self.witness, self.shelf, self._backup = MemoryWitness(), shelf, None
+            self.witness, self.shelf, self._backup = MemorySyncMarker(), shelf, None
             if mark is not None:
                 self.witness.write(mark)
 
@@ -123,9 +123,9 @@ class Host(Generic[P]):
         process, self.process = self.process, None
         if crash and process is not None:
             luck = self._chance.at("crash", self.name, self.starts)
-            process.syncer.crash(luck)
-            self.kv.crash(luck)
-            self.place.crash()
+            process.syncer.simulate_power_cut(luck)
+            self.kv.simulate_power_cut(luck)
+            self.place.simulate_power_cut()
 
 
 class Disk(MemoryKeyValue):
@@ -151,9 +151,9 @@ class Disk(MemoryKeyValue):
         self._step()
         super().flush()
 
-    def checkpoint(self, path: Path) -> None:
+    def create_checkpoint(self, path: Path) -> None:
         self._step()
-        super().checkpoint(path)
+        super().create_checkpoint(path)
 
     def _step(self) -> None:
         process = CURRENT.get()

@@ -16,7 +16,7 @@ from chaos.simulation.context import Context
 from chaos.simulation.http import Server, reply_of, request_bytes
 from cluster.network.outbound import OutboundCall, UnreachableError
 from cluster.network.outbound import Reply as OutsideReply
-from cluster.runtime.clock import Clock, WakeupSignal, wait_until_deadline
+from cluster.runtime.clock import Clock, WakeupSignal, wait_for_future_or_deadline
 from swoosh.client.transport import HttpReply, RequestNotSent, ResponseLost, StreamRefused
 
 LATENCY = (0.0002, 0.003)
@@ -51,7 +51,7 @@ class ClientHttp:
         if fate > 1 - rates.doubled:
             clock.call_later(context.chance.between(0.0, 1.0, "again", *draw), lambda: _repeat(server, raw))
         if (
-            not await wait_until_deadline(clock, deadline, answer)
+            not await wait_for_future_or_deadline(clock, deadline, answer)
             or rates.lost_requests <= fate < rates.lost_requests + rates.lost_replies
         ):
             raise ResponseLost(f"{url}: no answer within {timeout} s")
@@ -175,7 +175,10 @@ class OutsideHttp:
         if fate > 1 - rates.doubled:
             late = context.chance.between(0.0, 1.0, "again", *draw)
             context.loop.call_later(late, self._ask, call.system, raw, context=Variables())
-        if not await wait_until_deadline(clock, deadline, answer) or fate < rates.lost_requests + rates.lost_replies:
+        if (
+            not await wait_for_future_or_deadline(clock, deadline, answer)
+            or fate < rates.lost_requests + rates.lost_replies
+        ):
             return await self._no_answer(deadline)
         await clock.sleep(context.chance.between(*LATENCY, "back", *draw))
         if not answer.result():

@@ -40,7 +40,7 @@ from cluster.storage.kv import ColumnFamily, KeyValue, KeyValueBatch, MemoryKeyV
 from swoosh import machine, parts, reducer
 from swoosh.hashing import digest
 from swoosh.machine import Machine, StateOverlay
-from swoosh.outcome import Code, build_not_admitted
+from swoosh.outcome import Code, build_not_admitted_response
 
 VARIABLE = "SWOOSH_PLANTED"
 """Names the mutant that the pytest plugin `chaos.simulation.plant_mutant` plants before it runs a directed test."""
@@ -100,7 +100,7 @@ def _acknowledge_before_commit() -> None:
 
         return next_entry
 
-    wrap(ProposalQueue, "next_entry", make)
+    wrap(ProposalQueue, "build_next_entry", make)
 
 
 def _forget_the_vote() -> None:
@@ -110,9 +110,9 @@ def _forget_the_vote() -> None:
 def _count_every_sync() -> None:
     def sync(self: Any) -> None:
         self._dirty = self._promises = True
-        self.barrier()
+        self.sync_changes_blocking()
 
-    Journal.sync = sync  # type: ignore[method-assign]
+    Journal.force_sync = sync  # type: ignore[method-assign]
 
 
 # --- the log ----------------------------------------------------------------------------------------------------------
@@ -120,11 +120,11 @@ def _count_every_sync() -> None:
 
 def _truncate_on_a_match() -> None:
     def cut(journal: Journal, append: dict[str, Any]) -> Any:
-        if journal.term_at(append["prevLogIdx"]) != append["prevLogTerm"]:
+        if journal.get_term_at_index(append["prevLogIdx"]) != append["prevLogTerm"]:
             return append, None
         return append, append["prevLogIdx"] + len(append["entries"])
 
-    message_filter.strip_known_entries = cut
+    message_filter.strip_already_stored_entries = cut
 
 
 def _count_a_stale_acknowledgement() -> None:
@@ -145,7 +145,7 @@ def _commit_over_an_unverified_tail() -> None:
 
         return stripped
 
-    wrap(message_filter, "strip_known_entries", make)
+    wrap(message_filter, "strip_already_stored_entries", make)
 
 
 def _believe_an_earlier_connection() -> None:
@@ -159,7 +159,7 @@ def _lead_before_applying() -> None:
     def may_append(self: Any) -> bool:
         return self.role is Role.LEADER and self.last_index - self.commit_index < 8
 
-    Raft._may_append = may_append  # type: ignore[method-assign]
+    Raft._may_append_entry = may_append  # type: ignore[method-assign]
 
 
 def _serve_a_local_read_as_linearizable() -> None:
@@ -174,14 +174,14 @@ def _refuse_without_a_round() -> None:
         for ticket, judged in verdicts:
             ticket.set_answers(judged)
 
-    ProposalQueue._confirm_and_answer = confirm  # type: ignore[method-assign]
+    ProposalQueue._confirm_leadership_and_answer = confirm  # type: ignore[method-assign]
 
 
 def _call_a_lost_hop_refused() -> None:
     def lose(self: Any, reason: str) -> None:
-        self.set_answers([build_not_admitted(Code.NO_LEADER, reason)] * self.size)
+        self.set_answers([build_not_admitted_response(Code.NO_LEADER, reason)] * self.size)
 
-    ForwardedCall.fail = lose  # type: ignore[method-assign]
+    ForwardedCall.answer_with_failure = lose  # type: ignore[method-assign]
 
 
 # --- determinism ------------------------------------------------------------------------------------------------------
@@ -235,8 +235,8 @@ def _two_epochs_at_once() -> None:
 
 
 def _accept_on_a_changed_part() -> None:
-    parts.match_part_hash = lambda chart, transition, project, inputs, head: parts.find_affected_part(
-        chart, transition, project, inputs
+    parts.find_affected_part_if_hash_matches = lambda chart, transition, project, inputs, head: (
+        parts.find_affected_part(chart, transition, project, inputs)
     )
 
 
@@ -245,7 +245,7 @@ def _accept_on_a_changed_part() -> None:
 
 def _believe_any_clock() -> None:
     ClockSkewMonitor.is_own_clock_off = lambda self: False  # type: ignore[method-assign]
-    ClockSkewMonitor.would_majority_accept = lambda self, stamp_us, ahead_us, counts: True  # type: ignore[method-assign]
+    ClockSkewMonitor.would_majority_accept_stamp = lambda self, stamp_us, ahead_us, counts: True  # type: ignore[method-assign]
     MessageFilter._is_stamped_too_far_ahead = lambda self, message: False  # type: ignore[method-assign]
 
 
@@ -258,7 +258,7 @@ def _judge_by_the_newest_chart() -> None:
 
 
 def _activate_without_asking() -> None:
-    chart_support.find_chart_objection = lambda item, machine, builds: None
+    chart_support.find_chart_activation_objection = lambda item, machine, builds: None
 
 
 def _keep_leadership_during_a_sync() -> None:
@@ -278,7 +278,7 @@ def _restore_without_the_log() -> None:
     def make(original: Any) -> Any:
         def apply_the_rest(held: Any, chart: Any) -> Any:
             copy = MemoryKeyValue()
-            copy.load(held.dump())
+            copy.load_encoded_rows(held.encode_all_rows())
             return original(copy, chart)
 
         return apply_the_rest
@@ -296,7 +296,7 @@ def _restore_without_keys() -> None:
 
         return forget_the_node
 
-    wrap(restore, "_remove_node_data", make)
+    wrap(restore, "_remove_node_local_data", make)
 
 
 def _restore_the_votes() -> None:
@@ -305,7 +305,7 @@ def _restore_the_votes() -> None:
         batch.delete(ColumnFamily.META, layout.APPLIED_POSITION_KEY)
         database.write(batch, sync=True)
 
-    restore._remove_node_data = forget_the_node
+    restore._remove_node_local_data = forget_the_node
 
 
 # --- outside ----------------------------------------------------------------------------------------------------------

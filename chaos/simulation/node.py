@@ -26,14 +26,14 @@ from cluster.node.parts import NodeDependencies, NodeIntervals
 from cluster.raft import install
 from cluster.raft.journal import Journal, decode_journal_meta
 from cluster.raft.replica import RaftTiming
-from cluster.raft.retention import LogLimits
+from cluster.raft.retention import LogRetentionLimits
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security.tls import PeerName
 from cluster.storage import layout
 from cluster.storage.kv import ColumnFamily, KeyValue, KeyValueBatch
-from cluster.storage.purge import MemoryPurger
+from cluster.storage.purge import MemoryErasurePurger
 from cluster.storage.store import INITIAL_POSITION, Store
 from cluster.telemetry.metrics import Metrics
 from swoosh import genesis as genesis_document
@@ -122,7 +122,7 @@ class NodeHost(Host["NodeProcess"]):
         )
 
     def examine(self, store: KeyValue, manifest: SnapshotManifest) -> str | None:
-        report = verify.verify_checkpoint(store, self.context.chart, manifest)
+        report = verify.verify_checkpoint_against_manifest(store, self.context.chart, manifest)
         return str(report.findings) if report.findings else None
 
     def make_process(self) -> NodeProcess:
@@ -139,7 +139,7 @@ class NodeHost(Host["NodeProcess"]):
                 "http": HttpSection(listen=f"{self.name}:0", rate_per_signer=0, rate_per_ip=0),
             },
             timing=RaftTiming(heartbeat=context.plan.heartbeat),
-            keep=LogLimits(entries=context.plan.keep_entries),
+            keep=LogRetentionLimits(entries=context.plan.keep_entries),
             install_rate=INSTALL_BYTES_PER_SECOND,
             systems=systems.tables(),
             members={name: (name, 1) for name in sorted(self.configured)},
@@ -162,7 +162,7 @@ class NodeHost(Host["NodeProcess"]):
         rows = list(self.kv.iterate(family))
         if not rows:
             return False
-        self.lost.append(self.kv.durable.copy())
+        self.lost.append(self.kv.durable_tables.copy())
         key, value = rows[int(draw * len(rows))]
         bit = int(draw * 1e9) % (8 * len(value))
         damaged = bytearray(value)
@@ -182,7 +182,11 @@ class NodeHost(Host["NodeProcess"]):
         """The damage that is still there although the node has read its whole store since, or met all others."""
         process = self.process
         if self.forgot and process is not None and process.listening:
-            return "lost promises" if {self.name, *process.raft.hellos()} == set(self.context.members) else None
+            return (
+                "lost promises"
+                if {self.name, *process.raft.get_peer_hello_messages()} == set(self.context.members)
+                else None
+            )
         if self.flipped is None or process is None or not process.listening or not process.node.scrubber.passes:
             return None
         family, key, damaged = self.flipped
@@ -222,7 +226,7 @@ class NodeProcess(Process):
             syncer=self.syncer,
             shelf=host.shelf,
             place=host.place,
-            purger=MemoryPurger(host.kv),
+            purger=MemoryErasurePurger(host.kv),
             transport=self.transport,
             peers=PeerHttp(context, self.name, self.clock),
             send=OutsideHttp(context, self._ask_outside, self.clock, (self.name, host.starts)).send,

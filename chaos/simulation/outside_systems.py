@@ -26,14 +26,14 @@ from cluster.providers.archive import ArchiveSettings
 from cluster.providers.bubble import BubbleSettings
 from cluster.providers.environment import EffectReceiverSettings
 from cluster.providers.kaching import KachingSettings
-from cluster.providers.system import SystemSettings
+from cluster.providers.system import OutsideSystemSettings
 from cluster.runtime.clock import Clock
 from cluster.security.node_key import NodeKey
 from cluster.standins.kaching import SimulatedLicenseAuthority, build_authority_app
 from cluster.storage.archive import ArchiveFile, MemoryArchiveFolder
 from cluster.worker.receive import build_receiver_app
 from cluster.worker.receiver import AssetEffectRequest, EffectReceiver
-from swoosh.hashing import digest_bytes
+from swoosh.hashing import compute_raw_sha256
 from swoosh.machine import Machine
 from swoosh.state import Asset, ProjectRegions
 
@@ -53,7 +53,7 @@ class Assets:
         self.standing: set[tuple[str, str]] = set()
         self.changes: Counter[tuple[str, str, str]] = Counter()
 
-    def build(self, project: str, asset: str) -> None:
+    def create_asset(self, project: str, asset: str) -> None:
         self._change("build", project, asset)
         self.standing.add((project, asset))
 
@@ -61,7 +61,7 @@ class Assets:
         self._change("clear", project, asset)
         self.standing.discard((project, asset))
 
-    def fault(self, project: str, asset: str) -> tuple[Literal["amber", "red"], str] | None:
+    def find_asset_problem(self, project: str, asset: str) -> tuple[Literal["amber", "red"], str] | None:
         return None if (project, asset) in self.standing else ("red", "it is gone")
 
     def _change(self, what: str, project: str, asset: str) -> None:
@@ -115,7 +115,9 @@ class OutsideSystems:
 
     def __init__(self, loop: VirtualLoop, clock: Clock) -> None:
         self._loop, self._clock = loop, clock
-        key = NodeKey.from_private_key(Ed25519PrivateKey.from_private_bytes(digest_bytes(b"the license authority")))
+        key = NodeKey.from_private_key(
+            Ed25519PrivateKey.from_private_bytes(compute_raw_sha256(b"the license authority"))
+        )
         self.authority = SimulatedLicenseAuthority(key, LICENSE, SECRET, clock)
         self.license_as_usual()
         self.ledger, self.assets, self.library = Ledger(), Assets(), Library()
@@ -134,7 +136,7 @@ class OutsideSystems:
 
     # --- what nodes are configured with -------------------------------------------------------------------------------
 
-    def tables(self) -> tuple[SystemSettings, ...]:
+    def tables(self) -> tuple[OutsideSystemSettings, ...]:
         """How nodes reach these systems."""
         return (
             KachingSettings(URLS["kaching"], LICENSE, SECRET, self.authority.public_key),

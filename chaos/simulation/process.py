@@ -17,8 +17,8 @@ from pysyncobj.transport import Transport
 from chaos.simulation.network import Endpoint, Message, Network
 from chaos.simulation.virtual_time import NodeClock, VirtualLoop
 from cluster.raft.driver import Raft
-from cluster.raft.interfaces import PeerLink
-from cluster.raft.wire import Hello
+from cluster.raft.interfaces import PeerLinkStatus
+from cluster.raft.wire import PeerHello
 from cluster.runtime.exits import ExitCode
 from cluster.storage.syncer import MemorySyncer
 
@@ -89,7 +89,7 @@ class Process(Endpoint):
         # In order, which sets of objects are not: a run has to repeat itself.
         self.tasks: dict[asyncio.Task[Any], None] = {}
         self._waiting: list[Callable[[], object]] = []
-        self._hellos: dict[str, Hello] = {}
+        self._hellos: dict[str, PeerHello] = {}
 
     def _sync_seconds(self) -> float:
         return self.machine.sync_seconds()  # which a fault may replace at any time
@@ -183,7 +183,7 @@ class Process(Endpoint):
             if self.network.is_up(self.name, peer):
                 self.heard[peer] = self.clock.monotonic()
                 self.raft.on_message(peer, message)
-                self.raft.after_messages()
+                self.raft.on_message_batch_end()
 
         self.run_when_awake(receive)
 
@@ -220,23 +220,24 @@ class PeerLinks(Transport):
         if not self._network.is_up(self._process.name, node.id):
             return False
         guarded = self.guard.filter_outbound(node.id, message)
-        return guarded is None or self.send_raw(node.id, guarded)
+        return guarded is None or self.send_unfiltered(node.id, guarded)
 
-    def send_raw(self, peer_id: str, message: Message) -> bool:
+    def send_unfiltered(self, peer_id: str, message: Message) -> bool:
         self._process.step()
         if not self._network.is_up(self._process.name, peer_id):
             return False
         self._process.observer.on_send(self._process, message)
         return self._network.transmit(self._process.name, peer_id, message)
 
-    def reset(self, peer_id: str) -> None:
+    def close_link(self, peer_id: str) -> None:
         self._process.loop.call_soon(self._network.reset, self._process.name, peer_id)
 
-    def peers(self) -> dict[str, PeerLink]:
+    def get_link_statuses(self) -> dict[str, PeerLinkStatus]:
         process, network = self._process, self._network
         names = self.peer_ids
         return {
-            name: PeerLink(network.is_up(process.name, name), process.heard.get(name, float("-inf"))) for name in names
+            name: PeerLinkStatus(network.is_up(process.name, name), process.heard.get(name, float("-inf")))
+            for name in names
         }
 
 

@@ -22,7 +22,7 @@ from swoosh import observed_time, retention, snapshot
 from swoosh.client import Key
 from swoosh.errors import CorruptDataError
 from swoosh.genesis import Genesis, GenesisIdentity
-from swoosh.hashing import digest_bytes
+from swoosh.hashing import compute_raw_sha256
 from swoosh.machine import Applied
 from swoosh.principal import NODE_ROLES
 from swoosh.proposal import CLUSTER
@@ -38,17 +38,19 @@ def faults(
 ) -> Iterator[str]:
     """What is wrong with a cluster restored from the host's newest snapshot, or else from its disk as a power cut would
     leave it. ``applied`` has what every entry changed that any node applied, ``entries`` its bytes in the log."""
-    manifest = host.shelf.manifests()[-1] if backup and host.shelf.manifests() else None
+    manifest = host.shelf.list_manifests()[-1] if backup and host.shelf.list_manifests() else None
     if backup and manifest is None:
         return
     held = MemoryKeyValue()
-    held.load((host.shelf.get_store_copy(manifest.last_applied_index) if manifest else _left(host)).dump())
+    held.load_encoded_rows(
+        (host.shelf.get_store_copy(manifest.last_applied_index) if manifest else _left(host)).encode_all_rows()
+    )
     try:
         with exits.raise_instead_of_exiting():
             upto = _become_new(context, held, manifest)
             if manifest is None:  # what the node had stored may have been acknowledged, though it had not heard so
-                log = host.kv.durable.values[ColumnFamily.LOG]
-                while upto + 1 in entries and log.get(layout.encode_number(upto + 1)) == entries[upto + 1]:
+                log = host.kv.durable_tables.values[ColumnFamily.LOG]
+                while upto + 1 in entries and log.get(layout.encode_number_key(upto + 1)) == entries[upto + 1]:
                     upto += 1
     except (CorruptDataError, exits.FatalExit) as refusal:
         if not host.damaged:
@@ -70,12 +72,12 @@ def _removed_early(context: Context, held: KeyValue, last_ms: int) -> Iterator[s
     machine = stored.open_store_for_check(held, context.chart).create_machine()
     observer, wrong_ms = TimeObserver(machine, store, ManualClock(0)), store.position().stamp_us // 1000 + 40 * DAY_MS
     for project in machine.project_ids():
-        regions = ProjectRegions(retention=store.retention(project))
+        regions = ProjectRegions(retention=store.read_retention_region(project))
         period_ms = (
             0 if project == CLUSTER else retention.get_retention_policy(machine.registry.cluster, regions).period_ms
         )
         if period_ms and not retention.get_last_erasure(regions):
-            expiry = observed_time.compute_retention_cutoff(observer.measure(wrong_ms), period_ms)
+            expiry = observed_time.compute_retention_cutoff(observer.measure_observed_time(wrong_ms), period_ms)
             if expiry.before_ms > last_ms - period_ms + period_ms // 10:
                 yield f"records of {project} up to {expiry.before_ms} would leave; the state is of {last_ms}"
 
@@ -83,7 +85,7 @@ def _removed_early(context: Context, held: KeyValue, last_ms: int) -> Iterator[s
 def _left(host: NodeHost) -> MemoryKeyValue:
     """What a power cut would leave for certain."""
     left, batch = MemoryKeyValue(), KeyValueBatch()
-    for family, rows in host.kv.durable.values.items():
+    for family, rows in host.kv.durable_tables.values.items():
         for key, value in rows.items():
             batch.put(family, key, value)
     left.write(batch, sync=True)
@@ -99,8 +101,11 @@ def _become_new(context: Context, held: KeyValue, manifest: SnapshotManifest | N
         )
     else:
         upto = manifest.last_applied_index
-    origin = restore.verify_restore_origin(held, context.chart, manifest)
-    keys = {name: Key.from_seed(digest_bytes(name.encode())).principal for name in (*NODES, "admin of the new cluster")}
+    origin = restore.verify_state_and_build_origin(held, context.chart, manifest)
+    keys = {
+        name: Key.from_seed(compute_raw_sha256(name.encode())).principal
+        for name in (*NODES, "admin of the new cluster")
+    }
     genesis = Genesis(
         nonce="ab" * genesis_document.NONCE_BYTES,
         nodes=NODES,
@@ -122,7 +127,7 @@ def _missing(restored: Store, applied: list[Applied]) -> Iterator[str]:
     happen twice."""
     for entry in applied:
         for removal in entry.removals:
-            if restored.read_first_stored_seq(removal.project) <= removal.upto or restored.record(
+            if restored.read_first_stored_seq(removal.project) <= removal.upto or restored.read_wal_record(
                 removal.project, removal.upto
             ):
                 yield f"record {removal.upto} of {removal.project} was removed, and is back"
@@ -130,7 +135,7 @@ def _missing(restored: Store, applied: list[Applied]) -> Iterator[str]:
             if record.seq < restored.read_first_stored_seq(record.project):
                 continue
             place = f"{record.project} seq {record.seq}, entry {record.index}"
-            if restored.record(record.project, record.seq) != data:
+            if restored.read_wal_record(record.project, record.seq) != data:
                 yield f"the record of {place} is missing or differs"
             found = restored.ledger(record.project, record.idem_key)
             if found is None or found.index != record.index:

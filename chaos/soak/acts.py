@@ -76,13 +76,13 @@ async def carry_out(nemesis: Nemesis, step: FaultStep, other: FaultStep | None) 
 
     Stores that were set aside are deleted afterwards, or they would fill the disk within hours.
     """
-    around = await nemesis.cause(other) if other else None
+    around = await nemesis.begin_fault(other) if other else None
     try:
         for number in range(step.times):
             await nemesis.run_step_once(msgspec.structs.replace(step, settle=around is None), number)
     finally:
         if around:
-            await nemesis.end(around)
+            await nemesis.end_fault(around)
     await nemesis.cluster.wait_until_ready()
     for node in nemesis.cluster.nodes:
         await disk.in_thread(disk.tidy, nemesis.cluster.get_node_directory(node))
@@ -133,7 +133,9 @@ async def _restore_a_backup(nemesis: Nemesis) -> None:
     node = cluster.build_client_options("admin", cluster.running[:1])
     await asyncio.to_thread(run_swoosh_checked, "snapshot", "save", backup, *node, timeout=BACKUP_SECONDS)
     await asyncio.to_thread(run_swoosh_checked, "verify", backup, timeout=BACKUP_SECONDS)
-    other = await asyncio.to_thread(LiveCluster.create, place / "cluster", "--from-snapshot", str(backup), nodes=1)
+    other = await asyncio.to_thread(
+        LiveCluster.create_on_free_ports, place / "cluster", "--from-snapshot", str(backup), nodes=1
+    )
     try:
         other.start()
         await other.wait_until_ready()

@@ -67,7 +67,7 @@ class Progress(ProgressPrinter):
         """Only into the log."""
         self._note(text)
 
-    def warn(self, text: str) -> None:
+    def print_warning(self, text: str) -> None:
         """What follows the first line, such as the logs of nodes, is only in the log."""
         self._note(text, wrong=True)
         self._write(f"  {text.partition(chr(10))[0]}\n")
@@ -103,7 +103,7 @@ class Progress(ProgressPrinter):
         for fault in takewhile(lambda fault: 0 < fault.end < due, nemesis.faults[judged:]):
             later = list(takewhile(lambda event, end=fault.end: event.end > end, reversed(journal.events)))  # type: ignore[misc]
             for line in promises.late(list_accepted_attempts(later), [fault]):
-                self.warn(line)
+                self.print_warning(line)
             judged += 1
         return judged
 

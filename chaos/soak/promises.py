@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from cluster.chaos.checker.history import Attempt
 from cluster.chaos.faults import InjectedFault
-from cluster.chaos.result import measure_acknowledgement_gap
+from cluster.chaos.result import measure_time_to_next_acknowledgement
 
 AVAILABLE = 0.999
 """The share of seconds without a fault in which at least one step is accepted."""
@@ -38,7 +38,7 @@ def broken(steps: Sequence[Attempt], faults: Sequence[InjectedFault], start: flo
 def late(steps: Sequence[Attempt], faults: Sequence[InjectedFault]) -> Iterator[str]:
     """The faults after which callers waited for too long. One that never ended has ended the run."""
     for fault in (fault for fault in faults if fault.end):
-        gap = measure_acknowledgement_gap(steps, fault.end)
+        gap = measure_time_to_next_acknowledgement(steps, fault.end)
         if gap is None or gap > AGAIN_SECONDS:
             waited = "never" if gap is None else f"after {gap:.1f} s"
             yield f"after {fault.do} of {', '.join(fault.nodes)}, the next step was accepted {waited}"

@@ -25,7 +25,7 @@ from chaos.soak.progress import CALM, LOG, Progress, read
 from cluster.chaos.checker.recording import HistoryJournal
 from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, MinimumTraffic, Plan
 from cluster.chaos.programs import UnsupportedOnMachine
-from cluster.chaos.result import ChaosResult, RunVerdict, find_ineffective_faults, list_election_times
+from cluster.chaos.result import ChaosResult, RunVerdict, find_fault_kinds_with_too_few_effects, list_election_times
 from cluster.runtime.children import PACKAGE_ROOT
 from cluster.runtime.together import run_until_first_ends
 
@@ -77,7 +77,7 @@ async def conduct(
             visitors.visit(nemesis.cluster, journal, directory),
             usage.sample(nemesis.cluster, directory, host),
             host.watch(),
-            own_pauses.keep_short(progress.warn),
+            own_pauses.keep_short(progress.print_warning),
         )
 
     command = f"make soak MINUTES={hours * 60:g} RELEASE={release} {'CALM=1' if calm else f'SEED={seed}'}"
@@ -166,7 +166,7 @@ async def _deal(nemesis: Nemesis, plan: Plan, chance: random.Random, hours: floa
 async def _make_up(nemesis: Nemesis, plan: Plan, progress: Progress) -> None:
     """Repeat the faults that had too few effects."""
     for step in plan.steps * FURTHER_TRIES * plan.minimum.effects:
-        if step.do in find_ineffective_faults(nemesis.faults, plan.minimum):
+        if step.do in find_fault_kinds_with_too_few_effects(nemesis.faults, plan.minimum):
             progress.begin(f"{step.do} ({step.to}) once more")
             await carry_out(nemesis, step, None)
             await asyncio.sleep(REST_SECONDS_MIN)

@@ -123,7 +123,7 @@ class RecordedBoard(Board):
         start = time.monotonic()
         outcome = await super()._propose_step(transition, idem_key, **inputs)
         asked = (BOARD, outcome.idem_key, transition, inputs_hash(inputs), self._node, start)
-        self._journal.add(Attempt(*asked, time.monotonic(), **extract_history_fields(outcome)))
+        self._journal.record_event(Attempt(*asked, time.monotonic(), **extract_history_fields(outcome)))
         return outcome
 
 

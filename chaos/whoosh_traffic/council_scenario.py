@@ -99,7 +99,7 @@ async def conduct(size: Size, seed: int, directory: Path) -> Result:
                 start = time.monotonic()
                 violations = await _work(site, size, owners, agents)
         seconds, requests, refused = round(time.monotonic() - start), site.api.requests, list(site.api.refusals)
-        await site.cluster.wait_for_agreement()
+        await site.cluster.wait_for_equal_states()
         listed = await site.all_tasks()
         read = [await site.read(f"/api/v1/tasks/{quote(task['id'], safe='')}") for task in listed]
         records: list[Document] = []

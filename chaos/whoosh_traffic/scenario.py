@@ -78,7 +78,7 @@ async def conduct(size: Size, seed: int, directory: Path) -> Result:
         traffic, start = Traffic(size, site, forge, agents), time.monotonic()
         await traffic.run(random.Random(seed))
         seconds, requests = round(time.monotonic() - start), api.requests
-        await site.cluster.wait_for_agreement()
+        await site.cluster.wait_for_equal_states()
         listed = await site.all_tasks()
         completed_in_log = [
             f"{project}.{record['logged_inputs']['task']}"

@@ -87,9 +87,9 @@ async def running_site(directory: Path, *options: str, whoosh: str = "") -> Asyn
     """
     require("haproxy")
     service_token, agent_token, webhook_secret = (secrets.token_hex(16) for _ in range(3))
-    cluster = LiveCluster.create(directory / "cluster", *options)
-    cluster.write_sealed_file("tokens.age", f"forge service {service_token}\nswarm agent {agent_token}")
-    cluster.write_sealed_file("gitea.age", webhook_secret)
+    cluster = LiveCluster.create_on_free_ports(directory / "cluster", *options)
+    cluster.write_encrypted_file_to_nodes("tokens.age", f"forge service {service_token}\nswarm agent {agent_token}")
+    cluster.write_encrypted_file_to_nodes("gitea.age", webhook_secret)
     cluster.append_config_section(f"{CONFIGURATION}\n{whoosh}")
     with closing(cluster), closing(Haproxy.of_nodes(directory, cluster.endpoints)) as balancer:
         cluster.start()

@@ -12,11 +12,11 @@ from typing import IO
 
 from chaos.workload import receipts
 from cluster.agents.git.command import AGENT_EMAIL_SUFFIX
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.receipts.audit import MERGER_EMAIL
-from cluster.agents.take.taker import TakeOptions, Taker, TakeResult
+from cluster.agents.take.taker import MergedWorkTaker, TakeOptions, TakeResult
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import SystemClock
 from swoosh.client.tasks import BoardSnapshot
@@ -53,9 +53,11 @@ async def take(
     queue: MergeQueue | None = None,
 ) -> TakeResult:
     """What `swoosh take` does once it has read the board, with the admin's key."""
-    workspaces = WorkspaceFactory(await find_home(checkout), SystemClock(), SandboxMode.OFF)
+    workspaces = WorkspaceFactory(await find_repository_home(checkout), SystemClock(), SandboxMode.OFF)
     signer, key = (receipts.identity("admin", "admin", None),), receipts.KEYS["admin"]
-    return await Taker(workspaces, board, queue or MergeQueue(), signer, key.sign_statement, request, say).take()
+    return await MergedWorkTaker(
+        workspaces, board, queue or MergeQueue(), signer, key.sign_statement, request, say
+    ).apply_to_user_branch()
 
 
 def _changelog(count: int) -> str:

@@ -15,7 +15,7 @@ from cluster.agents.receipts.format import (
     ReceiptCertificate,
     ReceiptIdentity,
     ReceiptSubmission,
-    append_receipt,
+    sign_and_append_receipt,
 )
 from swoosh import statements
 from swoosh.client import Key
@@ -66,7 +66,7 @@ def message(content: Receipt, tree: str, parents: list[str], signer: str = "help
     """The message of the merge commit with this receipt."""
     trailers = f"Task: {content.task}\nDone-by: ada\nApproved-by: bo\nChecked: make test"
     text = f"Merge task {content.task}: Write it\n\n{trailers}"
-    return append_receipt(text, content, tree, parents, KEYS[signer].sign_statement)
+    return sign_and_append_receipt(text, content, tree, parents, KEYS[signer].sign_statement)
 
 
 def _signed(name: str, statement: bytes) -> bytes:

@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from swoosh import canonical, entry, genesis, principal, proposal, quorum, signing, state, windows
 from swoosh.chart import Chart, load_chart
 from swoosh.entry import FactItem, Item, LogEntry, ProposalItem, SignedBatchItem
-from swoosh.hashing import digest, digest_bytes
+from swoosh.hashing import compute_raw_sha256, digest
 from swoosh.hlc import HLC, compute_next_hlc
 from swoosh.machine import Applied, Machine, MemorySource, Position
 from swoosh.outcome import Accepted, FactAccepted, Refused
@@ -64,7 +64,7 @@ _SIGNERS = {
 
 def key_of(name: str) -> Ed25519PrivateKey:
     """The private key that belongs to a name. It is the same everywhere, and not secret."""
-    return Ed25519PrivateKey.from_private_bytes(digest_bytes(b"solo/" + name.encode()))
+    return Ed25519PrivateKey.from_private_bytes(compute_raw_sha256(b"solo/" + name.encode()))
 
 
 @cache
@@ -152,12 +152,12 @@ class Solo:
         """A project's regions; initial regions if it does not exist."""
         name = project or self.project
         held = self.machine.project(name)
-        return state.as_project((held or state.build_absent_project(name)).regions)
+        return state.as_project((held or state.build_uncreated_project_state(name)).regions)
 
     def head(self, project: str | None = None) -> str:
         """The state hash a proposal must name now."""
         name = project or self.project
-        return (self.machine.project(name) or state.build_absent_project(name)).state_hash
+        return (self.machine.project(name) or state.build_uncreated_project_state(name)).state_hash
 
     def window(self, window_class: str, project: str | None = None) -> str:
         """The window that a transition of this class must name now; empty if it is unknown."""
@@ -231,9 +231,13 @@ class Solo:
         claims = ((role, claim.agent, claim.principal) for role, claim in council.claims.items())
         held = quorum.member_set_hash(claims) if motion == quorum.APPROVE_MOTION else council.member_set_hash
         election, members = claimed.get("election", council.election), claimed.get("member_set_hash", held)
-        covered = signing.vote_preimage(self.machine.cluster_id, self.project, election, members, motion)
+        covered = signing.build_vote_bytes_to_sign(self.machine.cluster_id, self.project, election, members, motion)
         votes = [
-            {"voter": self.principals[name], "vote": motion, "signature": signing.sign(self.keys[name], covered)}
+            {
+                "voter": self.principals[name],
+                "vote": motion,
+                "signature": signing.sign_to_base64url(self.keys[name], covered),
+            }
             for name in electors
         ]
         return {"election": election, "member_set_hash": members, "votes": votes}
@@ -244,14 +248,14 @@ class Solo:
         whole = dict(sent)
         if name is not None:
             covered = signing.proposal_preimage(whole, self.machine.cluster_id)
-            whole["signature"] = signing.sign(self.keys[name], covered)
+            whole["signature"] = signing.sign_to_base64url(self.keys[name], covered)
         return ProposalItem(canonical.encode(whole), name is None, self._voters(whole))
 
     def batch(self, sent: list[dict[str, Any]], signer: str) -> SignedBatchItem:
         """Documents under one signature."""
-        covered = signing.build_batch_preimage(sent, self.machine.cluster_id)
+        covered = signing.build_batch_bytes_to_sign(sent, self.machine.cluster_id)
         members = tuple(ProposalItem(canonical.encode(each), False, self._voters(each)) for each in sent)
-        return SignedBatchItem(self.principals[signer], signing.sign(self.keys[signer], covered), members)
+        return SignedBatchItem(self.principals[signer], signing.sign_to_base64url(self.keys[signer], covered), members)
 
     def fact_item(
         self,
@@ -277,7 +281,9 @@ class Solo:
         }
         if term is not None:
             sent["gathered_term"] = term
-        sent["signature"] = signing.sign(self.keys[by], signing.build_fact_preimage(sent, self.machine.cluster_id))
+        sent["signature"] = signing.sign_to_base64url(
+            self.keys[by], signing.build_fact_bytes_to_sign(sent, self.machine.cluster_id)
+        )
         return FactItem(canonical.encode(sent))
 
     # --- acting -------------------------------------------------------------------------------------------------------
@@ -324,4 +330,4 @@ class Solo:
 
 def _verified(vote: quorum.SignedVote) -> bool:
     key = principal.parse_public_key(vote.voter)
-    return key is not None and signing.verify(key, vote.preimage, vote.signature)
+    return key is not None and signing.is_signature_valid(key, vote.preimage, vote.signature)

@@ -339,7 +339,7 @@ def beat(solo: Solo, phase: str) -> None:
     """Move the clock by one beat and report its frame. A bar has the phases plan and review; a new plan phase starts a
     new bar."""
     solo.tick(BEAT_MS)
-    frame = solo.machine.registry.fact("beat", windows.BEAT_FACT_SUBJECT)
+    frame = solo.machine.registry.get_newest_fact("beat", windows.BEAT_FACT_SUBJECT)
     index = frame.body["beat_index"] + 1 if frame else 1
     bar = int(frame.body["window_id"].removeprefix("bar-")) if frame else 1
     if frame and frame.body["phase"] == "review":

@@ -11,9 +11,9 @@ import os
 from collections.abc import AsyncIterator, Mapping, Sequence
 from pathlib import Path
 
-from cluster.agents.copies import refuse_copied_repository
-from cluster.agents.home import Home
-from cluster.agents.names import is_locked
+from cluster.agents.copies import raise_if_copy_uses_original_cluster
+from cluster.agents.home import RepositoryHome
+from cluster.agents.names import is_file_locked_exclusively
 from swoosh.client import Client, Key, Policy
 from swoosh.client.transport import HttpReply, HttpTransport, RequestNotSent, Transport
 
@@ -21,15 +21,15 @@ RUNNING_LOCK_FILE = "running.lock"
 """Names the file in the nodes' folder that is locked while the nodes are running."""
 
 
-def open_repository_client(home: Home, key: Key, policy: Policy | None = None) -> Client:
+def open_repository_client(home: RepositoryHome, key: Key, policy: Policy | None = None) -> Client:
     """Return a client of the repository's cluster. The caller must close it.
 
     Raises:
         OSError, ValueError: the repository belongs to no cluster, or its files cannot be read.
         CopiedRepositoryError: the repository is a copy, and must not use the cluster of its original.
     """
-    refuse_copied_repository(home)
-    membership = home.membership()
+    raise_if_copy_uses_original_cluster(home)
+    membership = home.read_membership()
     if not home.nodes_folder.exists():
         return membership.open_client(key, policy)
     return Client(
@@ -40,7 +40,7 @@ def open_repository_client(home: Home, key: Key, policy: Policy | None = None) -
     )
 
 
-def are_own_nodes_stopped(home: Home) -> bool:
+def are_own_nodes_stopped(home: RepositoryHome) -> bool:
     """Return whether the repository has its own nodes, and they are not serving at the recorded address."""
     if not home.nodes_folder.exists():
         return False
@@ -48,22 +48,22 @@ def are_own_nodes_stopped(home: Home) -> bool:
     was_temporary = _read_endpoints_file(home)
     # These locks show nodes that a person or version 0.7 has started.
     stores = home.nodes_folder.glob("*/store*/LOCK")
-    has_node = is_locked(home.nodes_folder / RUNNING_LOCK_FILE) or any(map(_is_store_locked, stores))
+    has_node = is_file_locked_exclusively(home.nodes_folder / RUNNING_LOCK_FILE) or any(map(_is_store_locked, stores))
     return not has_node or bool(was_temporary or _read_endpoints_file(home))
 
 
-def read_temporary_endpoints(home: Home) -> Sequence[str]:
+def read_temporary_node_endpoints(home: RepositoryHome) -> Sequence[str]:
     """Return the addresses of the temporary nodes, which run only to serve a few commands while `swoosh up` is stopped.
 
     Return an empty sequence if no temporary nodes are running.
 
     See ``cluster.agents.local.temporary_nodes``.
     """
-    return _read_endpoints_file(home) if is_locked(home.temporary_nodes_lock) else ()
+    return _read_endpoints_file(home) if is_file_locked_exclusively(home.temporary_nodes_lock_path) else ()
 
 
-def _read_endpoints_file(home: Home) -> list[str]:
-    return home.temporary_nodes_lock.read_text().split() if home.temporary_nodes_lock.exists() else []
+def _read_endpoints_file(home: RepositoryHome) -> list[str]:
+    return home.temporary_nodes_lock_path.read_text().split() if home.temporary_nodes_lock_path.exists() else []
 
 
 def _is_store_locked(path: Path) -> bool:
@@ -85,12 +85,14 @@ class OwnNodesTransport:
     ``endpoints`` are the addresses that the client uses in its URLs, which may be outdated.
     """
 
-    def __init__(self, home: Home, endpoints: Sequence[str], inner: Transport, token: str | None = None) -> None:
+    def __init__(
+        self, home: RepositoryHome, endpoints: Sequence[str], inner: Transport, token: str | None = None
+    ) -> None:
         self._home, self._client_endpoints, self._inner, self._token = home, endpoints, inner, token
 
     def endpoints(self) -> Sequence[str]:
         """Return the current addresses of the repository's nodes, or an empty sequence while the nodes are stopped."""
-        return () if are_own_nodes_stopped(self._home) else self._home.membership().endpoints
+        return () if are_own_nodes_stopped(self._home) else self._home.read_membership().endpoints
 
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
@@ -107,7 +109,7 @@ class OwnNodesTransport:
 
     def _redirect_to_current_endpoint(self, url: str, headers: Mapping[str, str]) -> tuple[str, Mapping[str, str]]:
         try:
-            endpoints, token = self.endpoints(), self._token or self._home.membership().read_token()
+            endpoints, token = self.endpoints(), self._token or self._home.read_membership().read_token()
         except (OSError, ValueError) as error:  # the folder was moved or deleted meanwhile
             raise RequestNotSent(str(error)) from None
         if not endpoints:

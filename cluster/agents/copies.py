@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster.agents.home import Home, list_registered_folders
+from cluster.agents.home import RepositoryHome, list_known_repository_folders
 from cluster.runtime.durable import replace_file_atomically
 from swoosh.client import ClientError
 
@@ -30,12 +30,13 @@ class FolderIdentity(NamedTuple):
 
 
 class CopiedRepositoryError(ClientError):
-    """Reports that the repository is a copy of another, and would act in the original's cluster with the original's
-    keys and agent names.
+    """Reports that the repository is a copy of another.
+
+    It would otherwise act in the original's cluster, with the original's keys and agent names.
     """
 
 
-def read_folder_identity(home: Home) -> FolderIdentity:
+def read_folder_identity(home: RepositoryHome) -> FolderIdentity:
     """Return the recorded first and last path of the repository's ``.git/swoosh`` folder.
 
     If nothing is recorded yet, use the current path for both.
@@ -43,7 +44,7 @@ def read_folder_identity(home: Home) -> FolderIdentity:
     return _read_identity_file(home.folder) or FolderIdentity(str(home.folder), str(home.folder))
 
 
-def find_original_repository(home: Home) -> Path | None:
+def find_original_repository(home: RepositoryHome) -> Path | None:
     """Return the git folder of the original if this repository is a copy, or else None.
 
     A repository counts as a copy only as long as it has the same key and cluster address as the original.
@@ -53,7 +54,7 @@ def find_original_repository(home: Home) -> Path | None:
         return None
     folder, candidates, files = (
         home.folder.resolve(),
-        [each.resolve() for each in list_registered_folders()],
+        [each.resolve() for each in list_known_repository_folders()],
         [home.cluster_file.name, "key.pem"],
     )
     if identity:
@@ -76,9 +77,10 @@ def find_original_repository(home: Home) -> Path | None:
     return None
 
 
-def refuse_copied_repository(home: Home) -> None:
-    """Raise ``CopiedRepositoryError`` if the repository is a copy of another and has no nodes of its own, so that
-    it would use the original's board.
+def raise_if_copy_uses_original_cluster(home: RepositoryHome) -> None:
+    """Raise ``CopiedRepositoryError`` if the repository is a copy that would use the original's board.
+
+    A copy that has its own nodes is allowed.
     """
     if not home.nodes_folder.exists() and (original := find_original_repository(home)):
         raise CopiedRepositoryError(
@@ -87,13 +89,13 @@ def refuse_copied_repository(home: Home) -> None:
         )
 
 
-def record_folder_identity(home: Home, *, is_new: bool = False) -> None:
+def record_folder_identity(home: RepositoryHome, *, is_new: bool = False) -> None:
     """Record the current path of the repository. With ``is_new``, a copy becomes an independent repository."""
     identity = FolderIdentity(str(home.folder) if is_new else read_folder_identity(home).first_path, str(home.folder))
     if identity != _read_identity_file(home.folder):
         with replace_file_atomically(home.folder / _IDENTITY_FILE) as draft:
             draft.write_text(json.dumps(identity._asdict()))  # msgspec would refuse paths that are no UTF-8
-    home.register()
+    home.add_to_known_repositories()
 
 
 def _read_identity_file(folder: Path) -> FolderIdentity | None:

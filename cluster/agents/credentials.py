@@ -56,7 +56,7 @@ class ForgeCredentials:
     logins: dict[Path, GitLogin] = field(default_factory=dict)
     renewals: dict[Path, Callable[[], Awaitable[object]]] = field(default_factory=dict)
 
-    def guard(self, variables: Iterable[str]) -> None:
+    def hide_from_child_processes(self, variables: Iterable[str]) -> None:
         """From now on, hide all tokens and the environment ``variables`` from the programs that this process starts.
 
         On Linux, the user's other programs then cannot read this process's memory or initial environment either.
@@ -65,7 +65,7 @@ class ForgeCredentials:
         system.forbid_memory_dumps()
         self.variables |= {name: os.environ.pop(name) for name in variables if name in os.environ}
 
-    def add(self, token: str) -> None:
+    def register_token(self, token: str) -> None:
         """Register a forge token as a secret.
 
         Once ``hide_from_child_processes`` has been called, also remove every environment variable that contains a

@@ -31,9 +31,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from cluster.agents.git.command import GitError, git
+from cluster.agents.git.command import GitError, run_git_in_folder
 from cluster.agents.interfaces import AgentIdentity
-from cluster.agents.names import is_locked, to_agent_name
+from cluster.agents.names import is_file_locked_exclusively, to_agent_name
 from cluster.agents.receipts.registry import propose_with_certificate, read_identities, register_identity
 from cluster.runtime.durable import replace_file_atomically
 from cluster.security.secret_files import write_private_file
@@ -47,9 +47,8 @@ OUTSIDE_KEYS_FOLDER = "outside-keys"
 _WORKSPACE, _TOKEN_FILE, _REGISTERED, _ADMINS = "workspace", "token", "repositories", "admins"
 
 
-class Membership(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Holds the content of a file such as ``cluster.toml``, which says how to reach a cluster and a project in that
-    cluster.
+class ClusterMembershipFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Holds the content of a file such as ``cluster.toml``. It says how to reach a cluster, and names a project there.
 
     Paths may begin with ``~``, and are relative to the file.
     """
@@ -60,7 +59,7 @@ class Membership(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     token_file: str = ""
 
     @classmethod
-    def read(cls, path: Path) -> Membership:
+    def read(cls, path: Path) -> ClusterMembershipFile:
         """Read a membership file, and make its paths absolute.
 
         Raises:
@@ -97,7 +96,7 @@ class Membership(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return Path(self.token_file).read_text().strip() if self.token_file else None
 
 
-class Home(NamedTuple):
+class RepositoryHome(NamedTuple):
     """A git repository and its folder ``.git/swoosh``, where SWOOSH stores its own files.
 
     Attributes:
@@ -127,7 +126,7 @@ class Home(NamedTuple):
 
         Up to SWOOSH 0.6, that folder held the worktrees of agents.
         """
-        return _repository_cache_folder(str(self.git_folder), self.top.name)
+        return _get_repository_cache_folder(str(self.git_folder), self.top.name)
 
     @property
     def is_workspace(self) -> bool:
@@ -143,12 +142,12 @@ class Home(NamedTuple):
         return ((self.folder / _WORKSPACE).read_text() or None) if self.is_workspace else None
 
     @property
-    def is_up(self) -> bool:
+    def is_swoosh_up_running(self) -> bool:
         """Return whether `swoosh up` is running for this repository."""
-        return is_locked(self.up_lock)
+        return is_file_locked_exclusively(self.up_lock_path)
 
     @property
-    def up_lock(self) -> Path:
+    def up_lock_path(self) -> Path:
         """Return the path of the file that `swoosh up` locks while it runs."""
         return self.folder / "lock"
 
@@ -158,7 +157,7 @@ class Home(NamedTuple):
         return self.folder / "cluster"
 
     @property
-    def temporary_nodes_lock(self) -> Path:
+    def temporary_nodes_lock_path(self) -> Path:
         """Return the path of the file that is locked while temporary nodes run to serve a few commands.
 
         The file contains the endpoints of those nodes.
@@ -166,11 +165,11 @@ class Home(NamedTuple):
         return self.folder / "temporary.lock"
 
     @property
-    def merge_lock(self) -> Path:
+    def merge_lock_path(self) -> Path:
         """Return the path of the file that a merger locks while it runs."""
         return self.cache_folder / "merge.lock"
 
-    def membership(self) -> Membership:
+    def read_membership(self) -> ClusterMembershipFile:
         """Read which cluster and project the repository belongs to.
 
         Raises:
@@ -179,9 +178,9 @@ class Home(NamedTuple):
         """
         if not self.cluster_file.exists():
             raise FileNotFoundError(f"{self.top} belongs to no cluster yet; run `swoosh up` there first")
-        return Membership.read(self.cluster_file)
+        return ClusterMembershipFile.read(self.cluster_file)
 
-    def join(self, membership: Membership, key: Key, token: str | None = None) -> None:
+    def store_cluster_membership(self, membership: ClusterMembershipFile, key: Key, token: str | None = None) -> None:
         """Store the cluster's address, the person's key and that key's read ``token``, replacing any earlier ones."""
         _write_private_file(self.folder / "key.pem", key.pem())  # the person may have no other copy
         if token is not None:
@@ -194,17 +193,17 @@ class Home(NamedTuple):
 
         ``invitation`` is the invitation's principal (its public key).
         """
-        return _load_or_create_key(self._stored_key_file(invitation))
+        return _load_or_create_key(self._get_stored_key_path(invitation))
 
-    def retire_keys(self, *, new_key: Key) -> None:
+    def prepare_key_replacement(self, *, new_key: Key) -> None:
         """Prepare to replace the person's key with ``new_key``.
 
-        Keep a copy of the current key, and delete the keys of the person's agents, which are revoked together with the
-        current key.
+        Keep a copy of the current key. Delete the keys of the person's agents, because they are revoked together with
+        the current key.
         """
         current = self.folder / "key.pem"
         if current.exists() and (key := Key.load(current)).principal != new_key.principal:
-            _write_private_file(self._stored_key_file(key.principal), key.pem())
+            _write_private_file(self._get_stored_key_path(key.principal), key.pem())
             self.delete_agent_keys()
 
     def delete_agent_keys(self) -> None:
@@ -219,7 +218,7 @@ class Home(NamedTuple):
         with suppress(FileExistsError):
             link.symlink_to(path.resolve())
 
-    def _stored_key_file(self, principal: str) -> Path:
+    def _get_stored_key_path(self, principal: str) -> Path:
         return self.folder / "keys" / f"{principal[-16:]}.pem"
 
     def record_admin_keys(self, admins: Iterable[str]) -> None:
@@ -238,13 +237,14 @@ class Home(NamedTuple):
         if self.is_workspace or not self.cluster_file.exists():
             return []
         admins = self.folder / _ADMINS
-        return [self.key().principal, *(admins.read_text().split() if admins.exists() else ())]
+        return [self.load_signing_key().principal, *(admins.read_text().split() if admins.exists() else ())]
 
-    def register(self) -> None:
-        """Add this repository to the list of repositories in the user's cache, so that the sandboxes of other
-        repositories hide this repository's keys.
+    def add_to_known_repositories(self) -> None:
+        """Add this repository to the list of repositories in the user's cache.
+
+        The sandboxes of other repositories then hide this repository's keys.
         """
-        link = user_cache_folder() / _REGISTERED / self.cache_folder.name
+        link = get_user_cache_folder() / _REGISTERED / self.cache_folder.name
         with suppress(OSError):  # it is registered already, or the cache cannot be written
             link.parent.mkdir(parents=True, exist_ok=True)
             link.symlink_to(self.folder)
@@ -258,12 +258,12 @@ class Home(NamedTuple):
             OSError: the key or the token cannot be copied.
             ValueError: ``cluster.toml`` is damaged.
         """
-        workspace_home = Home(workspace, workspace / ".git" / "swoosh")
+        workspace_home = RepositoryHome(workspace, workspace / ".git" / "swoosh")
         workspace_home.folder.mkdir(mode=0o700)
         (workspace_home.folder / _WORKSPACE).write_text(agent.public_name if agent else "")
         if not self.cluster_file.exists():
             return
-        membership, key, token = self.membership(), "", ""
+        membership, key, token = self.read_membership(), "", ""
         if agent and agent.key_file:
             key = "key.pem"
             write_private_file(workspace_home.folder / key, agent.key_file.read_bytes())
@@ -271,21 +271,21 @@ class Home(NamedTuple):
             token = _TOKEN_FILE
             write_private_file(workspace_home.folder / token, Path(membership.token_file).read_bytes())
         workspace_home.cluster_file.write_bytes(
-            Membership(membership.endpoints, membership.project, key, token).to_toml()
+            ClusterMembershipFile(membership.endpoints, membership.project, key, token).to_toml()
         )
 
-    def key(self) -> Key:
+    def load_signing_key(self) -> Key:
         """Load the person's key, or the agent's key if this is a workspace.
 
         Raises:
             PermissionError: this is a workspace without a key.
         """
-        path = self.membership().key
+        path = self.read_membership().key
         if not path and self.is_workspace:
             raise PermissionError(f"{self.top} is a workspace without a key; run this in your own checkout")
         return Key.load(path)
 
-    def agent_key_file(self, name: str) -> Path:
+    def get_agent_key_path(self, name: str) -> Path:
         """Return the path of the key file of the agent with this local name."""
         return self.folder / "agents" / f"{name}.pem"
 
@@ -300,7 +300,7 @@ class Home(NamedTuple):
             PermissionError: the cluster refused to register the agent. The message says why.
             Unavailable: no node responded in time.
         """
-        key, identities = _load_or_create_key(self.agent_key_file(name)), await read_identities(client)
+        key, identities = _load_or_create_key(self.get_agent_key_path(name)), await read_identities(client)
         if key.principal in identities:
             return key, identities[key.principal].name
         propose = partial(client.propose, idem_key=f"agent:{key.principal[-64:]}", on_stale="resubmit")
@@ -343,8 +343,8 @@ def _write_private_file(path: Path, data: bytes) -> None:
         write_private_file(draft, data)
 
 
-async def find_home(path: Path) -> Home:
-    """Return the ``Home`` of the git repository that contains ``path``.
+async def find_repository_home(path: Path) -> RepositoryHome:
+    """Return the ``RepositoryHome`` of the git repository that contains ``path``.
 
     Raises:
         GitError: the path is not in a repository, or git is not installed.
@@ -352,55 +352,55 @@ async def find_home(path: Path) -> Home:
     variables = {"GIT_CEILING_DIRECTORIES": os.environ.get("GIT_CEILING_DIRECTORIES", "")}
     try:
         arguments = ("rev-parse", "--path-format=absolute", "--git-common-dir", "--is-bare-repository")
-        folder, bare = (await git(path, *arguments, **variables)).splitlines()
-        top = folder if bare == "true" else await git(path, "rev-parse", "--show-toplevel", **variables)
+        folder, bare = (await run_git_in_folder(path, *arguments, **variables)).splitlines()
+        top = folder if bare == "true" else await run_git_in_folder(path, "rev-parse", "--show-toplevel", **variables)
     except GitError as error:
         if "not a git repository" in str(error):
             raise GitError(f"{path} is not in a git repository; go to one, or make one with `git init`") from None
         raise
-    remote = await git(path, "config", "--default", "", "--get", "swoosh.remote", **variables)
-    return Home(Path(top), Path(folder) / "swoosh", remote)
+    remote = await run_git_in_folder(path, "config", "--default", "", "--get", "swoosh.remote", **variables)
+    return RepositoryHome(Path(top), Path(folder) / "swoosh", remote)
 
 
-async def read_trusted_keys(home: Home) -> list[str]:
+async def read_trusted_keys(home: RepositoryHome) -> list[str]:
     """Return the public keys that `swoosh audit` trusts by default.
 
     They come from ``.git/swoosh`` and the git setting ``swoosh.trust``. Cloning a repository copies neither.
     """
-    settings = await git(home.top, "config", "--null", "--list")
+    settings = await run_git_in_folder(home.top, "config", "--null", "--list")
     configured = [each.partition("\n")[2] for each in settings.split("\0") if each.startswith("swoosh.trust\n")]
     return [*home.list_trusted_keys(), *" ".join(configured).split()]
 
 
-async def open_cached_clone(address: str, *, owner: str = "") -> Home:
-    """Return the ``Home`` of a local cached clone of the remote repository at ``address``.
+async def open_cached_clone(address: str, *, owner: str = "") -> RepositoryHome:
+    """Return the ``RepositoryHome`` of a local cached clone of the remote repository at ``address``.
 
-    The clone is a bare repository in the user's cache, which is created on first use, and fetches the remote's branches
+    The clone is a bare repository in the user's cache, and is created on first use. It fetches the remote's branches
     when they are needed. Each ``owner`` has a separate clone.
     """
-    folder = _repository_cache_folder(address + owner, address.rstrip("/").rpartition("/")[2]) / "clone.git"
+    folder = _get_repository_cache_folder(address + owner, address.rstrip("/").rpartition("/")[2]) / "clone.git"
     folder.mkdir(parents=True, exist_ok=True)
-    await git(folder, "init", "--quiet", "--bare")
-    await git(folder, "config", "remote.origin.url", address)
-    await git(folder, "config", "swoosh.remote", "origin")
-    return await find_home(folder)
+    await run_git_in_folder(folder, "init", "--quiet", "--bare")
+    await run_git_in_folder(folder, "config", "remote.origin.url", address)
+    await run_git_in_folder(folder, "config", "swoosh.remote", "origin")
+    return await find_repository_home(folder)
 
 
-def user_cache_folder() -> Path:
+def get_user_cache_folder() -> Path:
     """Return SWOOSH's folder in the user's cache, following the XDG Base Directory Specification."""
     return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "swoosh"
 
 
-def list_registered_folders() -> list[Path]:
+def list_known_repository_folders() -> list[Path]:
     """Return links to the ``.git/swoosh`` folder of each repository in which `swoosh up` has run.
 
     Some of these folders may no longer exist. The links that reserve ports are included, because SWOOSH 0.6 and earlier
     wrote no other links.
     """
-    return [link for name in (_REGISTERED, "ports") for link in (user_cache_folder() / name).glob("*")]
+    return [link for name in (_REGISTERED, "ports") for link in (get_user_cache_folder() / name).glob("*")]
 
 
-def config_folder() -> Path:
+def get_user_config_folder() -> Path:
     """Return SWOOSH's folder in the user's configuration directory.
 
     It holds the cluster files that ``--cluster NAME`` reads.
@@ -408,7 +408,7 @@ def config_folder() -> Path:
     return Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config") / "swoosh"
 
 
-def _repository_cache_folder(path: str, name: str) -> Path:
+def _get_repository_cache_folder(path: str, name: str) -> Path:
     """Return a repository's folder in the cache. A hash of its path keeps repositories of the same name apart."""
     digits = compute_hex_digest("folder", os.fsencode(path))[:8]
-    return user_cache_folder() / f"{name.removesuffix('.git') or 'repository'}-{digits}"
+    return get_user_cache_folder() / f"{name.removesuffix('.git') or 'repository'}-{digits}"

@@ -48,7 +48,7 @@ class SetupInterrupted(SetupFailed):
     """
 
 
-class MergeMissing(RepositoryError):
+class DependencyMergeMissing(RepositoryError):
     """Reports that the base branch lacks the merge commit of one of a task's dependencies.
 
     Only a person can repair that.
@@ -111,7 +111,7 @@ class ResumedWork:
 
 
 @dataclass(frozen=True, slots=True)
-class ForgeHistory:
+class PullRequestHistory:
     """The commits that a new attempt must take into account in a project that uses pull requests.
 
     Attributes:
@@ -237,7 +237,7 @@ class Workspace(Protocol):
         ...
 
     @property
-    def scratch(self) -> Path:
+    def scratch_folder(self) -> Path:
         """Return the scratch folder for files such as the prompt.
 
         Commands in the workspace can read and write that folder, and its content is never saved.
@@ -256,8 +256,9 @@ class Workspace(Protocol):
 
     @property
     def replaced_settings(self) -> Sequence[str]:
-        """Return the settings files of coding agents that were replaced in this workspace with the user's version,
-        instead of the version in the task's work.
+        """Return the settings files of coding agents for which this workspace has the user's version.
+
+        That version has replaced the one in the task's work.
         """
         ...
 
@@ -281,7 +282,7 @@ class Workspace(Protocol):
         """Delete a file or a symbolic link in the workspace's top folder, if it exists."""
         ...
 
-    async def save(self) -> SavedWork:
+    async def save_work(self) -> SavedWork:
         """Save all files and commits of the workspace on refs of the user's repository.
 
         This needs no remote. It only reads the workspace, so a program may still be running there. The same content
@@ -293,10 +294,10 @@ class Workspace(Protocol):
         ...
 
     def record_published_submission(self, saved: SavedWork, commit: str) -> None:
-        """Remember that the submission ``commit`` was made from the ``saved`` work, and has been published.
+        """Record that the ``saved`` work was published as the submission ``commit``.
 
-        If the workspace's files change afterwards, their next snapshot commit includes the submission in its history.
-        So the next attempt recognizes that snapshot as newer than the submission, whichever branch the snapshot is on.
+        If the workspace's files change afterwards, their next snapshot commit has the submission in its history. The
+        next attempt then recognizes that snapshot as newer than the submission, whichever branch it is on.
         """
         ...
 
@@ -333,7 +334,7 @@ class Repository(Protocol):
         number: int,
         rules: TaskRules,
         discarded: Sequence[str] = (),
-        history: ForgeHistory | None = None,
+        history: PullRequestHistory | None = None,
         bases: Sequence[str] = (),
     ) -> Workspace:
         """Create a workspace for attempt ``number`` at a task, and run the setup command in it.
@@ -346,7 +347,7 @@ class Repository(Protocol):
         merge of the task. From work that began on one of the ``bases``, it restores only the work's own changes.
 
         Raises:
-            MergeMissing: the base branch lacks one of the merges in ``history``.
+            DependencyMergeMissing: the base branch lacks one of the merges in ``history``.
             SetupFailed: the setup command failed.
         """
         ...
@@ -361,13 +362,14 @@ class Repository(Protocol):
         """
         ...
 
-    async def adopt(self, revision: str, rules: TaskRules) -> SavedWork:
-        """Return the commit ``revision`` as ``SavedWork``, for an agent that has committed in the user's repository
-        and not in a workspace.
+    async def adopt_commit_as_work(self, revision: str, rules: TaskRules) -> SavedWork:
+        """Return the commit ``revision`` as ``SavedWork``.
+
+        This serves an agent that has committed in the user's repository, and not in a workspace.
         """
         ...
 
-    async def gate(
+    async def run_submission_gate(
         self,
         agent: AgentIdentity,
         task: str,
@@ -385,7 +387,7 @@ class Repository(Protocol):
         """
         ...
 
-    async def publish(
+    async def publish_work_on_branch(
         self,
         task: str,
         saved: SavedWork,
@@ -405,19 +407,22 @@ class Repository(Protocol):
         Return the branch, or None if there was nothing new to publish. Calling this twice does no harm.
 
         Raises:
-            NotPushed: the work has a likely secret or changes a ``protected`` CI file, or the remote refuses it. The
+            PushNotCompleted: the work has a likely secret or changes a ``protected`` CI file, or the remote refuses
+                it. The
                 work stays on this machine for ``open`` and ``push``, unless it is a submission whose content is
                 refused.
         """
         ...
 
-    async def push(self, task: str, commit: str, scan: PushScanOptions, *, rework: bool) -> str | None:
+    async def push_delayed_submission(
+        self, task: str, commit: str, scan: PushScanOptions, *, rework: bool
+    ) -> str | None:
         """Push a submission that could not be pushed earlier.
 
         Return its branch, or None if the commit is on another machine.
 
         Raises:
-            NotPushed: for the same reasons as in ``publish``.
+            PushNotCompleted: for the same reasons as in ``publish``.
         """
         ...
 
@@ -426,11 +431,11 @@ class Repository(Protocol):
         """Return a description of the machine and place where this repository is, for messages to people."""
         ...
 
-    async def change(self, commit: str, branch: str, rules: TaskRules) -> SubmissionDiff:
+    async def read_submission_diff(self, commit: str, branch: str, rules: TaskRules) -> SubmissionDiff:
         """Return the changes of a submission. If it was made on another machine, fetch it from ``branch`` first."""
         ...
 
-    async def recover(self, agents: Sequence[AgentIdentity]) -> list[str]:
+    async def recover_abandoned_workspaces(self, agents: Sequence[AgentIdentity]) -> list[str]:
         """Save, publish and delete the workspaces left behind by these agents, and by agents that no longer run.
 
         Return a message for each workspace that could not be deleted.
@@ -523,7 +528,7 @@ class AgentExecution(Protocol):
         """Return the hash of the transcript, ``sha256-…``, once the run is over."""
         ...
 
-    def tell(self, text: str) -> bool:
+    def send_person_message(self, text: str) -> bool:
         """Send a person's message to the running program. Return False if the program cannot receive it."""
         ...
 
@@ -551,10 +556,10 @@ class Launcher(Protocol):
         """Return the name of this kind of agent, such as ``claude``."""
         ...
 
-    def shell(self, check: str, *, is_untrusted: bool) -> ShellAccess:
+    def resolve_shell_access(self, check: str, *, is_untrusted: bool) -> ShellAccess:
         """Return which programs the agent is allowed to run for a task."""
         ...
 
-    def prepare(self, job: AgentJob, workspace: Workspace) -> AgentExecution:
+    def prepare_agent_run(self, job: AgentJob, workspace: Workspace) -> AgentExecution:
         """Prepare a run of the agent's program, without starting it."""
         ...

@@ -3,9 +3,9 @@
 Each pass reads the board, lets a driver do the first thing that is due, and starts over. If SWOOSH merges the work
 itself, the order is this:
 
-1. make the target branch and its recorded commit agree (``TargetKeeper``);
+1. make the target branch and its recorded commit agree (``TargetBranchManager``);
 2. record the tasks whose merges are on the target (``MergeQueueDriver``);
-3. follow the user's branch (``FollowingDriver``);
+3. follow the user's branch (``UserBranchFollower``);
 4. run one check, send a task back, or merge a batch (``MergeQueueDriver``).
 
 If the project uses pull requests, a merger with access to the forge runs the ``PullRequestDriver`` instead, and every
@@ -20,17 +20,17 @@ from contextlib import suppress
 from enum import Enum, auto
 from functools import partial
 
-from cluster.agents.compatibility.merger_board import MergerBoard
-from cluster.agents.following.driver import FOLLOWING_WARNINGS, FollowingDriver
+from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
+from cluster.agents.following.driver import FOLLOWING_WARNINGS, UserBranchFollower
 from cluster.agents.forges.interface import Forge
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merge_queue.driver import MergeQueueDriver
 from cluster.agents.merging.interfaces import REMOTE_POLL_SECONDS, MergeRepository
-from cluster.agents.merging.log import MergerLog, NotRecorded, QueueSnapshot
+from cluster.agents.merging.log import MergerLog, MergerStepNotRecorded, QueueSnapshot
 from cluster.agents.merging.messages import MergeMessageWriter
 from cluster.agents.merging.notes import BLOCKING_PROBLEMS, MergerReporter
-from cluster.agents.merging.progress import PassOutcome
+from cluster.agents.merging.progress import MergerPassOutcome
 from cluster.agents.merging.recorded_checks import CheckRecorder
 from cluster.agents.merging.warnings import MergerWarnings
 from cluster.agents.policy.merging.problems import MergerProblem
@@ -38,8 +38,8 @@ from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.pull_requests.base_branch import BaseBranchTracker
 from cluster.agents.pull_requests.driver import PULL_REQUEST_WARNINGS, PullRequestDriver
-from cluster.agents.pull_requests.rule import DeliveryRuleKeeper, StandbyReporter
-from cluster.agents.target_branch.keeper import TargetKeeper
+from cluster.agents.pull_requests.rule import DeliveryRuleManager, MergerStandbyReporter
+from cluster.agents.target_branch.keeper import TargetBranchManager
 from cluster.runtime.clock import Clock, WakeupSignal
 from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Unavailable
@@ -95,7 +95,7 @@ class Merger:
 
     def __init__(
         self,
-        board: MergerBoard,
+        board: MergerBoardWithMemoryFallback,
         repository: MergeRepository,
         clock: Clock,
         notify: Callable[[str], None],
@@ -118,11 +118,11 @@ class Merger:
             CheckRecorder(repository, log, notes, clock, check_seconds),
         )
         self._batches = BatchTester(repository, log, checks, notes, clock)
-        self._target = TargetKeeper(repository, log, checks, notes, clock)
+        self._target = TargetBranchManager(repository, log, checks, notes, clock)
         self._queue = MergeQueueDriver(repository, log, self._target, self._batches, messages)
-        self._following = FollowingDriver(repository, log, self._target, messages, notes)
-        self._rule = DeliveryRuleKeeper(board, repository, forge, delivery)
-        self._standby = StandbyReporter(self._rule, log, notes, clock)
+        self._following = UserBranchFollower(repository, log, self._target, messages, notes)
+        self._rule = DeliveryRuleManager(board, repository, forge, delivery)
+        self._standby = MergerStandbyReporter(self._rule, log, notes, clock)
         self.base_branch = BaseBranchTracker(board, repository, self._warnings)
         self._pull_requests: PullRequestDriver | None = None
         if forge:
@@ -140,9 +140,9 @@ class Merger:
         for them is pointless.
         """
         warned = (self._warnings.is_active(code) for code in _PROBLEMS_THAT_BLOCK_FOLLOWING)
-        return self._notes.global_delay is not None or self._standby.reason is not None or any(warned)
+        return self._notes.global_delay_reason is not None or self._standby.reason is not None or any(warned)
 
-    def unrecorded_warnings(self) -> list[MergeWarning]:
+    def list_unrecorded_warnings(self) -> list[MergeWarning]:
         """Return the merger's current warnings that the cluster's statechart is too old to record.
 
         All other warnings are on the board.
@@ -160,28 +160,28 @@ class Merger:
         while True:
             # A merger that stands by does not reserve the repository, because another merger may need it.
             if await self._update_role() is _MergerRole.STANDS_BY:
-                await self._work_on_changes()
+                await self._run_passes_on_each_change()
                 continue
-            async with self._repository.reserve() as is_alone:
+            async with self._repository.try_hold_merger_lock() as is_alone:
                 if is_alone:
-                    await self._work_on_changes()
+                    await self._run_passes_on_each_change()
                     continue
-            why = f"another helper merges in {self._repository.location}; this one goes on when it ends"
+            why = f"another helper merges in {self._repository.branch_location}; this one goes on when it ends"
             self._notes.add_delay(MergeWarning(MergerProblem.OTHER_MERGER, why))
             await self._clock.sleep(LOCAL_BRANCH_POLL_SECONDS)
 
-    async def catch_up(self) -> None:
+    async def process_pending_work(self) -> None:
         """Do all merging and pull request work that is possible now, and then return."""
         await self._update_role()
         if self._active_pull_request_driver:
-            await self._active_pull_request_driver.watcher.catch_up()
+            await self._active_pull_request_driver.watcher.poll_and_handle_due_actions()
         if self._pull_requests:
-            self._pull_requests.forget_base_branch()
-        await self._run_passes()
+            self._pull_requests.clear_base_branch_cache()
+        await self._run_passes_until_idle()
         if self._active_pull_request_driver:  # Updating a pull request may have shown that it is merged or closed.
-            await self._active_pull_request_driver.watcher.catch_up()
+            await self._active_pull_request_driver.watcher.poll_and_handle_due_actions()
 
-    async def _work_on_changes(self) -> None:
+    async def _run_passes_on_each_change(self) -> None:
         """Run merger passes whenever the board or a branch changes, until the project's rules give this merger a
         different role.
         """
@@ -196,7 +196,7 @@ class Merger:
             while True:
                 if changed.is_set() or not await self._is_idle():
                     changed.clear()
-                    await self._run_passes()
+                    await self._run_passes_until_idle()
                 if self._role is not role:
                     return
                 if not changed.is_set():
@@ -218,7 +218,7 @@ class Merger:
                 changed.set()
                 self._bell.wake()
                 if pull_requests:
-                    pull_requests.watcher.wake()
+                    pull_requests.watcher.schedule_early_poll()
         finally:
             changed.set()
             self._bell.wake()
@@ -228,60 +228,65 @@ class Merger:
             return self._idle_at is not None and await self._target.read(self._idle_at.rules) == self._idle_at
         return False
 
-    async def _run_passes(self) -> None:
+    async def _run_passes_until_idle(self) -> None:
         """Run passes until nothing is due, and then record on the board why tasks are waiting."""
         self._idle_at, role = None, self._role
-        self._batches.reset_errors()
+        self._batches.forget_git_errors()
         try:
-            while await self._run_pass() is PassOutcome.CHANGED:
+            while await self._run_pass() is MergerPassOutcome.CHANGED:
                 pass
-        except (NotRecorded, Unavailable) as error:
+        except (MergerStepNotRecorded, Unavailable) as error:
             self._notes.add_delay(MergeWarning(MergerProblem.CLUSTER_ERROR, str(error)))
         except (RepositoryError, OSError) as error:
             self._notes.add_delay(MergeWarning(MergerProblem.REPOSITORY_ERROR, str(error)))
         if self._role is role and role is not _MergerRole.STANDS_BY:
-            with suppress(NotRecorded, Unavailable):
-                await self._log.record_delays()
-            if not self._warnings.are_recorded:
+            with suppress(MergerStepNotRecorded, Unavailable):
+                await self._log.record_warnings_and_delays()
+            if not self._warnings.are_all_changes_recorded:
                 self._idle_at = None
 
-    async def _run_pass(self) -> PassOutcome:
+    async def _run_pass(self) -> MergerPassOutcome:
         """Read the board, and do the next piece of work that is due."""
         self._notes.begin_pass()
         if hold := await self._board.hold():
             self._notes.add_delay(MergeWarning(MergerProblem.PROJECT_HELD, f"nothing is merged now, because {hold}"))
-            return PassOutcome.BLOCKED
+            return MergerPassOutcome.BLOCKED
         snapshot = await self._log.read()
-        if await self._rule.record_wanted_rule(snapshot.rules):
-            return PassOutcome.CHANGED
+        if await self._rule.record_configured_rule_if_missing(snapshot.rules):
+            return MergerPassOutcome.CHANGED
         if (role := self._choose_role(snapshot.rules)) is not self._role:
             self._role = role
-            self._standby.reset()
-            return PassOutcome.BLOCKED
+            self._standby.clear_standby_reason()
+            return MergerPassOutcome.BLOCKED
         if role is _MergerRole.STANDS_BY:
             return await self._standby.report_standby_reason(snapshot)
         for each in snapshot.queue.warnings or ():
             if each.code in _OBSOLETE_WARNINGS_BY_ROLE[role]:
                 self._warnings.clear(MergerProblem(each.code), each.task)
         return await (
-            self._active_pull_request_driver.advance(snapshot)
+            self._active_pull_request_driver.run_delivery_step(snapshot)
             if self._active_pull_request_driver
             else self._run_merge_pass(snapshot)
         )
 
-    async def _run_merge_pass(self, snapshot: QueueSnapshot) -> PassOutcome:
+    async def _run_merge_pass(self, snapshot: QueueSnapshot) -> MergerPassOutcome:
         """Do the next piece of work that is due in a project without pull requests."""
         target = await self._target.read(snapshot.rules)
         reconcile = partial(
             self._target.reconcile_target_with_log, rebuild=self._following.rebuild_after_history_rewrite
         )
-        for part in (reconcile, self._queue.record_merges, self._following.follow, self._queue.advance):
-            if (progress := await part(snapshot, target)) is not PassOutcome.NOTHING:
+        for part in (
+            reconcile,
+            self._queue.record_merges_found_on_target,
+            self._following.follow_user_branch,
+            self._queue.advance_merge_queue,
+        ):
+            if (progress := await part(snapshot, target)) is not MergerPassOutcome.NOTHING:
                 return progress
         if not snapshot.waiting:
             self._idle_at = target
             self._notes.forget_printed_delays()
-        return PassOutcome.NOTHING
+        return MergerPassOutcome.NOTHING
 
     # --- the role -----------------------------------------------------------------------------------------------------
 
@@ -297,9 +302,9 @@ class Merger:
 
         If the board cannot be read, the role stays as it is, and the next pass reports the error.
         """
-        with suppress(NotRecorded, Unavailable):
+        with suppress(MergerStepNotRecorded, Unavailable):
             rules = (await self._board.read()).rules
-            if not await self._board.hold() and await self._rule.record_wanted_rule(rules):
+            if not await self._board.hold() and await self._rule.record_configured_rule_if_missing(rules):
                 rules = (await self._board.read()).rules
             self._role = self._choose_role(rules)
         return self._role
@@ -307,4 +312,4 @@ class Merger:
     def _choose_role(self, rules: TaskRules) -> _MergerRole:
         if (rule := self._rule.get_effective_rule(rules)) is None:
             return _MergerRole.MERGES
-        return _MergerRole.STANDS_BY if self._rule.find_delivery_obstacle(rule) else _MergerRole.DELIVERS
+        return _MergerRole.STANDS_BY if self._rule.explain_why_cannot_open_pulls(rule) else _MergerRole.DELIVERS

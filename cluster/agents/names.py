@@ -28,7 +28,7 @@ class ReservedName(NamedTuple):
     lock: int
 
 
-def try_lock(path: Path) -> int | None:
+def try_lock_file(path: Path) -> int | None:
     """Lock a file exclusively, and return its descriptor. Return None if the file is already locked.
 
     Closing the descriptor releases the lock.
@@ -43,19 +43,19 @@ def try_lock(path: Path) -> int | None:
     return descriptor
 
 
-def wait_for_lock(path: Path, *, shared: bool = False) -> int:
+def wait_for_file_lock(path: Path, *, shared: bool = False) -> int:
     """Wait until a file can be locked, and return its descriptor. Several processes can hold a ``shared`` lock."""
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
     fcntl.flock(descriptor, fcntl.LOCK_SH if shared else fcntl.LOCK_EX)
     return descriptor
 
 
-def is_locked(path: Path) -> bool:
+def is_file_locked_exclusively(path: Path) -> bool:
     """Return whether a file is locked exclusively.
 
     The test uses a shared lock, so two callers that test the file at once do not disturb each other.
     """
-    return _would_block(path, fcntl.LOCK_SH)
+    return _would_file_lock_block(path, fcntl.LOCK_SH)
 
 
 def has_shared_lock(path: Path) -> bool:
@@ -63,10 +63,14 @@ def has_shared_lock(path: Path) -> bool:
 
     The lock is tested twice, because another caller's test also locks the file for a moment.
     """
-    return _would_block(path, fcntl.LOCK_EX) and not is_locked(path) and _would_block(path, fcntl.LOCK_EX)
+    return (
+        _would_file_lock_block(path, fcntl.LOCK_EX)
+        and not is_file_locked_exclusively(path)
+        and _would_file_lock_block(path, fcntl.LOCK_EX)
+    )
 
 
-def _would_block(path: Path, kind: int) -> bool:
+def _would_file_lock_block(path: Path, kind: int) -> bool:
     try:
         with suppress(FileNotFoundError), path.open("r+b" if kind == fcntl.LOCK_EX else "rb") as file:
             fcntl.flock(file, kind | fcntl.LOCK_NB)
@@ -77,12 +81,12 @@ def _would_block(path: Path, kind: int) -> bool:
 
 def try_lock_agent_name(folder: Path, name: str) -> int | None:
     """Lock the name of an agent, and return the lock's descriptor. Return None if the name is in use."""
-    return try_lock(folder / f"{name}.lock")
+    return try_lock_file(folder / f"{name}.lock")
 
 
 def list_agent_names_in_use(folder: Path) -> list[str]:
     """Return the names of the agents that are running on this machine."""
-    return sorted(path.stem for path in folder.glob("*.lock") if is_locked(path))
+    return sorted(path.stem for path in folder.glob("*.lock") if is_file_locked_exclusively(path))
 
 
 def to_agent_name(program: str) -> str:
@@ -90,7 +94,7 @@ def to_agent_name(program: str) -> str:
     return _NOT_ALPHANUMERIC_PATTERN.sub("-", Path(program).stem.lower()).strip("-") or "agent"
 
 
-def reserve_numbered_names(folder: Path, prefix: str, size: int) -> list[ReservedName]:
+def reserve_numbered_agent_names(folder: Path, prefix: str, size: int) -> list[ReservedName]:
     """Reserve the first ``size`` free names among ``prefix-1``, ``prefix-2`` and so on."""
     reserved: list[ReservedName] = []
     for number in count(1):
@@ -102,7 +106,7 @@ def reserve_numbered_names(folder: Path, prefix: str, size: int) -> list[Reserve
     return reserved
 
 
-def reserve_name(folder: Path, name: str) -> ReservedName:
+def reserve_agent_name(folder: Path, name: str) -> ReservedName:
     """Reserve exactly this name for an agent.
 
     Raises:

@@ -20,10 +20,10 @@ from pathlib import Path
 
 from cluster.agents.interfaces import PreparedCommand
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
-from cluster.agents.policy.text import CHARS, LINES, sanitize_tail
+from cluster.agents.policy.text import CHARS, LINES, sanitize_last_lines
 from cluster.runtime import system
 from cluster.runtime.children import ChildProcess
-from cluster.runtime.clock import Clock, wait_until_deadline
+from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from cluster.runtime.watchdog import KILL_GRACE_SECONDS, WATCHDOG_MARK_VARIABLE, ProcessTree, stop_tree_if_parent_dies
 
 POLL_SECONDS, BUSY_POLL_SECONDS = 0.2, 0.005
@@ -49,8 +49,9 @@ _TRACKED_COMMAND_PIDS: ContextVar[set[int]] = ContextVar("tracked")
 
 @contextmanager
 def track_command_pids() -> Iterator[set[int]]:
-    """Yield a set that always holds the process ids of the running commands that were started inside the ``with``
-    block.
+    """Track the commands that are started inside the ``with`` block.
+
+    Yield a set that always holds the process ids of those still running.
 
     The set includes the commands of asyncio tasks that the block has started.
     """
@@ -61,7 +62,7 @@ def track_command_pids() -> Iterator[set[int]]:
         _TRACKED_COMMAND_PIDS.reset(token)
 
 
-class OutputFile:
+class CommandOutputFile:
     """Represents the file that receives everything that a command prints.
 
     The constructor empties the file unless ``append`` is set. ``on_line`` receives each line while the command runs,
@@ -82,7 +83,7 @@ class OutputFile:
 
     def read_sanitized_tail(self, lines: int = LINES, chars: int = CHARS) -> str:
         """Return the last lines of the command's output so far, with secrets and control characters removed."""
-        return sanitize_tail(self.read_raw_tail(max(chars, _TAIL_BYTES)), lines, chars)
+        return sanitize_last_lines(self.read_raw_tail(max(chars, _TAIL_BYTES)), lines, chars)
 
     def read_raw_tail(self, size: int = _TAIL_BYTES) -> str:
         """Return the last ``size`` bytes of the command's output as unsanitized text.
@@ -104,9 +105,9 @@ class CommandPipes:
 
     Lines can be sent before and while the command runs, without blocking.
 
-    With ``on_line``, the command's standard output is a pipe too. ``on_line`` then gets each line complete,
-    immediately, and separate from the standard error, as a line-based protocol requires. Each line is also copied to
-    the command's ``OutputFile``.
+    With ``on_line``, the command's standard output is a pipe too. ``on_line`` then gets each line whole and at once,
+    and never mixed with the standard error. A line-based protocol requires that. Each line is also copied to the
+    command's ``CommandOutputFile``.
     """
 
     def __init__(self, on_line: Callable[[bytes], None] | None = None) -> None:
@@ -127,10 +128,10 @@ class CommandPipes:
         self._write_queued_input()
 
     @contextmanager
-    def connect(self, log: int) -> Iterator[tuple[int, int]]:
+    def open_pipes(self, log: int) -> Iterator[tuple[int, int]]:
         """Open the pipes, and yield the file descriptors for the command's standard input and output.
 
-        ``log`` is the descriptor of the command's ``OutputFile``.
+        ``log`` is the descriptor of the command's ``CommandOutputFile``.
         """
         loop = asyncio.get_running_loop()
         with ExitStack() as stack:
@@ -174,17 +175,17 @@ class CommandPipes:
             *ends, rest = os.read(source, size).split(b"\n")
             for end in ends:
                 self._line += end
-                self._emit_line(log)
+                self._log_and_forward_line(log)
             self._line += rest
             if len(self._line) > PIPED_LINE_BYTES_MAX:
-                self._emit_line(log)
+                self._log_and_forward_line(log)
 
     def _read_remaining_output(self, source: int, log: int) -> None:
         self._read_output_lines(source, log, LINE_BYTES_MAX)  # no pipe holds more
         if self._line:
-            self._emit_line(log)
+            self._log_and_forward_line(log)
 
-    def _emit_line(self, log: int) -> None:
+    def _log_and_forward_line(self, log: int) -> None:
         line, self._line = bytes(self._line), bytearray()
         with suppress(OSError):  # ``run_command`` notices a full disk
             os.write(log, line + b"\n")
@@ -193,9 +194,9 @@ class CommandPipes:
 
 
 class _OutputReader:
-    """Reads an ``OutputFile`` while one command appends to it, and keeps the file from filling the disk."""
+    """Reads an ``CommandOutputFile`` while one command appends to it, and keeps the file from filling the disk."""
 
-    def __init__(self, output: OutputFile, descriptor: int) -> None:
+    def __init__(self, output: CommandOutputFile, descriptor: int) -> None:
         self._output, self._file = output, descriptor
         self._size = self._position = os.fstat(descriptor).st_size
         self._line: bytes | None = b""
@@ -208,7 +209,7 @@ class _OutputReader:
         """Return whether the command's output file has output that has not been read yet."""
         return self._position < self._size
 
-    def poll(self) -> bool:
+    def poll_for_new_output(self) -> bool:
         """Read some of the command's new output. Return whether the command has printed anything since the last
         poll.
         """
@@ -218,7 +219,7 @@ class _OutputReader:
         is_new = self._size != before
         self.read()
         if self._size - self._freed > LOG_BYTES_MAX - HEAD_BYTES:
-            self._free_middle_of_file()
+            self._punch_hole_in_middle_of_file()
         return is_new
 
     def read(self) -> None:
@@ -240,7 +241,7 @@ class _OutputReader:
         if self._line is not None and len(self._line) < LINE_BYTES_MAX:
             self._line += rest
 
-    def finish(self) -> None:
+    def finish_reading(self) -> None:
         """Finish reading after the command has ended: pass an unfinished last line to ``on_line``, and cut the output
         file down to its size limit.
 
@@ -265,14 +266,14 @@ class _OutputReader:
             folder = self._output.path.parent
             raise OSError(errno.ENOSPC, f"the disk with {folder} is full, so output was lost; free some space there")
 
-    def _free_middle_of_file(self) -> None:
+    def _punch_hole_in_middle_of_file(self) -> None:
         """Free the disk space of the middle of the command's output file by punching a hole into the file.
 
         Unlike truncating the file, punching a hole cannot lose output that the command appends meanwhile.
         """
         until = self._size - END_BYTES
         until -= until % mmap.ALLOCATIONGRANULARITY
-        if system.punch_hole(self._file, self._freed, until):
+        if system.punch_hole_in_file(self._file, self._freed, until):
             self._freed = until
         else:
             self._cut_out_middle_of_file()
@@ -289,7 +290,7 @@ class _OutputReader:
 async def run_command(
     command: PreparedCommand,
     *,
-    output: OutputFile,
+    output: CommandOutputFile,
     seconds: float,
     clock: Clock,
     stdin: Path | CommandPipes | None = None,
@@ -314,7 +315,7 @@ async def run_command(
         ExitStack() as streams,
     ):
         if isinstance(stdin, CommandPipes):
-            source, sink = streams.enter_context(stdin.connect(log.fileno()))
+            source, sink = streams.enter_context(stdin.open_pipes(log.fileno()))
         else:
             source, sink = streams.enter_context((stdin or Path(os.devnull)).open("rb")).fileno(), log.fileno()
         reader = _OutputReader(output, log.fileno())
@@ -343,11 +344,11 @@ async def run_command(
             tracked.discard(process.pid)
             await _stop_process_tree(ProcessTree(process.pid, command.folder, watchdog.mark), ended, clock)
             streams.close()
-            reader.poll()
+            reader.poll_for_new_output()
             while reader.has_unread_output:
                 await clock.sleep(0)
                 reader.read()
-            reader.finish()
+            reader.finish_reading()
         reader.check_disk_space()
         return result
 
@@ -366,7 +367,7 @@ async def _wait_for_exit(
     polled_at = clock.monotonic()
     while True:
         pause = BUSY_POLL_SECONDS if reader.has_unread_output else POLL_SECONDS
-        has_ended = await wait_until_deadline(clock, clock.monotonic() + pause, ended)
+        has_ended = await wait_for_future_or_deadline(clock, clock.monotonic() + pause, ended)
         before, polled_at = polled_at, clock.monotonic()
         elapsed = polled_at - before if polled_at - before < FROZEN_POLL_GAP_SECONDS else pause
         run_seconds += elapsed
@@ -376,7 +377,7 @@ async def _wait_for_exit(
                 abs(ended.result()),
                 run_seconds,
             )
-        if reader.poll():
+        if reader.poll_for_new_output():
             last_output = run_seconds
         if is_waiting():
             last_output, waited = run_seconds, waited + elapsed
@@ -395,7 +396,7 @@ async def _stop_process_tree(tree: ProcessTree, ended: asyncio.Future[int], cloc
     """Stop the remaining processes of a command: first with SIGTERM, and after a grace period with SIGKILL."""
     if tree.signal_all_processes(signal.SIGTERM):
         try:
-            await wait_until_deadline(clock, clock.monotonic() + KILL_GRACE_SECONDS, ended)
+            await wait_for_future_or_deadline(clock, clock.monotonic() + KILL_GRACE_SECONDS, ended)
         finally:
             tree.signal_all_processes(signal.SIGKILL)
     await ended

@@ -13,7 +13,7 @@ from swoosh.client import Outcome, Refused
 FORBIDDEN_TEXT_PLACEHOLDER = "the policy of the nodes forbids to show what was printed"
 
 
-async def propose_with_text(step: Callable[[str], Awaitable[Outcome]], text: str) -> Outcome:
+async def propose_with_text_or_placeholder(step: Callable[[str], Awaitable[Outcome]], text: str) -> Outcome:
     """Propose a step by calling ``step`` with ``text``.
 
     If the nodes' policy forbids the text, call ``step`` again with a placeholder instead.

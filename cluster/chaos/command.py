@@ -24,10 +24,10 @@ from cluster.agents.local.throwaway import remove_abandoned_folders
 from cluster.chaos import remote, report
 from cluster.chaos.command_faults import CommandFaultInjector, FaultCommands, read_fault_commands
 from cluster.chaos.faults import ProgressPrinter, RunAborted
-from cluster.chaos.interference import check_interference_before_run
+from cluster.chaos.interference import require_long_retention_and_stable_members
 from cluster.chaos.leftovers import (
-    LeftoversFile,
-    find_recorded_cluster_id,
+    ChaosLeftoversFile,
+    find_cluster_id_in_leftovers,
     get_leftovers_folder,
     list_unrepaired_leftovers,
 )
@@ -59,8 +59,10 @@ class _TargetCluster:
     key: Key
     token: str | None
 
-    async def repair(self, record: LeftoversFile) -> None:
-        await remote.repair_cluster(record, self.endpoints, self.key, self.token, ProgressPrinter().warn)
+    async def undo_leftover_changes(self, record: ChaosLeftoversFile) -> None:
+        await remote.undo_faults_and_close_projects(
+            record, self.endpoints, self.key, self.token, ProgressPrinter().print_warning
+        )
 
 
 @click.command(epilog="Example: swoosh chaos")
@@ -112,8 +114,8 @@ def chaos(
         token = read_user_file(token_file).strip() if token_file else known_clusters.read_token_variable()
         urls = [parse_endpoint(part) for text in endpoints for part in text.replace(",", " ").split()]
         target = _TargetCluster(list(dict.fromkeys(urls)), Key.load(key), token) if key else None
-        has_repaired = asyncio.run(_repair_earlier_runs(target))
-        if others := _describe_other_leftovers():
+        has_repaired = asyncio.run(_clean_up_earlier_runs(target))
+        if others := _describe_leftovers_in_other_clusters():
             print_message(others)
         if repair and others and not has_repaired:
             raise click.exceptions.Exit(RunVerdict.INVALID)
@@ -129,9 +131,9 @@ def chaos(
         with redirect_stdout(sys.stderr):
             if target:
                 cluster = asyncio.run(_connect_to_cluster(target, remote.SETTLE_SECONDS if has_repaired else 0))
-                asyncio.run(check_interference_before_run(cluster, experiment.plan))
-                _confirm_faults(cluster, experiment, scripts, yes)
-                result = asyncio.run(_run_on_own_cluster(experiment, target, cluster, scripts))
+                asyncio.run(require_long_retention_and_stable_members(cluster, experiment.plan))
+                _ask_user_to_confirm_faults(cluster, experiment, scripts, yes)
+                result = asyncio.run(_run_on_operator_cluster(experiment, target, cluster, scripts))
             else:
                 result = asyncio.run(_run_on_throwaway_cluster(experiment))
     except (RunAborted, InvalidChaosPlan, ExpectationFailed, ClientError, OSError, ValueError) as error:
@@ -151,22 +153,22 @@ def _load_and_check_plan(file: Path | None, possible: Collection[FaultKind]) -> 
     return plan
 
 
-async def _repair_earlier_runs(target: _TargetCluster | None) -> bool:
+async def _clean_up_earlier_runs(target: _TargetCluster | None) -> bool:
     """Undo the faults and other changes that earlier chaos runs have left behind.
 
     Return whether the operator's cluster ``target`` was repaired.
     """
     if remove_abandoned_folders(get_leftovers_folder()):
         print_message("Removed the throwaway cluster of a run that was killed.")
-    if target is None or not (cluster_id := find_recorded_cluster_id(target.endpoints)):
+    if target is None or not (cluster_id := find_cluster_id_in_leftovers(target.endpoints)):
         return False
-    with closing(LeftoversFile(cluster_id, target.endpoints)) as record:
+    with closing(ChaosLeftoversFile(cluster_id, target.endpoints)) as record:
         print_message("Repairing what an earlier run has left.")
-        await target.repair(record)
+        await target.undo_leftover_changes(record)
     return True
 
 
-def _describe_other_leftovers() -> str:
+def _describe_leftovers_in_other_clusters() -> str:
     """Describe the unrepaired faults and open projects that earlier chaos runs have left in other clusters, with
     the commands that repair them. A cluster that this run reaches by different addresses counts as another cluster.
     """
@@ -189,7 +191,7 @@ async def _connect_to_cluster(target: _TargetCluster, seconds: float) -> Observe
     return cluster
 
 
-def _confirm_faults(
+def _ask_user_to_confirm_faults(
     cluster: ObservedCluster, experiment: ChaosExperiment, scripts: Mapping[FaultKind, FaultCommands], yes: bool
 ) -> None:
     print_message(f"This causes real faults in the cluster {cluster.cluster_id} ({', '.join(cluster.nodes)}):")
@@ -198,7 +200,7 @@ def _confirm_faults(
         outage = " (an OUTAGE for all callers)" if step.to in (FaultTarget.ALL, FaultTarget.MAJORITY) else ""
         print_message(f"  {step.do} {step.to} for {step.hold:g} s{times}{outage}: {scripts[step.do].cause.strip()}")
     print_message(
-        f"It works in {len(experiment.projects)} new projects, {experiment.prefix}*, and closes them afterwards."
+        f"It works in {len(experiment.project_names)} new projects, {experiment.prefix}*, and closes them afterwards."
     )
     if not (yes or (is_user_present() and click.confirm("Go on?", err=True))):
         raise RunAborted("no fault was caused. To confirm without a question, add --yes")
@@ -211,20 +213,20 @@ async def _run_on_throwaway_cluster(experiment: ChaosExperiment) -> ChaosResult:
         return await experiment.run(faults, faults.cluster.load_key("operator"), "a throwaway cluster", stopped)
 
 
-async def _run_on_own_cluster(
+async def _run_on_operator_cluster(
     experiment: ChaosExperiment,
     target: _TargetCluster,
     cluster: ObservedCluster,
     scripts: Mapping[FaultKind, FaultCommands],
 ) -> ChaosResult:
     stopped = _watch_for_interruption()
-    with closing(LeftoversFile(cluster.cluster_id, target.endpoints)) as record:
-        record.left.projects += experiment.projects
-        record.store()
+    with closing(ChaosLeftoversFile(cluster.cluster_id, target.endpoints)) as record:
+        record.left.projects += experiment.project_names
+        record.write_to_disk()
         faults = CommandFaultInjector(cluster, scripts, record, experiment.seed)
         result = await experiment.run(faults, target.key, f"the cluster {cluster.cluster_id}", stopped)
         try:
-            await target.repair(record)
+            await target.undo_leftover_changes(record)
         except RunAborted as reason:
             result.thin = list(dict.fromkeys([*result.thin, str(reason)]))
         return result

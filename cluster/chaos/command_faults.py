@@ -17,9 +17,9 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from cluster.agents.policy.text import sanitize_tail
+from cluster.agents.policy.text import sanitize_last_lines
 from cluster.chaos.faults import READY_TIMEOUT_SECONDS, FaultInjector, InjectedFault, RunAborted
-from cluster.chaos.leftovers import LeftoversFile, NodeShellCommand
+from cluster.chaos.leftovers import ChaosLeftoversFile, NodeShellCommand
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import FaultKind, FaultStep
 from cluster.cli.node_survey import SURVEY_INTERVAL_SECONDS
@@ -82,22 +82,26 @@ class CommandFaultInjector(FaultInjector[ObservedCluster]):
     """
 
     def __init__(
-        self, cluster: ObservedCluster, commands: Mapping[FaultKind, FaultCommands], record: LeftoversFile, seed: int
+        self,
+        cluster: ObservedCluster,
+        commands: Mapping[FaultKind, FaultCommands],
+        record: ChaosLeftoversFile,
+        seed: int,
     ) -> None:
         super().__init__(cluster, seed)
         self._commands, self._record = commands, record
         cluster.patience = NODE_RECOVERY_TIMEOUT_SECONDS
 
-    async def _fault(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
+    async def _cause_and_repair_fault(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         commands, fault.effective = self._commands[step.do], False
-        started = await self._read_start_times(fault.nodes)
-        watching = asyncio.ensure_future(self._watch_for_effect(fault))
+        started = await self._fetch_node_start_times(fault.nodes)
+        watching = asyncio.ensure_future(self._poll_until_fault_takes_effect(fault))
         failures: list[str] = []
         try:
             for node in fault.nodes:
-                self._record.left.undo.append(self._build_command(node, commands.undo, commands.timeout))
-                self._record.store()
-                await run_fault_command(self._build_command(node, commands.cause, commands.timeout))
+                self._record.left.undo.append(self._build_node_shell_command(node, commands.undo, commands.timeout))
+                self._record.write_to_disk()
+                await run_fault_command(self._build_node_shell_command(node, commands.cause, commands.timeout))
             fault.start = time.monotonic()
             yield
         except RunAborted as failure:
@@ -107,10 +111,10 @@ class CommandFaultInjector(FaultInjector[ObservedCluster]):
             await run_undo_commands(self._record, failures)
         if failures:
             raise RunAborted(f"{failures[0]}\nIts undo has succeeded. Correct `cause` under [{step.do}], and run again")
-        await self.cluster.wait_until_up(*fault.nodes)
-        self._check_restarts_match_fault(fault, started, await self._read_start_times(fault.nodes))
+        await self.cluster.wait_until_nodes_respond(*fault.nodes)
+        self._mark_ineffective_if_restarts_mismatch(fault, started, await self._fetch_node_start_times(fault.nodes))
 
-    async def _read_start_times(self, nodes: Sequence[str]) -> dict[str, int]:
+    async def _fetch_node_start_times(self, nodes: Sequence[str]) -> dict[str, int]:
         """Return the time at which each node's process started, in milliseconds.
 
         Leave out nodes of older releases, which do not report that time.
@@ -118,28 +122,32 @@ class CommandFaultInjector(FaultInjector[ObservedCluster]):
         reports = {node: await self.cluster.fetch_status_report(node) for node in nodes}
         return {node: report["started_ms"] for node, report in reports.items() if "started_ms" in report}
 
-    def _check_restarts_match_fault(
+    def _mark_ineffective_if_restarts_mismatch(
         self, fault: InjectedFault, before: Mapping[str, int], after: Mapping[str, int]
     ) -> None:
-        """Mark ``fault`` as ineffective if the nodes' start times ``before`` and ``after`` it do not fit the kind of
-        fault.
+        """Mark ``fault`` as ineffective if the nodes did not restart as this kind of fault requires.
+
+        ``before`` and ``after`` hold the nodes' start times.
 
         A fault that ends a process must lead to a restart, since a node can be silent without having ended. Any other
-        fault must not, since a restarting node is silent and misses its peers even if it was never paused or cut off.
+        fault must not lead to one. A restarting node is silent and misses its peers even if it was never paused or cut
+        off.
         """
         for node in sorted(before.keys() & after.keys()):
             has_restarted = before[node] != after[node]
             if fault.effective and has_restarted != (fault.do in _PROCESS_ENDING_FAULTS):
                 fault.effective = False
                 what = "was restarted" if has_restarted else "has kept its process"
-                self.teller.warn(f"{node} {what}, so [{fault.do}] has shown no effect of its own; correct its commands")
+                self.teller.print_warning(
+                    f"{node} {what}, so [{fault.do}] has shown no effect of its own; correct its commands"
+                )
 
-    def _build_command(self, node: str, script: str, seconds: float) -> NodeShellCommand:
+    def _build_node_shell_command(self, node: str, script: str, seconds: float) -> NodeShellCommand:
         hosts = {name: str(urlsplit(url).hostname) for name, url in self.cluster.nodes.items()}
         variables = {"CHAOS_NODE": node, "CHAOS_HOST": hosts.pop(node), "CHAOS_OTHER_HOSTS": " ".join(hosts.values())}
         return NodeShellCommand(node, script, os.getcwd(), variables, seconds)
 
-    async def _watch_for_effect(self, fault: InjectedFault) -> None:
+    async def _poll_until_fault_takes_effect(self, fault: InjectedFault) -> None:
         """Poll the nodes while ``fault`` lasts, and mark the fault as effective once each of its nodes was seen to be
         affected.
 
@@ -147,7 +155,7 @@ class CommandFaultInjector(FaultInjector[ObservedCluster]):
         """
         unaffected = set(fault.nodes)
         while unaffected:
-            reports = (await self.cluster.survey()).reports
+            reports = (await self.cluster.fetch_all_status_reports()).reports
             unaffected &= reports.keys()
             for node, report in reports.items() if fault.do in _PARTITION_FAULTS else ():
                 if missed := {peer["id"] for peer in report["consensus"]["peers"] if not peer["reachable"]}:
@@ -155,11 +163,11 @@ class CommandFaultInjector(FaultInjector[ObservedCluster]):
             fault.effective = not unaffected
             await asyncio.sleep(SURVEY_INTERVAL_SECONDS)
 
-    async def _has_effect(self, fault: InjectedFault) -> bool:
+    async def _did_fault_have_effect(self, fault: InjectedFault) -> bool:
         return fault.effective
 
 
-async def run_undo_commands(record: LeftoversFile, earlier: Sequence[str] = ()) -> None:
+async def run_undo_commands(record: ChaosLeftoversFile, earlier: Sequence[str] = ()) -> None:
     """Run every undo command in the leftovers file ``record``, and go on if a command fails.
 
     Failed commands stay in the file.
@@ -175,7 +183,7 @@ async def run_undo_commands(record: LeftoversFile, earlier: Sequence[str] = ()) 
             failures.append(str(failure))
         else:
             record.left.undo.remove(command)
-            record.store()
+            record.write_to_disk()
     if failures:
         advice = (
             "The fault may still last. Run the same `swoosh chaos` with --repair to try again. If you undo it by hand, "
@@ -210,5 +218,5 @@ async def run_fault_command(command: NodeShellCommand) -> None:
             raise RunAborted(f"{about} cannot start: {error}") from None
         if code:
             output.seek(0)
-            printed = sanitize_tail(output.read().decode(errors="replace"), 10) or "it printed nothing"
+            printed = sanitize_last_lines(output.read().decode(errors="replace"), 10) or "it printed nothing"
             raise RunAborted(f"{about} has failed with exit code {code}: {printed}")

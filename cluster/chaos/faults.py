@@ -51,7 +51,7 @@ class InjectedFault(msgspec.Struct):
     wrong: str = ""
 
     @property
-    def violation(self) -> str:
+    def violation_message(self) -> str:
         """Describe the guarantee that nodes broke during the fault. Return an empty string if they broke none."""
         return f"{self.do}: {self.wrong}" if self.wrong else ""
 
@@ -72,7 +72,7 @@ class ProgressPrinter:
         with suppress(OSError):
             print(indent(replace_unprintable(text), "  "), flush=True)
 
-    def warn(self, text: str) -> None:
+    def print_warning(self, text: str) -> None:
         """Print a warning to standard error."""
         with suppress(OSError):
             print(indent(replace_unprintable(text), "  "), file=sys.stderr, flush=True)
@@ -92,7 +92,7 @@ class FaultInjector(ABC, Generic[N]):
         self.teller = ProgressPrinter()
         self._open: dict[int, AsyncIterator[None]] = {}
 
-    async def run(self, steps: Sequence[FaultStep]) -> None:
+    async def run_steps(self, steps: Sequence[FaultStep]) -> None:
         """Run the steps one after another."""
         for step in steps:
             for number in range(step.times):
@@ -105,16 +105,16 @@ class FaultInjector(ABC, Generic[N]):
         ``number`` says how often this step has run before.
         """
         try:
-            fault = await self.cause(step, number)
+            fault = await self.begin_fault(step, number)
         except UnsupportedOnMachine as reason:
             self.record_skipped_step(step.do, reason)
             return
         try:
             self.teller.print_progress(f"{step.do} {', '.join(fault.nodes)} {fault.said}")
             await asyncio.sleep(step.hold)
-            fault.effective = await self._has_effect(fault)
+            fault.effective = await self._did_fault_have_effect(fault)
         finally:
-            await self.end(fault)
+            await self.end_fault(fault)
         if step.settle:
             await self.cluster.wait_until_ready(READY_TIMEOUT_SECONDS)
 
@@ -123,27 +123,29 @@ class FaultInjector(ABC, Generic[N]):
         self.skipped.append(f"{what}: {reason}")
         self.teller.print_progress(f"skipped {self.skipped[-1]}")
 
-    async def cause(self, step: FaultStep, number: int = 0) -> InjectedFault:
-        """Cause the fault of ``step``, and return its record. The fault lasts until that record is passed to ``end``.
+    async def begin_fault(self, step: FaultStep, number: int = 0) -> InjectedFault:
+        """Cause the fault of ``step``, and return its record.
+
+        The fault lasts until that record is passed to ``end_fault``.
 
         Raises:
             UnsupportedOnMachine: This machine cannot cause the fault.
         """
         fault = InjectedFault(step.do, await self._choose_target_nodes(step, number), time.monotonic())
-        lasting = self._fault(step, fault)
+        lasting = self._cause_and_repair_fault(step, fault)
         await anext(lasting)
         self.faults.append(fault)
         self._open[id(fault)] = lasting
         return fault
 
-    async def end(self, fault: InjectedFault) -> None:
-        """Repair a fault that ``cause`` has injected."""
+    async def end_fault(self, fault: InjectedFault) -> None:
+        """Repair a fault that ``begin_fault`` has injected."""
         try:
             await anext(self._open.pop(id(fault)), None)
         finally:
             fault.end = time.monotonic()
-        for complaint in filter(None, (fault.violation, fault.no_effect_warning)):
-            self.teller.warn(complaint)
+        for complaint in filter(None, (fault.violation_message, fault.no_effect_warning)):
+            self.teller.print_warning(complaint)
 
     async def _choose_target_nodes(self, step: FaultStep, number: int) -> list[str]:
         leader = await self.cluster.wait_until_ready(READY_TIMEOUT_SECONDS)
@@ -164,14 +166,14 @@ class FaultInjector(ABC, Generic[N]):
                 return nodes
 
     @abstractmethod
-    def _fault(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
+    def _cause_and_repair_fault(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         """Return a generator that causes the fault before its ``yield``, and ends the fault after it."""
 
-    async def _has_effect(self, fault: InjectedFault) -> bool:
+    async def _did_fault_have_effect(self, fault: InjectedFault) -> bool:
         """Return whether a fault that is about to end has had an effect."""
         return await self._is_any_peer_unreachable() if fault.do in PARTITION_FAULTS else fault.effective
 
     async def _is_any_peer_unreachable(self) -> bool:
         """Return whether any node reports that it cannot reach another node."""
-        reports = (await self.cluster.survey()).reports.values()
+        reports = (await self.cluster.fetch_all_status_reports()).reports.values()
         return any(not peer["reachable"] for report in reports for peer in report["consensus"]["peers"])

@@ -24,9 +24,11 @@ R = TypeVar("R")
 _RETENTION_PERIOD_ADVICE = "set a longer one for the time of the run, with `swoosh retention set`"
 
 
-async def check_interference_before_run(cluster: ObservedCluster, plan: Plan) -> None:
-    """Raise ``RunAborted`` if the chaos run could not be judged, because the retention period is shorter than the
-    run or the cluster's members are changing. This avoids causing faults in vain.
+async def require_long_retention_and_stable_members(cluster: ObservedCluster, plan: Plan) -> None:
+    """Raise ``RunAborted`` if the cluster's retention period is shorter than the chaos run, or if its members are
+    changing.
+
+    Such a run could not be judged, so its faults would be in vain.
     """
     planned_ms = 1000 * sum((step.after + step.hold) * step.times for step in plan.steps)
     async with Client(cluster.endpoints, token=cluster.token) as client:
@@ -39,9 +41,11 @@ async def check_interference_before_run(cluster: ObservedCluster, plan: Plan) ->
         await _require_unchanged_members(client, cluster)
 
 
-async def check_interference_after_run(cluster: ObservedCluster, projects: Sequence[str]) -> None:
-    """Raise ``RunAborted`` if the chaos run's history cannot be judged, because records of ``projects`` were
-    removed or the cluster's members have changed. Call this function after the nodes' records have been read.
+async def require_complete_records_and_same_members(cluster: ObservedCluster, projects: Sequence[str]) -> None:
+    """Raise ``RunAborted`` if records of ``projects`` were removed during the chaos run, or if the cluster's members
+    have changed.
+
+    The run's history cannot be judged then. Call this function after the nodes' records have been read.
     """
     async with Client(cluster.endpoints, token=cluster.token) as client:
         horizons = (await _read_region(client, CLUSTER, "Ledgers", LedgerHorizonsRegion)).horizons

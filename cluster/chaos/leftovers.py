@@ -9,8 +9,8 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.agents.local.throwaway import command_state_folder
-from cluster.agents.names import is_locked, try_lock
+from cluster.agents.local.throwaway import get_command_state_folder
+from cluster.agents.names import is_file_locked_exclusively, try_lock_file
 from cluster.chaos.faults import RunAborted
 from cluster.runtime.durable import replace_file_atomically, sync_directory
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
@@ -37,7 +37,7 @@ class ChaosRunLeftovers(msgspec.Struct):
     projects: list[str] = []
 
 
-class LeftoversFile:
+class ChaosLeftoversFile:
     """Manages the locked file that lists the faults to undo and the projects to close in one cluster.
 
     Only one chaos run at a time can open the file.
@@ -49,13 +49,13 @@ class LeftoversFile:
         Raise ``RunAborted`` if another chaos run has locked the file, or if the file is damaged.
         """
         self.path = get_leftovers_folder() / f"{cluster_id.encode().hex()[:128]}.json"
-        lock = try_lock(self.path.with_suffix(".lock"))
+        lock = try_lock_file(self.path.with_suffix(".lock"))
         if lock is None:
             raise RunAborted("another `swoosh chaos` is running against this cluster; wait for it, or stop it")
         self._lock = lock
         self.left = _read_leftovers(self.path) if self.path.exists() else ChaosRunLeftovers(cluster_id, endpoints)
 
-    def store(self) -> None:
+    def write_to_disk(self) -> None:
         """Write the faults to undo and the projects to close to disk. Delete the file if both lists are empty."""
         if self.left.undo or self.left.projects:
             with replace_file_atomically(self.path) as draft:
@@ -70,10 +70,10 @@ class LeftoversFile:
 
 def get_leftovers_folder() -> Path:
     """Return the folder in which chaos runs record what they leave behind, so that a later run can clean up."""
-    return command_state_folder("chaos")
+    return get_command_state_folder("chaos")
 
 
-def find_recorded_cluster_id(endpoints: list[str]) -> str | None:
+def find_cluster_id_in_leftovers(endpoints: list[str]) -> str | None:
     """Return the id of the cluster at ``endpoints`` in which an earlier chaos run has left faults or open projects.
 
     Return None if no such cluster is recorded.
@@ -91,7 +91,7 @@ def list_unrepaired_leftovers() -> list[ChaosRunLeftovers]:
     return [
         _read_leftovers(path)
         for path in sorted(get_leftovers_folder().glob("*.json"))
-        if not is_locked(path.with_suffix(".lock"))
+        if not is_file_locked_exclusively(path.with_suffix(".lock"))
     ]
 
 

@@ -48,7 +48,9 @@ class LiveCluster(ObservedCluster):
         self._running: dict[str, BackgroundProgram] = {}
 
     @classmethod
-    def create(cls, directory: Path, *options: str, nodes: int = 3, version: Path = PACKAGE_ROOT) -> LiveCluster:
+    def create_on_free_ports(
+        cls, directory: Path, *options: str, nodes: int = 3, version: Path = PACKAGE_ROOT
+    ) -> LiveCluster:
         """Create a cluster on free ports by running ``swoosh init`` with the extra ``options``.
 
         ``version`` is the folder of the SWOOSH version that runs the command.
@@ -57,7 +59,7 @@ class LiveCluster(ObservedCluster):
         run_swoosh_checked("init", directory, "--nodes", nodes, *ports, *options, version=version)
         return cls(directory)
 
-    def add_node(self, node: str, url: str) -> None:
+    def register_node(self, node: str, url: str) -> None:
         """Add a node to this object's list of nodes, without starting it.
 
         The node's directory is created separately, by ``swoosh member change``.
@@ -65,7 +67,7 @@ class LiveCluster(ObservedCluster):
         self.nodes[node], self.commands[node], self.environment[node] = url, [], {}
         self._configs[node] = self.directory / node / "swoosh.toml"
 
-    def remove_node(self, node: str) -> None:
+    def stop_and_forget_node(self, node: str) -> None:
         """Stop a node that is no longer a member, and forget it."""
         self.stop(node)
         del self.nodes[node], self._configs[node]
@@ -91,7 +93,7 @@ class LiveCluster(ObservedCluster):
         for path in self._configs.values():
             replace_file(path, f"{path.read_text()}\n{section}\n".encode())
 
-    def write_sealed_file(self, name: str, text: str) -> None:
+    def write_encrypted_file_to_nodes(self, name: str, text: str) -> None:
         """Write ``text`` to an encrypted file ``name`` in every node's directory, as ``swoosh keys seal`` does."""
         for home in map(self.get_node_directory, self.nodes):
             (home / name).write_bytes(
@@ -160,11 +162,11 @@ class LiveCluster(ObservedCluster):
                 f"{node} did not stop within {STOP_TIMEOUT_SECONDS:g} s{self.format_log_tails()}"
             ) from None
 
-    def pause(self, node: str) -> None:
+    def pause_node(self, node: str) -> None:
         """Send SIGSTOP to a node, so that its process stays alive but does not respond."""
         self._running[node].send_signal(signal.SIGSTOP)
 
-    def resume(self, node: str) -> None:
+    def resume_node(self, node: str) -> None:
         """Send SIGCONT to a paused node, so that it continues."""
         self._running[node].send_signal(signal.SIGCONT)
 
@@ -172,7 +174,7 @@ class LiveCluster(ObservedCluster):
         """Return the process id of a running node."""
         return self._running[node].pid
 
-    def exit_code(self, node: str) -> int | None:
+    def get_node_exit_code(self, node: str) -> int | None:
         """Return the exit code of a node that exited by itself, or None while it runs."""
         return self._running[node].exit_code
 

@@ -18,13 +18,13 @@ LOCAL_FAULTS = NETWORK_FAULTS | {FaultKind.KILL, FaultKind.STOP, FaultKind.PAUSE
 class NetworkLinks(Protocol):
     """Controls the network links between the nodes. ``LinkProxies`` implements it."""
 
-    def cut(self, source: str, target: str) -> None: ...
+    def cut_link(self, source: str, target: str) -> None: ...
 
-    def mend(self, source: str, target: str) -> None: ...
+    def restore_link(self, source: str, target: str) -> None: ...
 
-    def slow(self, node: str, rate_kbit: int, delay_ms: int) -> None: ...
+    def throttle_node(self, node: str, rate_kbit: int, delay_ms: int) -> None: ...
 
-    def normal(self, node: str) -> None: ...
+    def unthrottle_node(self, node: str) -> None: ...
 
 
 class LocalFaultInjector(FaultInjector[LiveCluster]):
@@ -38,16 +38,16 @@ class LocalFaultInjector(FaultInjector[LiveCluster]):
         super().__init__(cluster, seed)
         self._network = network
 
-    def _fault(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
+    def _cause_and_repair_fault(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         lasting: AsyncIterator[None] = getattr(self, f"_{step.do.name.lower()}")(step, fault)
         return lasting
 
     async def _kill(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         self.cluster.kill(*fault.nodes)
         yield
-        await self._start(*fault.nodes)
+        await self._start_nodes_and_wait(*fault.nodes)
 
-    async def _start(self, *nodes: str) -> None:
+    async def _start_nodes_and_wait(self, *nodes: str) -> None:
         """Start any of ``nodes`` that is not running, and wait until all of them respond.
 
         A fault counts as ended only when this method returns, so that Python's startup time does not count as the
@@ -55,7 +55,7 @@ class LocalFaultInjector(FaultInjector[LiveCluster]):
         """
         if missing := [node for node in nodes if node not in self.cluster.running]:
             self.cluster.start(*missing)
-        await self.cluster.wait_until_up(*nodes)
+        await self.cluster.wait_until_nodes_respond(*nodes)
 
     async def _stop(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         for node in fault.nodes:
@@ -63,23 +63,23 @@ class LocalFaultInjector(FaultInjector[LiveCluster]):
             if code:
                 fault.wrong = f"{node} ended with {code} when told to stop"
         yield
-        await self._start(*fault.nodes)
+        await self._start_nodes_and_wait(*fault.nodes)
 
     async def _pause(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         for node in fault.nodes:
-            self.cluster.pause(node)
+            self.cluster.pause_node(node)
         yield
         for node in fault.nodes:
-            self.cluster.resume(node)
+            self.cluster.resume_node(node)
 
     async def _cut(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         links = choose_links_to_cut(step.do, fault.nodes, list(self.cluster.nodes), self._chance)
         fault.said = f"({len(links)} directed links)"
         for link in links:
-            self._network.cut(*link)
+            self._network.cut_link(*link)
         yield
         for link in links:
-            self._network.mend(*link)
+            self._network.restore_link(*link)
 
     _isolate = _mute = _deafen = _halve = _bridge = _cut
 
@@ -89,7 +89,7 @@ class LocalFaultInjector(FaultInjector[LiveCluster]):
 
         async def flapping() -> None:
             while True:
-                for act in (self._network.cut, self._network.mend):
+                for act in (self._network.cut_link, self._network.restore_link):
                     for link in links:
                         act(*link)
                     await asyncio.sleep(step.period)
@@ -100,15 +100,15 @@ class LocalFaultInjector(FaultInjector[LiveCluster]):
         with suppress(asyncio.CancelledError):
             await task
         for link in links:
-            self._network.mend(*link)
+            self._network.restore_link(*link)
 
     async def _slow(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         fault.said = f"{step.rate_kbit} kbit/s, {step.delay_ms} ms"
         for node in fault.nodes:
-            self._network.slow(node, step.rate_kbit, step.delay_ms)
+            self._network.throttle_node(node, step.rate_kbit, step.delay_ms)
         yield
         for node in fault.nodes:
-            self._network.normal(node)
+            self._network.unthrottle_node(node)
 
 
 def choose_links_to_cut(

@@ -8,12 +8,12 @@ from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar, overload
 
 from cluster.chaos.programs import ExpectationFailed
-from cluster.cli.inspect import ClusterSurvey, HealthReport
+from cluster.cli.inspect import ClusterHealthSurvey, HealthReport
 from cluster.cli.node_survey import (
     SURVEY_INTERVAL_SECONDS,
     SURVEY_TIMEOUT_SECONDS,
+    fetch_health_of_cluster_nodes,
     find_common_leader,
-    survey_nodes_of_cluster,
 )
 
 T = TypeVar("T")
@@ -40,7 +40,7 @@ class ObservedCluster:
         """Return the ids of the nodes that are expected to respond."""
         return sorted(self.nodes)
 
-    def exit_code(self, node: str) -> int | None:
+    def get_node_exit_code(self, node: str) -> int | None:
         """Return the exit code of a node that is known to have exited by itself, or else None."""
         return None
 
@@ -51,15 +51,17 @@ class ObservedCluster:
         """
         return ""
 
-    async def survey(self, project: str = "default", *, within: float = SURVEY_TIMEOUT_SECONDS) -> ClusterSurvey:
+    async def fetch_all_status_reports(
+        self, project: str = "default", *, within: float = SURVEY_TIMEOUT_SECONDS
+    ) -> ClusterHealthSurvey:
         """Ask every node for its current status report."""
-        return await survey_nodes_of_cluster(self.cluster_id, self.endpoints, within, project)
+        return await fetch_health_of_cluster_nodes(self.cluster_id, self.endpoints, within, project)
 
     async def fetch_status_report(self, node: str) -> HealthReport:
         """Fetch the status report of one node. Retry until it responds, since it may be busy."""
 
         async def told() -> HealthReport | None:
-            return (await self.survey()).reports.get(node)
+            return (await self.fetch_all_status_reports()).reports.get(node)
 
         return await self.wait_for(f"{node} to answer", told)
 
@@ -67,27 +69,27 @@ class ObservedCluster:
         """Wait until every running node serves requests and follows the same running leader. Return that leader."""
 
         async def settled() -> str | None:
-            return find_common_leader(await self.survey(), self.running)
+            return find_common_leader(await self.fetch_all_status_reports(), self.running)
 
         return await self.wait_for("every running node to be ready", settled, timeout)
 
-    async def wait_until_up(self, *nodes: str, timeout: float = 60.0) -> None:
+    async def wait_until_nodes_respond(self, *nodes: str, timeout: float = 60.0) -> None:
         """Wait until these newly started nodes answer requests."""
 
         async def up() -> bool:
-            return set(nodes) <= set((await self.survey()).reports)
+            return set(nodes) <= set((await self.fetch_all_status_reports()).reports)
 
         await self.wait_for(f"{', '.join(nodes)} to answer", up, timeout)
 
-    async def wait_for_agreement(self, timeout: float = 60.0, *, nodes: int | None = None) -> ClusterSurvey:
+    async def wait_for_equal_states(self, timeout: float = 60.0, *, nodes: int | None = None) -> ClusterHealthSurvey:
         """Wait until at least ``nodes`` nodes have the same state at the same log index, and return the survey that
         shows it. By default, all nodes must agree, including stopped nodes.
         """
         wanted = len(self.nodes) if nodes is None else nodes
 
-        async def agreed() -> ClusterSurvey | None:
-            found = await self.survey()
-            agreement = found.find_agreement()
+        async def agreed() -> ClusterHealthSurvey | None:
+            found = await self.fetch_all_status_reports()
+            agreement = found.find_largest_agreeing_group()
             return found if agreement and agreement.agreeing >= wanted else None
 
         return await self.wait_for(f"{wanted} nodes to agree", agreed, timeout)
@@ -112,7 +114,7 @@ class ObservedCluster:
                 answer = await answer
             if answer:
                 return answer
-            ended = {node: code for node in self.running if (code := self.exit_code(node)) is not None}
+            ended = {node: code for node in self.running if (code := self.get_node_exit_code(node)) is not None}
             if ended:
                 raise ExpectationFailed(
                     f"waiting for {what}: ended by themselves with {ended}{self.format_log_tails()}"

@@ -11,11 +11,11 @@ from cluster.chaos.checker.agreement import NodeDump
 from cluster.chaos.checker.history import Attempt
 from cluster.chaos.checker.recording import HistoryJournal, fetch_node_records
 from cluster.chaos.faults import FaultInjector, N, RunAborted
-from cluster.chaos.interference import check_interference_after_run
+from cluster.chaos.interference import require_complete_records_and_same_members
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import Plan
-from cluster.chaos.result import ChaosResult, judge_run, list_accepted_attempts
-from cluster.chaos.run import observe_run, run_callers
+from cluster.chaos.result import ChaosResult, judge_chaos_run, list_accepted_attempts
+from cluster.chaos.run import inject_faults_and_observe, run_callers_in_background
 from cluster.chaos.traffic import TrafficGenerator, list_project_names
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import ClientError, Key
@@ -36,7 +36,7 @@ class ChaosExperiment:
     command: str
 
     @property
-    def projects(self) -> list[str]:
+    def project_names(self) -> list[str]:
         return list_project_names(self.plan, self.prefix)
 
     async def run(
@@ -46,25 +46,25 @@ class ChaosExperiment:
         history. The run ends early if the future ``stopped`` completes.
         """
         cluster, journal = injector.cluster, HistoryJournal()
-        observed = await observe_run(
+        observed = await inject_faults_and_observe(
             self.plan,
             injector,
-            callers=run_callers(
+            callers=run_callers_in_background(
                 journal, TrafficGenerator(cluster, key, journal, self.plan, self.seed, self.prefix).run
             ),
             faults=lambda _: self._inject_faults(injector, journal, stopped),
-            records=lambda _: _fetch_converged_records(cluster, self.projects),
+            records=lambda _: _fetch_converged_records(cluster, self.project_names),
             network=network,
             command=self.command,
         )
-        return judge_run(*observed)
+        return judge_chaos_run(*observed)
 
     async def _inject_faults(
         self, injector: FaultInjector[N], journal: HistoryJournal, stopped: asyncio.Future[object]
     ) -> None:
         await run_until_first_ends(_wait_for_first_write(journal), asyncio.shield(stopped))
         if not stopped.done():
-            await run_until_first_ends(injector.run(self.plan.steps), asyncio.shield(stopped))
+            await run_until_first_ends(injector.run_steps(self.plan.steps), asyncio.shield(stopped))
         if stopped.done():
             raise RunAborted("the run was interrupted")
 
@@ -87,15 +87,16 @@ async def _wait_for_first_write(journal: HistoryJournal) -> None:
 
 
 async def _fetch_converged_records(cluster: ObservedCluster, projects: Sequence[str]) -> dict[str, NodeDump]:
-    """Fetch the records of ``projects`` from each responding node, once all nodes' copies are equal or the nodes have
-    had time to catch up.
+    """Fetch the records of ``projects`` from each responding node.
+
+    First wait until all nodes have equal records, or have had time to catch up.
 
     The records themselves are compared, because the nodes' state hashes keep changing in a cluster that serves other
     clients.
     """
     deadline = time.monotonic() + CATCH_UP_SECONDS
     while True:
-        answering = (await cluster.survey()).reports.keys() & cluster.nodes.keys()
+        answering = (await cluster.fetch_all_status_reports()).reports.keys() & cluster.nodes.keys()
         try:
             dumps: dict[str, NodeDump] = {
                 node: await fetch_node_records(cluster.nodes[node], 0, projects, cluster.token)
@@ -105,7 +106,7 @@ async def _fetch_converged_records(cluster: ObservedCluster, projects: Sequence[
                 raise ValueError("no node answers")
             first, *others = dumps.values()
             if all(each == first for each in others) or time.monotonic() > deadline:
-                await check_interference_after_run(cluster, projects)
+                await require_complete_records_and_same_members(cluster, projects)
                 return dumps
         except (ResponseLost, RequestNotSent, ClientError, ValueError) as error:
             if time.monotonic() > deadline:

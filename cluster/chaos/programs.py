@@ -20,7 +20,7 @@ from cluster.runtime.children import (
     PACKAGE_ROOT,
     BlockingProcess,
     ChildProcess,
-    ProcessGroup,
+    ProcessGroupMode,
     StdioTarget,
     build_swoosh_command,
 )
@@ -75,13 +75,13 @@ def swoosh(
         stdin=StdioTarget.PIPE,
         stdout=StdioTarget.PIPE,
         stderr=StdioTarget.PIPE,
-        group=ProcessGroup.INHERITED,
+        group=ProcessGroupMode.INHERITED,
     ).run_blocking(answer.encode(), seconds=timeout)
     return subprocess.CompletedProcess(done.args, done.returncode, done.stdout.decode(), done.stderr.decode())
 
 
 def run_swoosh_checked(*words: object, **how: Any) -> str:
-    """Run a ``swoosh`` command, and return its standard output. ``how`` is passed to the function ``swoosh``.
+    """Run a ``swoosh`` command, and return its standard output. ``how`` is passed to ``run_swoosh_command``.
 
     Raises:
         ExpectationFailed: The command failed or timed out.
@@ -140,8 +140,8 @@ class BackgroundProgram:
                 environment=environment,
                 stdout=output,
                 stderr=output,
-                group=ProcessGroup.OWN_SESSION if self._apart else ProcessGroup.OWN_GROUP,
-            ).start_blocking()
+                group=ProcessGroupMode.OWN_SESSION if self._apart else ProcessGroupMode.OWN_GROUP,
+            ).start_without_event_loop()
         if watchdog:
             watchdog.watch_child(self._process.pid)
         deadline = time.monotonic() + START_SECONDS

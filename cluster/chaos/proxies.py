@@ -13,7 +13,7 @@ from pathlib import Path
 
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.programs import LOOPBACK
-from cluster.network.closing import close_port
+from cluster.network.closing import close_listening_port
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
 
 READ_CHUNK_BYTES = 64 * 1024
@@ -59,8 +59,8 @@ class LinkProxies:
     def attach(self, cluster: LiveCluster) -> LiveCluster:
         """Remember the peer addresses of the nodes of ``cluster``, and return the cluster.
 
-        ``open`` later replaces these addresses with the proxies' addresses in the nodes' configuration, once the
-        proxies have ports.
+        Once the proxies have ports, ``start_proxies`` replaces these addresses in the nodes' configuration with the
+        proxies' addresses.
         """
         self._directory = cluster.directory
         self._targets = {node: peer for node, (_, peer) in read_node_addresses(cluster.directory).items()}
@@ -82,22 +82,22 @@ class LinkProxies:
     def _iter_links(self) -> Iterator[_DirectedLink]:
         return ((a, b) for a in self._targets for b in self._targets if a != b)
 
-    def cut(self, source: str, target: str) -> None:
+    def cut_link(self, source: str, target: str) -> None:
         self._passable[source, target].clear()
 
-    def mend(self, source: str, target: str) -> None:
+    def restore_link(self, source: str, target: str) -> None:
         self._passable[source, target].set()
 
-    def slow(self, node: str, rate_kbit: int, delay_ms: int) -> None:
+    def throttle_node(self, node: str, rate_kbit: int, delay_ms: int) -> None:
         self._delay[node] = delay_ms / 1000, rate_kbit * 1000 / 8
 
-    def normal(self, node: str) -> None:
+    def unthrottle_node(self, node: str) -> None:
         self._delay.pop(node, None)
 
     async def close(self) -> None:
         self._is_closed = True
         for server in self._servers:
-            await close_port(server)
+            await close_listening_port(server)
         for task in self._carrying:
             task.cancel()
         await asyncio.gather(*self._carrying, return_exceptions=True)

@@ -9,9 +9,9 @@ from collections.abc import Callable, Mapping
 from cluster.agents.policy.refusals import explain_unaccepted_step
 from cluster.chaos.command_faults import run_undo_commands
 from cluster.chaos.faults import RunAborted
-from cluster.chaos.leftovers import LeftoversFile
+from cluster.chaos.leftovers import ChaosLeftoversFile
 from cluster.chaos.nodes import ObservedCluster
-from cluster.cli.inspect import ClusterSurvey, survey_endpoints
+from cluster.cli.inspect import ClusterHealthSurvey, fetch_health_of_endpoints
 from swoosh.client import Accepted, Client, ClientError, Key, Policy
 
 ANSWER_SECONDS, CLOSE_SECONDS, SETTLE_SECONDS = 5.0, 90.0, 60.0
@@ -27,7 +27,7 @@ async def discover_cluster(endpoints: list[str], token: str | None, seconds: flo
     while True:
         try:
             return build_cluster_from_surveys(
-                {url: await survey_endpoints([url], ANSWER_SECONDS) for url in endpoints}, token
+                {url: await fetch_health_of_endpoints([url], ANSWER_SECONDS) for url in endpoints}, token
             )
         except RunAborted:
             if time.monotonic() >= deadline:
@@ -35,7 +35,7 @@ async def discover_cluster(endpoints: list[str], token: str | None, seconds: flo
         await asyncio.sleep(1)
 
 
-def build_cluster_from_surveys(answers: Mapping[str, ClusterSurvey], token: str | None) -> ObservedCluster:
+def build_cluster_from_surveys(answers: Mapping[str, ClusterHealthSurvey], token: str | None) -> ObservedCluster:
     """Build an ``ObservedCluster`` from ``answers``, which holds the status survey of each endpoint.
 
     Raise ``RunAborted`` unless the endpoints are exactly the nodes of one cluster with several nodes, and all of them
@@ -57,8 +57,8 @@ def build_cluster_from_surveys(answers: Mapping[str, ClusterSurvey], token: str 
     return ObservedCluster(reports[0]["cluster_id"], dict(sorted(urls.items())), token)
 
 
-async def repair_cluster(
-    record: LeftoversFile, endpoints: list[str], key: Key, token: str | None, say: Callable[[str], None]
+async def undo_faults_and_close_projects(
+    record: ChaosLeftoversFile, endpoints: list[str], key: Key, token: str | None, say: Callable[[str], None]
 ) -> None:
     """Undo the faults and close the projects that a chaos run has listed in its leftovers file ``record``.
 
@@ -76,7 +76,7 @@ async def repair_cluster(
                 advice = "Run the same `swoosh chaos` with --repair to try again."
                 raise RunAborted(f"the project {project} is not closed yet: {error}\n{advice}") from None
             record.left.projects.remove(project)
-            record.store()
+            record.write_to_disk()
 
 
 async def _close_project(client: Client, project: str) -> None:

@@ -1,7 +1,7 @@
 """Describes a chaos run and its verdict as plain values, which report.py renders.
 
-``judge_run`` needs only the files that a run leaves on disk. A run that proves nothing does not count as a success: the
-verdict ``INVALID`` has its own exit code.
+``judge_chaos_run`` needs only the files that a run leaves on disk. A run that proves nothing does not count as a
+success: the verdict ``INVALID`` has its own exit code.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from enum import IntEnum
 import msgspec
 
 from cluster.chaos.checker.agreement import ConsistencyFindings, NodeDump, check_consistency
-from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalVerdict, count_outcomes
+from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalResponseKind, count_outcomes
 from cluster.chaos.faults import InjectedFault
 from cluster.chaos.plan import FaultKind, MinimumTraffic, Plan
 from cluster.config import packaged_chart
@@ -152,7 +152,7 @@ class ChaosResult(ChaosRun, kw_only=True):
         }
 
 
-def judge_run(run: ChaosRun, history: Sequence[HistoryEvent], dumps: Mapping[str, NodeDump]) -> ChaosResult:
+def judge_chaos_run(run: ChaosRun, history: Sequence[HistoryEvent], dumps: Mapping[str, NodeDump]) -> ChaosResult:
     """Judge a chaos run, and return the result with its verdict.
 
     Check the callers' ``history`` against the requirements of the run's plan. If the nodes' records could be collected
@@ -164,19 +164,19 @@ def judge_run(run: ChaosRun, history: Sequence[HistoryEvent], dumps: Mapping[str
             history, dumps, converged=not run.accidents, unrecorded=frozenset(UNRECORDED_TRANSITIONS)
         )
     acknowledged = list_accepted_attempts(history)
-    recovery = measure_acknowledgement_gap(acknowledged, run.mended)
+    recovery = measure_time_to_next_acknowledgement(acknowledged, run.mended)
     return ChaosResult(
         **msgspec.structs.asdict(run),
         wrong=[
             *run.troubles,
-            *list_violations(found, run.faults, 0.0 if run.accidents else recovery, run.plan.recovered_within),
+            *list_broken_guarantees(found, run.faults, 0.0 if run.accidents else recovery, run.plan.recovered_within),
             *(list_unanswered_calls(history) if run.plan.answered else ()),
         ],
-        thin=[*run.accidents, *list_invalidity_reasons(history, run.faults, run.plan.minimum, run.started)],
+        thin=[*run.accidents, *list_reasons_run_is_inconclusive(history, run.faults, run.plan.minimum, run.started)],
         counts=dict(found.counts),
         told={str(name): count for name, count in count_outcomes(history).items()},
         recovery=recovery,
-        gaps=[measure_acknowledgement_gap(acknowledged, fault.start) for fault in run.faults],
+        gaps=[measure_time_to_next_acknowledgement(acknowledged, fault.start) for fault in run.faults],
         steps=acknowledged,
     )
 
@@ -193,25 +193,26 @@ def _drop_none_values(values: Sequence[float | None]) -> list[float]:
 
 def list_accepted_attempts(events: Sequence[HistoryEvent]) -> list[Attempt]:
     """List the attempts that were acknowledged."""
-    return [event for event in events if isinstance(event, Attempt) and event.verdict is ProposalVerdict.ACCEPTED]
+    return [event for event in events if isinstance(event, Attempt) and event.verdict is ProposalResponseKind.ACCEPTED]
 
 
-def measure_acknowledgement_gap(attempts: Sequence[Attempt], moment: float) -> float | None:
-    """Return the seconds from the time ``moment`` to the first acknowledgement of one of the ``attempts`` that
-    began after that time. Return None if no attempt began after it.
+def measure_time_to_next_acknowledgement(attempts: Sequence[Attempt], moment: float) -> float | None:
+    """Return the seconds from ``moment`` until the cluster first acknowledged a new attempt.
+
+    Only ``attempts`` that began after ``moment`` count. Return None if there is no such attempt.
     """
     ends = [attempt.end for attempt in attempts if attempt.start > moment]
     return min(ends) - moment if ends else None
 
 
-def list_violations(
+def list_broken_guarantees(
     found: ConsistencyFindings, faults: Sequence[InjectedFault], recovery: float | None, within: float
 ) -> list[str]:
     """Return a message for every guarantee that the cluster broke in a chaos run: consistency violations, wrong
     reactions to faults, and a ``recovery`` that is missing or took more than ``within`` seconds.
     """
     wrong = [str(violation) for violation in found.violations]
-    wrong += [fault.violation for fault in faults if fault.violation]
+    wrong += [fault.violation_message for fault in faults if fault.violation_message]
     if recovery is None:
         wrong.append("nothing was acknowledged after the last fault was over")
     elif recovery > within:
@@ -225,11 +226,11 @@ def list_unanswered_calls(events: Sequence[HistoryEvent]) -> list[str]:
     return [
         f"{call.transition} in {call.project} was not answered, but {call.verdict} after {call.end - call.start:.1f} s"
         for call in calls
-        if call.verdict in (ProposalVerdict.UNKNOWN, ProposalVerdict.NOT_ADMITTED)
+        if call.verdict in (ProposalResponseKind.UNKNOWN, ProposalResponseKind.NOT_ADMITTED)
     ]
 
 
-def list_invalidity_reasons(
+def list_reasons_run_is_inconclusive(
     events: Sequence[HistoryEvent], faults: Sequence[InjectedFault], minimum: MinimumTraffic, started: float
 ) -> list[str]:
     """List the reasons why a chaos run proves nothing even if no violation was found, such as too little traffic or
@@ -237,8 +238,8 @@ def list_invalidity_reasons(
     """
     outcomes_count = count_outcomes(events)
     found = {
-        "acknowledged": outcomes_count[ProposalVerdict.ACCEPTED],
-        "unknown": outcomes_count[ProposalVerdict.UNKNOWN],
+        "acknowledged": outcomes_count[ProposalResponseKind.ACCEPTED],
+        "unknown": outcomes_count[ProposalResponseKind.UNKNOWN],
         "reads": outcomes_count["reads"],
         "nodes": len({attempt.node for attempt in list_accepted_attempts(events)}),
     }
@@ -257,11 +258,13 @@ def list_invalidity_reasons(
         )
     return reasons + [
         f"effects of {do}: {had}, at least {minimum.effects} are needed"
-        for do, had in find_ineffective_faults(faults, minimum).items()
+        for do, had in find_fault_kinds_with_too_few_effects(faults, minimum).items()
     ]
 
 
-def find_ineffective_faults(faults: Sequence[InjectedFault], minimum: MinimumTraffic) -> dict[FaultKind, int]:
+def find_fault_kinds_with_too_few_effects(
+    faults: Sequence[InjectedFault], minimum: MinimumTraffic
+) -> dict[FaultKind, int]:
     """Return the kinds of fault that had a visible effect fewer than ``minimum.effects`` times.
 
     Map each kind to the number of times that it had an effect.

@@ -26,7 +26,7 @@ from cluster.chaos.result import (
     RoleSample,
     get_node_roles,
     list_accepted_attempts,
-    measure_acknowledgement_gap,
+    measure_time_to_next_acknowledgement,
 )
 
 SAMPLE_INTERVAL_SECONDS = 0.5
@@ -40,7 +40,7 @@ traffic to measure.
 class RunObservations(NamedTuple):
     """Holds the data that was collected in a chaos run: its events, the callers' history, and each node's records.
 
-    These are the arguments of ``judge_run``.
+    These are the arguments of ``judge_chaos_run``.
     """
 
     run: ChaosRun
@@ -48,7 +48,7 @@ class RunObservations(NamedTuple):
     dumps: dict[str, NodeDump]
 
 
-async def observe_run(
+async def inject_faults_and_observe(
     plan: Plan,
     injector: FaultInjector[N],
     *,
@@ -106,7 +106,7 @@ async def observe_run(
 
 
 @asynccontextmanager
-async def run_callers(
+async def run_callers_in_background(
     journal: HistoryJournal, *callers: Callable[[asyncio.Event], Coroutine[Any, Any, None]]
 ) -> AsyncIterator[HistoryJournal]:
     """Run ``callers`` concurrently during the ``async with`` block, and yield ``journal``.
@@ -140,11 +140,11 @@ async def _run_faults_catching_errors(faults: Awaitable[None], injector: FaultIn
     except ExpectationFailed:
         raise
     except RunAborted as reason:
-        injector.teller.warn(str(reason))
+        injector.teller.print_warning(str(reason))
         return [str(reason)]
     except Exception as error:
         accident = f"the run's own code failed: {error!r}"
-        injector.teller.warn(f"{accident}\n{traceback.format_exc()}")
+        injector.teller.print_warning(f"{accident}\n{traceback.format_exc()}")
         return [accident]
     return []
 
@@ -160,7 +160,7 @@ def _get_last_repair_time(injector: FaultInjector[N]) -> float:
 async def _wait_for_acknowledgement(journal: HistoryJournal, moment: float) -> None:
     deadline = time.monotonic() + MAX_RECOVERY_SECONDS
     while (
-        measure_acknowledgement_gap(list_accepted_attempts(journal.events), moment) is None
+        measure_time_to_next_acknowledgement(list_accepted_attempts(journal.events), moment) is None
         and time.monotonic() < deadline
     ):
         await asyncio.sleep(SAMPLE_INTERVAL_SECONDS)
@@ -170,7 +170,7 @@ async def _sample_roles_forever(cluster: ObservedCluster, samples: list[RoleSamp
     nodes = list(cluster.nodes)
     while True:
         at = time.monotonic()
-        reports = (await cluster.survey(within=SAMPLE_INTERVAL_SECONDS)).reports
+        reports = (await cluster.fetch_all_status_reports(within=SAMPLE_INTERVAL_SECONDS)).reports
         term = max((report["consensus"]["term"] for report in reports.values()), default=0)
         samples.append(RoleSample(at, get_node_roles(reports, nodes), term))
         await asyncio.sleep(max(0.0, at + SAMPLE_INTERVAL_SECONDS - time.monotonic()))
@@ -181,7 +181,7 @@ def _warn_and_summarize_error(trouble: ExpectationFailed, injector: FaultInjecto
 
     The error's other lines hold the nodes' logs.
     """
-    injector.teller.warn(str(trouble))
+    injector.teller.print_warning(str(trouble))
     return str(trouble).partition("\n")[0]
 
 

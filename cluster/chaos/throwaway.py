@@ -23,7 +23,7 @@ async def start_throwaway_cluster(nodes: int, seed: int) -> AsyncIterator[LocalF
     async with AsyncExitStack() as stack:
         folder = stack.enter_context(create_throwaway_folder(get_leftovers_folder()))
         network = LinkProxies()
-        made = LiveCluster.create(folder, "--windows", "always_open", nodes=nodes)
+        made = LiveCluster.create_on_free_ports(folder, "--windows", "always_open", nodes=nodes)
         made.has_watchdog = True
         cluster = network.attach(made)
         stack.push_async_callback(network.close)

@@ -17,7 +17,7 @@ from contextlib import AsyncExitStack
 from functools import partial
 from typing import Any, NamedTuple
 
-from cluster.chaos.checker.history import Attempt, ProposalVerdict, Read
+from cluster.chaos.checker.history import Attempt, ProposalResponseKind, Read
 from cluster.chaos.checker.recording import HistoryJournal
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import Plan
@@ -82,7 +82,7 @@ class TrafficGenerator:
         """Run all callers concurrently until the event ``until`` is set."""
         async with AsyncExitStack() as stack, asyncio.TaskGroup() as crowd:
             for caller in self._callers:
-                await caller.connect(self._cluster, self._key, stack, self._patience)
+                await caller.open_clients(self._cluster, self._key, stack, self._patience)
                 crowd.create_task(caller.run(until, self._pause))
 
 
@@ -97,7 +97,7 @@ class TrafficCaller:
         self._serial = 0
         self._done: deque[CallerOperation] = deque(maxlen=50)
 
-    async def connect(self, cluster: ObservedCluster, key: Key, stack: AsyncExitStack, patience: Policy) -> None:
+    async def open_clients(self, cluster: ObservedCluster, key: Key, stack: AsyncExitStack, patience: Policy) -> None:
         """Open the caller's two clients.
 
         One signs with the operator's ``key`` and may contact all nodes. The other only reads, and contacts only the
@@ -165,7 +165,7 @@ class TrafficCaller:
         except ClientError as error:
             outcome = Unknown(operation.key, str(error))
         asked = (*operation[:3], inputs_hash(operation.inputs), self._home, start, time.monotonic())
-        self._journal.add(Attempt(*asked, **extract_history_fields(outcome), session=self._name))
+        self._journal.record_event(Attempt(*asked, **extract_history_fields(outcome), session=self._name))
         if isinstance(outcome, Accepted):
             self._index = max(self._index, outcome.index)
             if not outcome.duplicate or self._heads[operation.project] == outcome.state_pre_hash:
@@ -185,12 +185,12 @@ class TrafficCaller:
             await asyncio.sleep(RETRY_PAUSE_SECONDS)
             return
         if state is None:
-            self._journal.add(Read(project, self._home, start, time.monotonic(), EMPTY_PROJECT_STATE_HASH))
+            self._journal.record_event(Read(project, self._home, start, time.monotonic(), EMPTY_PROJECT_STATE_HASH))
             await self._create_project(project)
             return
         staleness = MAX_STALENESS_SECONDS if local else 0.0
         end = time.monotonic()
-        self._journal.add(Read(project, state.node, start, end, state.state_hash, staleness, self._name))
+        self._journal.record_event(Read(project, state.node, start, end, state.state_hash, staleness, self._name))
         self._index = max(self._index, state.index)
         if not local:
             self._heads[project] = state.state_hash
@@ -202,10 +202,10 @@ def extract_history_fields(outcome: Outcome) -> dict[str, Any]:
     match outcome:
         case Accepted():
             names = ("state_pre_hash", "state_post_hash", "seq")
-            return {"verdict": ProposalVerdict.ACCEPTED, **{name: getattr(outcome, name) for name in names}}
+            return {"verdict": ProposalResponseKind.ACCEPTED, **{name: getattr(outcome, name) for name in names}}
         case Refused() if outcome.code in NOT_ADMITTED_CODES:
-            return {"verdict": ProposalVerdict.NOT_ADMITTED, "code": outcome.code}
+            return {"verdict": ProposalResponseKind.NOT_ADMITTED, "code": outcome.code}
         case Refused():
-            return {"verdict": ProposalVerdict.REFUSED, "code": outcome.code, "head": outcome.state_hash}
+            return {"verdict": ProposalResponseKind.REFUSED, "code": outcome.code, "head": outcome.state_hash}
         case Unknown():
-            return {"verdict": ProposalVerdict.UNKNOWN}
+            return {"verdict": ProposalResponseKind.UNKNOWN}

@@ -18,18 +18,18 @@ from cluster.agents.actions.base import (
 )
 from cluster.agents.actions.tasks import AddTaskAction
 from cluster.agents.actions.verdicts import VerdictAction
-from cluster.agents.policy.plans.goals import NewGoal, has_secret
+from cluster.agents.policy.plans.goals import NewGoal, contains_secret
 from cluster.agents.policy.text import get_secret_scanner
-from cluster.cli.board import exit_unless_accepted, find_current_home, run_with_cluster
+from cluster.cli.board import exit_unless_accepted, find_current_repository, run_with_cluster_client
 from cluster.cli.connection import CommandConnection
-from cluster.cli.known_clusters import find_own_workspace
+from cluster.cli.known_clusters import find_calling_agent_workspace
 from cluster.cli.messages import exit_with_error, print_message
 from swoosh.client import Board, Key
 from swoosh.removed_tasks import describe_removed_task_refusal
 from swoosh.state import AttemptRole, BoardTask
 
 
-def perform_action_or_exit(
+def perform_board_action_or_exit(
     connection: CommandConnection, project: str, key: Key, action: BoardAction, until_upgraded: str | None = None
 ) -> ActionResult:
     """Perform an action, or end the command with an error.
@@ -37,21 +37,23 @@ def perform_action_or_exit(
     ``until_upgraded`` is the advice to show if the statechart is too old for the action.
     """
     try:
-        return perform_action(connection, project, key, action)
+        return perform_board_action(connection, project, key, action)
     except ActionError as error:
         if isinstance(error, ActionNotAccepted):
             exit_unless_accepted(error.outcome, until_upgraded)
         exit_with_error(str(error))
 
 
-def perform_action(connection: CommandConnection, project: str, key: Key, action: BoardAction) -> ActionResult:
+def perform_board_action(connection: CommandConnection, project: str, key: Key, action: BoardAction) -> ActionResult:
     """Perform ``action`` on the project's task board, and return its result.
 
-    Unlike ``perform_action_or_exit``, leave it to the caller to handle an ``ActionError``.
+    Unlike ``perform_board_action_or_exit``, leave it to the caller to handle an ``ActionError``.
     """
     _exit_if_forbidden_for_agent(action, key)
     try:
-        result = run_with_cluster(connection, lambda client: action.perform(ActionSender(Board(client, project))), key)
+        result = run_with_cluster_client(
+            connection, lambda client: action.redact_and_perform(ActionSender(Board(client, project))), key
+        )
     except ActionNotAccepted as error:
         if error.progress:
             print_message(error.progress)
@@ -67,14 +69,14 @@ def build_redacted_goal(written: str, *, auto_accept: bool) -> NewGoal:
     Board actions remove secrets in the same way. This function is for commands that need a goal's id before a cluster
     is running.
     """
-    if has_secret(written):
+    if contains_secret(written):
         print_message(SECRET_REDACTED_NOTICE)
     return NewGoal.from_text(get_secret_scanner().redact_text(written), auto_accept=auto_accept)
 
 
 def find_task_or_exit(connection: CommandConnection, project: str, name: str) -> BoardTask:
     """Return the named task. End the command if it does not exist or was removed."""
-    found = run_with_cluster(connection, lambda client: ActionSender(Board(client, project)).find_task(name))
+    found = run_with_cluster_client(connection, lambda client: ActionSender(Board(client, project)).find_task(name))
     if found and found.removed:
         exit_with_error(describe_removed_task_refusal(name, found))
     return found or exit_with_error(f"there is no task {name}; `swoosh tasks --all` lists them")
@@ -105,8 +107,8 @@ def _is_workspace_agent_key(key: Key) -> bool:
 
     Check the workspace for which the command was started, and the workspace that contains the current folder.
     """
-    for home in filter(None, (find_own_workspace(), find_current_home())):
+    for home in filter(None, (find_calling_agent_workspace(), find_current_repository())):
         with suppress(OSError, ValueError):
-            if home.agent_name and home.key().principal == key.principal:
+            if home.agent_name and home.load_signing_key().principal == key.principal:
                 return True
     return False

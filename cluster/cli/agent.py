@@ -12,10 +12,10 @@ from click.core import ParameterSource
 
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.cli.agent_options import allow_commands_option, memory_option, run_budget_option
-from cluster.cli.connection import endpoint_option, token_option
+from cluster.cli.connection import add_endpoint_options, token_option
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error, print_message
-from cluster.cli.project_options import key_option
+from cluster.cli.project_options import create_key_option
 from cluster.cli.queries import iter_project_rows
 from swoosh import limits
 from swoosh.client import Key
@@ -121,13 +121,13 @@ label_option = click.option(
 @click.option("--once", is_flag=True, help="Exit after one attempt. The exit code is 1 unless work was submitted.")
 @click.option("--until-done", is_flag=True, help="Exit when every task is finished or waits for a person.")
 @click.option("-v", "--verbose", is_flag=True, help="Show what the agents print.")
-@key_option(
+@create_key_option(
     "Take seats in the councils of a whole cluster, with this agent's key or that of --cluster",
     required=False,
     known=False,
 )
 @click.option("--project", "projects", multiple=True, help="With --key: serve only this project; repeatable.")
-@endpoint_option
+@add_endpoint_options
 @token_option
 def agent(
     command: tuple[str, ...],
@@ -166,17 +166,17 @@ def agent(
     from cluster.agents.adapters.registry import create_adapter
     from cluster.agents.evidence.policy.conclusions import EvidenceMode
     from cluster.agents.forges.tokens import hide_forge_tokens
-    from cluster.agents.home import Home, find_home
+    from cluster.agents.home import RepositoryHome, find_repository_home
     from cluster.agents.interfaces import RepositoryError, SandboxMode
     from cluster.agents.local.cluster_member import ClusterAccess, CouncilMemberRunner
     from cluster.agents.local.forge_use import set_up_forge_token
     from cluster.agents.local.readiness import check_agent_readiness
-    from cluster.agents.policy.status.usage import warn_of_money_only_budget
-    from cluster.agents.runner.launcher import SILENCE_TIMEOUT_SECONDS, ProcessLauncher
+    from cluster.agents.policy.status.usage import format_money_only_budget_warning
+    from cluster.agents.runner.launcher import SILENCE_TIMEOUT_SECONDS, AgentProcessLauncher
     from cluster.agents.runner.pool import PoolOptions
     from cluster.agents.runner.run_budget import RunBudget
     from cluster.agents.runner.start import AgentTeam, run_agents
-    from cluster.agents.workspace.sandbox import choose_sandbox_mode, default_sandbox_mode
+    from cluster.agents.workspace.sandbox import choose_sandbox_mode, get_default_sandbox_mode
     from cluster.runtime.clock import SystemClock
     from swoosh.state import AttemptRole
 
@@ -191,20 +191,20 @@ def agent(
 
     if review and role:
         raise click.UsageError("a member of a council both works and reviews: leave out --review")
-    access = ClusterAccess(endpoints, key, token, projects) if _is_whole_cluster_mode(key) and key else None
+    access = ClusterAccess(endpoints, key, token, projects) if _should_serve_whole_cluster(key) and key else None
 
     async def go() -> bool:
         adapter = PlainCommandAdapter(command) if known is None else create_adapter(known)
-        home = None if access else await find_home(Path.cwd())
+        home = None if access else await find_repository_home(Path.cwd())
         if home:
             await set_up_forge_token(home, SystemClock())
         else:
             hide_forge_tokens()
-        default = default_sandbox_mode(has_adapter=known is not None, allows_commands=allow_commands)
+        default = get_default_sandbox_mode(has_adapter=known is not None, allows_commands=allow_commands)
         mode = await choose_sandbox_mode(SandboxMode(sandbox) if sandbox else None, default, print_message)
         for line in await check_agent_readiness([adapter], home.top if home else Path.cwd(), mode, SystemClock()):
             print_message(line)
-        if warning := warn_of_money_only_budget(run_budget):
+        if warning := format_money_only_budget_warning(run_budget):
             print_message(warning)
         testing = EvidenceMode(evidence or (EvidenceMode.OFF if known is None else EvidenceMode.ON))
         options = PoolOptions(
@@ -219,9 +219,9 @@ def agent(
         )
         budget = RunBudget(run_budget) if run_budget else None
 
-        async def run_team(home: Home) -> bool:
-            prefix = f"{home.membership().project}: " if access else ""
-            launcher = ProcessLauncher(
+        async def run_team(home: RepositoryHome) -> bool:
+            prefix = f"{home.read_membership().project}: " if access else ""
+            launcher = AgentProcessLauncher(
                 adapter,
                 home.folder / "logs",
                 SystemClock(),
@@ -255,7 +255,7 @@ def agent(
         raise click.exceptions.Exit(1)
 
 
-def _is_whole_cluster_mode(key: Key | None) -> bool:
+def _should_serve_whole_cluster(key: Key | None) -> bool:
     """Return whether ``swoosh agent`` should serve a whole cluster instead of one repository, which is the case if
     the user has named a key or a cluster. Raise a UsageError for options that do not fit the chosen mode.
     """

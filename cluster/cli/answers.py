@@ -8,8 +8,8 @@ import click
 import msgspec
 
 from cluster.agents.policy.text import to_one_line
-from cluster.cli.board import exit_unless_accepted, run_with_cluster, user_key_option
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.board import exit_unless_accepted, run_with_cluster_client, user_key_option
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json, print_table
 from cluster.cli.project_options import project_option
@@ -27,7 +27,7 @@ from swoosh.state import AnsweredQuestion
 )
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def answers(connection: CommandConnection, project: str, key: Key, remove: tuple[int, ...]) -> None:
     """List or remove the answers that every task gets.
 
@@ -44,7 +44,7 @@ def answers(connection: CommandConnection, project: str, key: Key, remove: tuple
             exit_unless_accepted(await board.share_answers(kept))
         return kept
 
-    found = run_with_cluster(connection, go, key)
+    found = run_with_cluster_client(connection, go, key)
     if connection.is_json_output:
         print_json(msgspec.to_builtins(found))
     elif found:

@@ -12,13 +12,13 @@ from pathlib import Path
 import click
 import msgspec
 
-from cluster.agents.home import find_home, read_trusted_keys
+from cluster.agents.home import find_repository_home, read_trusted_keys
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.text import format_name_list, to_one_line
 from cluster.agents.receipts import audit as audits
 from cluster.agents.receipts.comparing import read_repository_facts
 from cluster.agents.receipts.history import list_default_revisions, read_audited_history
-from cluster.agents.receipts.text import format_audit
+from cluster.agents.receipts.text import format_audit_report
 from cluster.agents.receipts.trust import Trust, parse_trusted_keys
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error
@@ -61,7 +61,7 @@ def audit(
     """
 
     async def read() -> tuple[Trust, list[str], audits.AuditResult]:
-        home = await find_home(Path.cwd())
+        home = await find_repository_home(Path.cwd())
         trust = parse_trusted_keys(keys or await read_trusted_keys(home))
         revisions = [revision] if revision else await list_default_revisions(home.top)
         history = await read_audited_history(home.top, revisions)
@@ -88,7 +88,7 @@ def audit(
                 f"Audit of {whose}{', '.join(revisions)}, trusting {format_name_list(list(trust), 3) or 'no key'}"
             )
         )
-        click.echo("\n".join(["", *format_audit(found, all_others=bool(agent))]))
+        click.echo("\n".join(["", *format_audit_report(found, all_others=bool(agent))]))
     if not found.ok:
         raise click.exceptions.Exit(1)
 

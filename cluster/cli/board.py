@@ -9,14 +9,14 @@ from typing import Any, TypeVar
 
 import click
 
-from cluster.agents.home import Home, find_home
+from cluster.agents.home import RepositoryHome, find_repository_home
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.policy.refusals import explain_unaccepted_step, is_chart_too_old
+from cluster.agents.policy.refusals import explain_unaccepted_step, is_refused_by_old_statechart
 from cluster.cli.completion import complete_task_id
 from cluster.cli.connection import CommandConnection
-from cluster.cli.forge_options import connect_to_known_forge
+from cluster.cli.forge_options import set_up_saved_forge_token
 from cluster.cli.messages import exit_with_error
-from cluster.cli.project_options import key_option
+from cluster.cli.project_options import create_key_option
 from cluster.cli.queries import fetch_active_chart
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Client, Key, Outcome
@@ -29,7 +29,7 @@ OLD_STATECHART_MESSAGE = (
 
 T = TypeVar("T")
 
-user_key_option = key_option("Your key")
+user_key_option = create_key_option("Your key")
 task_argument = click.argument("task", shell_complete=complete_task_id)
 
 
@@ -39,18 +39,18 @@ def exit_unless_accepted(outcome: Outcome, until_upgraded: str | None = None) ->
     ``until_upgraded`` is the advice to show if the proposal failed because the cluster's statechart is too old.
     """
     if not isinstance(outcome, Accepted):
-        advice = f". Until then, {until_upgraded}" if until_upgraded and is_chart_too_old(outcome) else ""
+        advice = f". Until then, {until_upgraded}" if until_upgraded and is_refused_by_old_statechart(outcome) else ""
         exit_with_error(explain_unaccepted_step(outcome) + advice)
 
 
-def run_with_cluster(
+def run_with_cluster_client(
     connection: CommandConnection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None
 ) -> T:
     """Call ``work`` with a client of the cluster, and return its result.
 
     If the cluster is stopped and this command cannot start it, end the command with an error instead of waiting.
     """
-    if not connection.own_nodes and connection.is_stopped and not _is_swoosh_up_running():
+    if not connection.own_nodes and connection.is_local_cluster_stopped and not _is_swoosh_up_running():
         where = ", ".join(connection.endpoints)
         exit_with_error(
             f"no cluster runs at {where}; start one with `swoosh up` in your repository, or with `swoosh dev`"
@@ -58,49 +58,49 @@ def run_with_cluster(
     return connection.run_with_client(work, key)
 
 
-def run_with_cluster_and_git(
+def run_with_client_and_report_git_errors(
     connection: CommandConnection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key
 ) -> T:
-    """Call ``work`` with a client of the cluster, as ``run_with_cluster`` does, and return its result.
+    """Call ``work`` with a client of the cluster, as ``run_with_cluster_client`` does, and return its result.
 
     If ``work`` fails with an error of git or the file system, end the command with that error's message.
     """
     try:
-        return run_with_cluster(connection, work, key)
+        return run_with_cluster_client(connection, work, key)
     except (RepositoryError, OSError, ValueError) as error:
         exit_with_error(str(error))
 
 
 def _is_swoosh_up_running() -> bool:
     """Return whether `swoosh up` is running, or just starting, for the current repository."""
-    home = find_current_home()
-    return home is not None and home.is_up
+    home = find_current_repository()
+    return home is not None and home.is_swoosh_up_running
 
 
-def find_current_home() -> Home | None:
+def find_current_repository() -> RepositoryHome | None:
     """Find the repository that contains the current folder. Return None if there is none."""
     try:
-        return asyncio.run(find_home(Path.cwd()))
+        return asyncio.run(find_repository_home(Path.cwd()))
     except (RepositoryError, OSError):
         return None
 
 
-def require_user_repository(command: str) -> Home:
+def require_user_repository(command: str) -> RepositoryHome:
     """Return the repository that contains the current folder.
 
     End the command with an error if the folder is in no repository, or if an agent rather than a person runs the
     command.
     """
-    from cluster.agents.local.background import reject_agent_callers
+    from cluster.agents.local.background import raise_if_called_by_agent
 
-    home = find_current_home()
+    home = find_current_repository()
     if home is None:
         exit_with_error(f"`swoosh {command}` needs the project's git repository; run it there")
     try:
-        reject_agent_callers(home, command)
+        raise_if_called_by_agent(home, command)
     except PermissionError as error:
         exit_with_error(str(error))
-    asyncio.run(connect_to_known_forge(home))
+    asyncio.run(set_up_saved_forge_token(home))
     return home
 
 
@@ -111,6 +111,6 @@ async def does_chart_record_merges(client: Client, queue: MergeQueue) -> bool:
     return bool(queue.commit) or "TARGET_MOVED" in (await fetch_active_chart(client)).project.transitions
 
 
-def now_ms() -> int:
+def get_unix_time_ms() -> int:
     """Return the current Unix time in milliseconds, which is the unit of the board's timestamps."""
     return SystemClock().wall_us() // 1000

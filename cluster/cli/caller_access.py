@@ -17,7 +17,7 @@ RESPONSE_TIMEOUT_SECONDS = 5.0
 _PLAIN, _TLS = "http://", "https://"
 
 
-async def find_access_problems(
+async def find_caller_access_problems(
     cluster_id: str, present: Collection[str], new: Mapping[str, str], endpoints: Collection[str], *, has_tls: bool
 ) -> dict[str, str]:
     """Test whether callers can reach and trust each new node.

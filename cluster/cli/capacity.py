@@ -48,7 +48,7 @@ task's project.
 DAY_SECONDS, YEAR_DAYS, GIB = 86_400, 365, 1 << 30
 
 
-class RetainedStorage(NamedTuple):
+class RetentionStorageEstimate(NamedTuple):
     """Holds the storage that a cluster with a retention period needs, in GiB.
 
     All figures except the archive are per node.
@@ -60,10 +60,12 @@ class RetainedStorage(NamedTuple):
     archive_gib_per_year: float
 
 
-def estimate_retained_storage(steps_per_day: float, retention_days: float, steps_per_task: int) -> RetainedStorage:
+def estimate_retained_storage(
+    steps_per_day: float, retention_days: float, steps_per_task: int
+) -> RetentionStorageEstimate:
     """Estimate the storage that one cluster needs with a retention period of ``retention_days``.
 
-    The estimate allows for the removal of old records being late by a fifth of the retention period, but by at most 25
+    Assume that old records are removed late. The assumed delay is a fifth of the retention period, but at most 25
     hours.
     """
     days, tasks_per_year = retention_days + min(retention_days / 5, 25 / 24), steps_per_day * YEAR_DAYS / steps_per_task
@@ -73,7 +75,7 @@ def estimate_retained_storage(steps_per_day: float, retention_days: float, steps
         tasks_per_year * REMOVED_TASK_MEMORY_BYTES,
         steps_per_day * YEAR_DAYS * ARCHIVED_TRANSITION_BYTES,
     )
-    return RetainedStorage(*(round(size / GIB, 6) for size in sizes))
+    return RetentionStorageEstimate(*(round(size / GIB, 6) for size in sizes))
 
 
 @click.command(

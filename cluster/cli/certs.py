@@ -10,7 +10,7 @@ from pathlib import Path
 import click
 
 from cluster import config
-from cluster.cli.cluster_directory import refuse_during_authority_replacement
+from cluster.cli.cluster_directory import raise_if_authority_is_being_replaced
 from cluster.cli.init import AUTHORITY_LIFETIME, CLOCK_SKEW_ALLOWANCE
 from cluster.cli.keys import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
 from cluster.cli.messages import exit_if_nothing_to_check, exit_with_error, print_message
@@ -21,7 +21,7 @@ from cluster.config import Misconfigured
 from cluster.config.reader import read_config_file
 from cluster.runtime.clock import SystemClock
 from cluster.security import certificates, secret_files
-from cluster.security.certificates import KeyPair
+from cluster.security.certificates import CertificateAndKey
 from cluster.security.secret_files import SecretError
 from cluster.security.tls import PeerName
 
@@ -76,7 +76,7 @@ def renew(homes: tuple[Path, ...], authority: Path, days: int) -> None:
     Each HOME is a node's directory. A running node reloads both within seconds.
     """
     try:
-        refuse_during_authority_replacement(authority)
+        raise_if_authority_is_being_replaced(authority)
         for home in homes:
             until = _renew_node_certificate(home, authority, days)
             print_message(f"{home.name} has a new certificate, valid until {until:%Y-%m-%d}.")
@@ -93,7 +93,7 @@ def _renew_node_certificate(home: Path, authority: Path, days: int) -> datetime:
     """
     settings = config.load_config(home / "swoosh.toml")
     trusted = settings.certificates / certificates.AUTHORITY
-    issuer = KeyPair((authority / certificates.AUTHORITY).read_bytes(), (authority / "ca.key").read_bytes())
+    issuer = CertificateAndKey((authority / certificates.AUTHORITY).read_bytes(), (authority / "ca.key").read_bytes())
     now = datetime.fromtimestamp(SystemClock().wall_us() // 1_000_000, UTC)
     begin, until = now - CLOCK_SKEW_ALLOWANCE, now + timedelta(days=days)
     if until > certificates.get_latest_expiry(issuer.certificate):

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from cluster.cli.connection import CommandConnection, endpoint_option, token_option
+from cluster.cli.connection import CommandConnection, add_endpoint_options, token_option
 from cluster.cli.graphviz import GraphvizError, convert_dot_to_svg
 from cluster.cli.messages import print_message
 from cluster.cli.project_options import project_option
@@ -33,7 +33,7 @@ _LIVE_CHART_TIMEOUT_SECONDS = 5.0
 @click.option("--out", type=click.Path(dir_okay=False, path_type=Path), help="Write here instead of standard output.")
 @click.option("--live", is_flag=True, help="Ask the cluster, and mark the current phases of --project.")
 @project_option
-@endpoint_option
+@add_endpoint_options
 @token_option
 def chart(form: str, out: Path | None, live: bool, project: str, endpoints: tuple[str, ...], token: str | None) -> None:
     """Draw the statechart of this version; with --live, the cluster's active one."""

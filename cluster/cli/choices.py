@@ -37,11 +37,11 @@ class PromptChoice(Enum):
     QUIT = "[q]uit"
 
     @property
-    def letter(self) -> str:
+    def shortcut_letter(self) -> str:
         return self.value[1]
 
 
-def is_interactive() -> bool:
+def is_interactive_terminal() -> bool:
     """Return whether both standard input and standard output are a terminal, so that a person can answer questions."""
     return sys.stdin.isatty() and sys.stdout.isatty()
 
@@ -51,7 +51,7 @@ def prompt_for_choice(subject: str, *choices: PromptChoice) -> PromptChoice:
 
     End the command if the user chooses QUIT.
     """
-    by_letter = {each.letter: each for each in choices}
+    by_letter = {each.shortcut_letter: each for each in choices}
     while (typed := click.prompt(f"{subject} - {', '.join(each.value for each in choices)}").lower()) not in by_letter:
         print_message(f"Type one of {', '.join(by_letter)}, and then Enter.")
     if by_letter[typed] == PromptChoice.QUIT:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import click
 from rich.filesize import decimal
 
-from cluster.agents.home import Home, find_home
+from cluster.agents.home import RepositoryHome, find_repository_home
 from cluster.agents.interfaces import RepositoryError
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error, print_message
@@ -33,13 +33,13 @@ def clean(repository: Path | None, yes: bool, unmerged: bool, output: str) -> No
     It asks first; without a terminal and without --yes, it only shows. It never removes the cluster's data, keys, or
     the work on unfinished tasks, and it may run beside `swoosh up`. `-o json` lists every path and ref.
     """
-    from cluster.agents.local.background import reject_agent_callers
+    from cluster.agents.local.background import raise_if_called_by_agent
     from cluster.agents.local.cleaning.items import Removability
-    from cluster.agents.local.cleaning.removal import list_cleanup_items, remove_agreed_items
+    from cluster.agents.local.cleaning.removal import list_cleanup_items, remove_confirmed_items
 
     try:
-        if home := _find_home_to_clean(repository):
-            reject_agent_callers(home, "clean")
+        if home := _find_repository_to_clean(repository):
+            raise_if_called_by_agent(home, "clean")
         items = run_async_command(list_cleanup_items(home, SystemClock(), print_message))
         _print_cleanup_items(items, output)
         if not unmerged and any(item.use is Removability.UNMERGED for item in items):
@@ -51,7 +51,7 @@ def clean(repository: Path | None, yes: bool, unmerged: bool, output: str) -> No
         ]
         if not _confirm_removal(chosen, yes=yes):
             return
-        removal = run_async_command(remove_agreed_items(home, SystemClock(), chosen))
+        removal = run_async_command(remove_confirmed_items(home, SystemClock(), chosen))
     except (OSError, RepositoryError) as error:
         exit_with_error(str(error))
     has_refs = any(part.startswith("refs/") for item in chosen for part in item.parts)
@@ -62,12 +62,12 @@ def clean(repository: Path | None, yes: bool, unmerged: bool, output: str) -> No
         exit_with_error("; ".join(removal.failures))
 
 
-def _find_home_to_clean(repository: Path | None) -> Home | None:
+def _find_repository_to_clean(repository: Path | None) -> RepositoryHome | None:
     """Return the repository at the path ``repository``, or the repository that contains the current folder if no
     path is given. Return None if no path is given and the current folder is in no repository.
     """
     try:
-        return run_async_command(find_home(repository or Path.cwd()))
+        return run_async_command(find_repository_home(repository or Path.cwd()))
     except RepositoryError as error:
         if repository:
             raise

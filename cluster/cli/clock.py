@@ -10,10 +10,10 @@ import click
 
 from cluster.cli.connection import CommandConnection
 from cluster.cli.errors import run_async_command
-from cluster.cli.inspect import HealthReport, survey_cluster
+from cluster.cli.inspect import HealthReport, fetch_health_of_members
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import yes_option
-from cluster.cli.propose import StepToSign, signing_command
+from cluster.cli.propose import ProposalToSign, register_proposal_command
 from cluster.cli.queries import fetch_active_chart
 from swoosh import log_time
 from swoosh.hlc import duration_text, format_timestamp
@@ -24,9 +24,9 @@ def clock() -> None:
     """Recover after the clocks of all nodes were wrong."""
 
 
-@signing_command(clock, "An admin's key", epilog="Example: swoosh clock accept --key admin.pem")
+@register_proposal_command(clock, "An admin's key", epilog="Example: swoosh clock accept --key admin.pem")
 @yes_option
-def accept(connection: CommandConnection, yes: bool) -> StepToSign:
+def accept(connection: CommandConnection, yes: bool) -> ProposalToSign:
     """Accept the nodes' clocks as they are now.
 
     After all clocks were wrong, the cluster refuses proposals with CLOCK: because they have just jumped, or because the
@@ -42,8 +42,8 @@ def accept(connection: CommandConnection, yes: bool) -> StepToSign:
     if not yes:
         click.confirm("Does the leader's clock show the right time?", abort=True, err=True)
     now = run_async_command(_fetch_clock_report(connection))  # the answer to the question may have taken a while
-    return StepToSign(
-        *log_time.build_clock_acceptance(
+    return ProposalToSign(
+        *log_time.build_clock_acceptance_step(
             connection.run_with_client(fetch_active_chart), now["clock_ms"], now["log_ahead_ms"]
         )
     )
@@ -54,7 +54,7 @@ async def _fetch_clock_report(connection: CommandConnection) -> dict[str, Any]:
 
     Use any other node's report if the leader does not respond.
     """
-    found = await survey_cluster(connection)
+    found = await fetch_health_of_members(connection)
     reports: list[HealthReport] = sorted(found.reports.values(), key=lambda each: each["consensus"]["role"] != "leader")
     if not reports:
         exit_with_error("no node answers; see swoosh status")

@@ -29,10 +29,10 @@ from cluster.config.reader import read_config_file, read_toml
 from cluster.integrity import store_files
 from cluster.network.node_list import NODE_LIST_FILE_NAME
 from cluster.runtime.clock import SystemClock
-from cluster.runtime.durable import DRAFT_SUFFIX, sync_directory, sync_tree
+from cluster.runtime.durable import DRAFT_SUFFIX, sync_directory, sync_tree_to_disk
 from cluster.runtime.randomness import SystemEntropy
 from cluster.security import certificates, secret_files
-from cluster.security.certificates import KeyPair
+from cluster.security.certificates import CertificateAndKey
 from cluster.security.node_key import NodeKey
 from cluster.security.secret_files import SecretFileDecryptor
 from cluster.security.tls import PeerName
@@ -54,7 +54,7 @@ These keys are not copied to a new node, which uses their default values.
 _LOOPBACK_HOSTS = ("127.0.0.1", "::1", "localhost")
 
 
-def refuse_during_authority_replacement(directory: Path) -> None:
+def raise_if_authority_is_being_replaced(directory: Path) -> None:
     """Raise Misconfigured if the certificate authority in ``directory`` is being replaced, and so must issue no
     more certificates.
     """
@@ -111,7 +111,7 @@ class ClusterDirectory:
         """Return whether the cluster directory contains the directory of ``node``, with its configuration file."""
         return self.get_config_path(node).exists()
 
-    def find_first_local_member(self, nodes: Iterable[str]) -> str:
+    def find_first_member_with_directory(self, nodes: Iterable[str]) -> str:
         """Return the first of ``nodes`` that has its own directory in the cluster directory.
 
         Raise Misconfigured if none has.
@@ -127,17 +127,17 @@ class ClusterDirectory:
         """
         return f"{next(iter(self.urls.values())).partition(':')[0]}://{format_address(http)}"
 
-    def iter_new_node_urls(self, nodes: Iterable[str]) -> Iterator[str]:
-        """Yield the URL of each of ``nodes`` that an earlier run of `swoosh member change` has created, and that
-        cluster.json does not list yet.
+    def iter_unlisted_new_node_urls(self, nodes: Iterable[str]) -> Iterator[str]:
+        """Yield the URLs of the new nodes among ``nodes``.
 
+        A node is new if an earlier run of `swoosh member change` has created it, but cluster.json does not list it yet.
         Once the change of members is sealed, these new nodes may be the only nodes that respond.
         """
         for node in nodes:
             if (
                 node not in self.urls
                 and self.has_node_directory(node)
-                and (peer := self._read_listed_members(node).get(node))
+                and (peer := self._read_members_from_config(node).get(node))
             ):
                 yield self.build_node_url(derive_http_address(peer))
 
@@ -147,41 +147,46 @@ class ClusterDirectory:
         An address in the configuration of ``node`` takes precedence over the address in the cluster's state.
         """
         known = {name: (each.host, each.port) for name, each in members.nodes.items() if each.host and each.port}
-        known |= self._read_listed_members(node)
+        known |= self._read_members_from_config(node)
         return {name: known[name] for name in members.nodes if name in known}
 
-    def list_shared_secrets(self, node: str) -> list[str]:
-        """List the keys in the configuration of ``node`` that name a file with a secret, apart from the node's own
-        signing key and identity.
-        """
-        return [
-            key for key, path in self._iter_configured_paths(node) if _is_sealed_file(path) or key == "http.tls_key"
-        ]
+    def list_shared_secret_config_keys(self, node: str) -> list[str]:
+        """List the configuration keys of ``node`` that name a file with a secret.
 
-    def list_external_secrets(self, node: str) -> list[str]:
-        """List the keys in the configuration of ``node`` that name an encrypted file which is missing from the
-        local copy of that node's directory. Such a file cannot be copied to a new node.
+        Leave out the node's own signing key and identity.
         """
         return [
             key
             for key, path in self._iter_configured_paths(node)
-            if _is_sealed_file(path) and not self._is_in_node_directory(node, path)
+            if _is_encrypted_secret_file(path) or key == "http.tls_key"
         ]
 
-    def read_node_principal(self, node: str, http: Address) -> str:
+    def list_config_keys_of_missing_secrets(self, node: str) -> list[str]:
+        """List the configuration keys of ``node`` whose encrypted file is missing from the local copy of the node's
+        directory.
+
+        Such a file cannot be copied to a new node.
+        """
+        return [
+            key
+            for key, path in self._iter_configured_paths(node)
+            if _is_encrypted_secret_file(path) and not self._is_in_node_directory(node, path)
+        ]
+
+    def read_new_node_public_key(self, node: str, http: Address) -> str:
         """Return the public key of the new ``node``, whose directory an earlier run of `swoosh member change` has
         created. Raise Misconfigured if the directory was made for another cluster, or for an address other than
         ``http``.
         """
         file, home = read_config_file(self.get_config_path(node), {}).file, self.path / node
-        if (file.cluster_id, file.node, self._read_listed_members(node).get(node)) != (
+        if (file.cluster_id, file.node, self._read_members_from_config(node).get(node)) != (
             self.cluster_id,
             node,
             derive_peer_address(http),
         ):
             raise Misconfigured(f"{home} was made for another address or cluster; remove it, or choose another name")
         return NodeKey.from_private_key(
-            certificates.parse_private_key(self._open_vault(node).decrypt_file(home / file.key), file.key)
+            certificates.parse_private_key(self._create_secret_decryptor(node).decrypt_file(home / file.key), file.key)
         ).principal
 
     def create_node_directory(
@@ -193,7 +198,7 @@ class ClusterDirectory:
         draft.mkdir(mode=0o700)
         try:
             self._write_node_keys(draft, node, key, like)
-            self._copy_configured_files(draft, like)
+            self._copy_files_named_in_config(draft, like)
             self._create_new_node_store(draft, node, http, members)
             text = set_toml_keys(self._read_config_text(like), "", {"node": node, **dict.fromkeys(_NODE_PATH_KEYS)})
             text = set_toml_keys(text, "http", {"listen": _format_listen_address(http)})
@@ -201,7 +206,7 @@ class ClusterDirectory:
                 text, "peer", {"listen": _format_listen_address(derive_peer_address(http)), "certificates": None}
             )
             replace_file_keeping_owner(draft / CONFIG_FILE_NAME, _replace_members_section(text, members).encode())
-            sync_tree(draft)
+            sync_tree_to_disk(draft)
             draft.rename(self.path / node)
             sync_directory(self.path)
         finally:
@@ -209,12 +214,12 @@ class ClusterDirectory:
 
     def write_members_section(self, node: str, members: Mapping[str, Address]) -> None:
         """Write the `[members]` section of a node's configuration."""
-        if self._read_listed_members(node) != members:
+        if self._read_members_from_config(node) != members:
             replace_file_keeping_owner(
                 self.get_config_path(node), _replace_members_section(self._read_config_text(node), members).encode()
             )
 
-    def record_members(self, members: MembersRegion) -> None:
+    def write_members_to_all_files(self, members: MembersRegion) -> None:
         """Update the members' configuration files and cluster.json, so that they list exactly the nodes in
         ``members``.
         """
@@ -233,22 +238,22 @@ class ClusterDirectory:
     def _read_config_text(self, node: str) -> str:
         return text_file.decode_text_file(self.get_config_path(node).read_bytes())
 
-    def _read_listed_members(self, node: str) -> dict[str, Address]:
+    def _read_members_from_config(self, node: str) -> dict[str, Address]:
         return {
             name: config.parse_address(text)
             for name, text in read_config_file(self.get_config_path(node), {}).file.members.items()
         }
 
-    def _open_vault(self, node: str) -> SecretFileDecryptor:
+    def _create_secret_decryptor(self, node: str) -> SecretFileDecryptor:
         own = self.path / node / "age.key"
         return SecretFileDecryptor(own if own.exists() else self.path / "offline.key")
 
     def _write_node_keys(self, home: Path, node: str, key: Key, like: str) -> None:
         trusted = self.path / certificates.AUTHORITY
-        refuse_during_authority_replacement(self.path)
+        raise_if_authority_is_being_replaced(self.path)
         if not (self.path / "ca.key").exists():
             raise Misconfigured(f"a new node needs a certificate; put the authority's ca.key back into {self.path}")
-        issuer = KeyPair(trusted.read_bytes(), (self.path / "ca.key").read_bytes())
+        issuer = CertificateAndKey(trusted.read_bytes(), (self.path / "ca.key").read_bytes())
         now = datetime.fromtimestamp(SystemClock().wall_us() // 1_000_000, UTC)
         until = min(now + CERTIFICATE_LIFETIME, certificates.get_latest_expiry(issuer.certificate))
         if until <= now:
@@ -257,25 +262,27 @@ class ClusterDirectory:
         made = certificates.issue_node_certificate(issuer, name, not_before=now - CLOCK_SKEW_ALLOWANCE, not_after=until)
         certificates.write_node_certificates(home, issuer.certificate, made)
         write_node_secrets(
-            home, self._list_offline_recipients(like), {config.TLS_KEY_FILE_NAME: made.key, "node.pem.age": key.pem()}
+            home,
+            self._list_offline_age_recipients(like),
+            {config.TLS_KEY_FILE_NAME: made.key, "node.pem.age": key.pem()},
         )
 
-    def _list_offline_recipients(self, like: str) -> list[str]:
-        """List the recipients for whom a new node's secrets are encrypted, besides the new node itself.
+    def _list_offline_age_recipients(self, like: str) -> list[str]:
+        """List the age recipients that may decrypt a new node's secrets, besides the new node itself.
 
-        These are the recipients of the existing member ``like``, without that member, which must not be able to read
-        the new node's keys.
+        They are taken from the existing member ``like``. That member is left out, since it must not be able to read the
+        new node's keys.
         """
-        vault = self._open_vault(like)
+        vault = self._create_secret_decryptor(like)
         if vault.path.parent == self.path:
-            return [vault.read_public_recipient()]
+            return [vault.read_age_public_key()]
         return [
             each
             for each in secret_files.read_recipients_file(self.path / like / RECIPIENTS_FILE_NAME)
-            if each != vault.read_public_recipient()
+            if each != vault.read_age_public_key()
         ]
 
-    def _copy_configured_files(self, home: Path, like: str) -> None:
+    def _copy_files_named_in_config(self, home: Path, like: str) -> None:
         recipients = secret_files.read_recipients_file(home / RECIPIENTS_FILE_NAME)
         for path in {path for _, path in self._iter_configured_paths(like) if self._is_in_node_directory(like, path)}:
             copy = home / path.relative_to(self.path / like)
@@ -284,7 +291,10 @@ class ClusterDirectory:
                 continue
             if secret_files.is_encrypted_file(path):
                 secret_files.write_private_file(
-                    copy, secret_files.encrypt_for_recipients(self._open_vault(like).decrypt_file(path), recipients)
+                    copy,
+                    secret_files.encrypt_for_recipients(
+                        self._create_secret_decryptor(like).decrypt_file(path), recipients
+                    ),
                 )
             else:
                 shutil.copy(path, copy)
@@ -333,7 +343,7 @@ def _is_file(path: Path) -> bool:
         return False
 
 
-def _is_sealed_file(path: Path) -> bool:
+def _is_encrypted_secret_file(path: Path) -> bool:
     return path.suffix == ".age" or (_is_file(path) and secret_files.is_encrypted_file(path))
 
 

@@ -10,7 +10,7 @@ import click
 from click.shell_completion import CompletionItem
 
 from cluster.cli import known_clusters
-from cluster.cli.connection import CommandConnection, find_own_nodes
+from cluster.cli.connection import CommandConnection, find_repository_nodes
 from cluster.cli.known_clusters import DEFAULT_ENDPOINT
 from cluster.cli.queries import iter_project_rows
 from cluster.runtime.clock import SystemClock, run_with_timeout
@@ -24,15 +24,15 @@ MAX_TASKS_PER_STATE = 1_000
 _MAX_HELP_CHARS = 70
 
 
-def complete_transition(_: click.Context, __: click.Parameter, incomplete: str) -> list[CompletionItem]:
+def complete_transition_name(_: click.Context, __: click.Parameter, incomplete: str) -> list[CompletionItem]:
     """Return the transition names that begin with the typed text."""
     from cluster.config import packaged_chart
 
-    names = (each.name for each in packaged_chart().transitions())
+    names = (each.name for each in packaged_chart().iter_transitions())
     return [CompletionItem(name) for name in names if name.startswith(incomplete.upper())]
 
 
-def complete_project(ctx: click.Context, _: click.Parameter, incomplete: str) -> list[CompletionItem]:
+def complete_project_name(ctx: click.Context, _: click.Parameter, incomplete: str) -> list[CompletionItem]:
     """Return the project names that begin with the typed text."""
 
     async def read(client: Client) -> list[CompletionItem]:
@@ -76,8 +76,8 @@ def _fetch_completions(
 
     try:
         connection = CommandConnection(
-            tuple(endpoints), "json", COMPLETION_TIMEOUT_SECONDS, ctx.params.get("token"), find_own_nodes(ctx)
+            tuple(endpoints), "json", COMPLETION_TIMEOUT_SECONDS, ctx.params.get("token"), find_repository_nodes(ctx)
         )
-        return [] if connection.is_stopped else asyncio.run(ask())
+        return [] if connection.is_local_cluster_stopped else asyncio.run(ask())
     except (ClientError, Malformed, OSError, ValueError):
         return []

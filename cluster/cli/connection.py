@@ -1,6 +1,6 @@
 """Connects a command to its cluster.
 
-The decorator ``connection_options`` adds the command-line options that choose the cluster.
+The decorator ``add_connection_options`` adds the command-line options that choose the cluster.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ import click
 from click.core import ParameterSource
 
 from cluster.agents.connecting import are_own_nodes_stopped
-from cluster.agents.copies import CopiedRepositoryError, refuse_copied_repository
-from cluster.agents.home import find_home
+from cluster.agents.copies import CopiedRepositoryError, raise_if_copy_uses_original_cluster
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import RepositoryError
 from cluster.cli import known_clusters
 from cluster.cli.errors import run_async_command
@@ -27,7 +27,7 @@ from cluster.cli.known_clusters import DEFAULT_ENDPOINT
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FILE, CommandFunction, read_user_file
 from cluster.cli.output import output_option, print_result
-from cluster.cli.own_nodes import NodesOnDemand, NodeStartingTransport
+from cluster.cli.own_nodes import AutoStartingNodesTransport, OnDemandRepositoryNodes
 from cluster.network.ports import is_closed_local_port
 from swoosh.client import Client, Invalid, Key, Policy
 from swoosh.client.client import normalize_endpoint
@@ -54,11 +54,11 @@ class CommandConnection:
     output: str
     timeout: float
     token: str | None = None
-    own_nodes: NodesOnDemand | None = None
+    own_nodes: OnDemandRepositoryNodes | None = None
     is_timeout_given: bool = True
 
     @property
-    def is_stopped(self) -> bool:
+    def is_local_cluster_stopped(self) -> bool:
         """Return whether the command's cluster is a local cluster that is not running."""
         return (
             are_own_nodes_stopped(self.own_nodes.home)
@@ -77,10 +77,10 @@ class CommandConnection:
         policy = Policy(budget=self.timeout, attempt=min(attempt, self.timeout))
         if self.own_nodes is None:
             return Client(self.endpoints, key=key, policy=policy, transport=LoopbackTransport(bearer=self.token))
-        if may_start and self.is_stopped:
+        if may_start and self.is_local_cluster_stopped:
             budget = self.timeout + START_SECONDS if self.is_timeout_given else UNLIMITED_SECONDS
             policy = Policy(budget, policy.attempt, pause_max=START_PAUSE_SECONDS)
-        transport = NodeStartingTransport(self.own_nodes, self.token, may_start=may_start)
+        transport = AutoStartingNodesTransport(self.own_nodes, self.token, may_start=may_start)
         return Client(self.endpoints, key=key, policy=policy, transport=transport)
 
     def run_with_client(
@@ -164,18 +164,18 @@ _endpoint_list_option = click.option(
 )
 
 
-def endpoint_option(command: CommandFunction) -> CommandFunction:
+def add_endpoint_options(command: CommandFunction) -> CommandFunction:
     """Add the options --endpoint and --cluster to ``command``. Either option can supply the cluster's endpoints."""
     return _endpoint_list_option(known_clusters.cluster_option(command))
 
 
-def connection_options(command: CommandFunction) -> CommandFunction:
+def add_connection_options(command: CommandFunction) -> CommandFunction:
     """Add --endpoint, --cluster, --token-file, --output and --timeout.
 
     The command gets a ``CommandConnection`` as its first argument.
     """
 
-    @endpoint_option
+    @add_endpoint_options
     @token_option
     @output_option
     @click.option(
@@ -188,13 +188,13 @@ def connection_options(command: CommandFunction) -> CommandFunction:
     @functools.wraps(command)
     def wrapped(endpoints: tuple[str, ...], token: str | None, output: str, timeout: float, **arguments: Any) -> Any:
         try:
-            nodes = find_own_nodes(click.get_current_context())
+            nodes = find_repository_nodes(click.get_current_context())
         except CopiedRepositoryError as error:
             exit_with_error(str(error))
         is_given = click.get_current_context().get_parameter_source("timeout") is not ParameterSource.DEFAULT
         result = command(CommandConnection(endpoints, output, timeout, token, nodes, is_given), **arguments)
         if (
-            nodes and nodes.are_temporary_nodes_in_use and arguments.get("key") and not nodes.home.is_up
+            nodes and nodes.are_temporary_nodes_in_use and arguments.get("key") and not nodes.home.is_swoosh_up_running
         ):  # only changes need a key
             print_message("`swoosh up` is not running. Agents and merges go on when you start it.")
         return result
@@ -202,7 +202,7 @@ def connection_options(command: CommandFunction) -> CommandFunction:
     return wrapped
 
 
-def is_option_given(option: str) -> bool:
+def is_option_or_cluster_given(option: str) -> bool:
     """Return whether the user has set ``option``, or --cluster, on the command line or in the environment.
 
     Return False if the value is a default, or comes from the repository that contains the current folder.
@@ -211,7 +211,7 @@ def is_option_given(option: str) -> bool:
     return any(source in (ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT) for source in sources)
 
 
-def find_own_nodes(ctx: click.Context) -> NodesOnDemand | None:
+def find_repository_nodes(ctx: click.Context) -> OnDemandRepositoryNodes | None:
     """Return an object that starts the nodes of the current repository on demand.
 
     Return None unless that repository has its own nodes, and the command uses their cluster.
@@ -222,9 +222,9 @@ def find_own_nodes(ctx: click.Context) -> NodesOnDemand | None:
     known = known_clusters.get_selected_cluster(ctx)
     if known.endpoints and ParameterSource.COMMANDLINE not in map(ctx.get_parameter_source, ("endpoints", "cluster")):
         with suppress(RepositoryError, OSError, ValueError):
-            home = asyncio.run(find_home(Path.cwd()))
-            if home.membership().key == known.key:  # and not that of an agent's workspace
-                refuse_copied_repository(home)
+            home = asyncio.run(find_repository_home(Path.cwd()))
+            if home.read_membership().key == known.key:  # and not that of an agent's workspace
+                raise_if_copy_uses_original_cluster(home)
                 if home.nodes_folder.exists():
-                    return ctx.with_resource(closing(NodesOnDemand(home, known.endpoints)))
+                    return ctx.with_resource(closing(OnDemandRepositoryNodes(home, known.endpoints)))
     return None

@@ -15,13 +15,13 @@ from typing import Any, NamedTuple
 import click
 import msgspec
 
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE
 from cluster.cli.hmmm import submit_hmmm_message
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import CommandFunction, yes_option
-from cluster.cli.project_options import key_option, project_option
-from cluster.cli.propose import StepToSign, signing_command
+from cluster.cli.project_options import create_key_option, project_option
+from cluster.cli.propose import ProposalToSign, register_proposal_command
 from cluster.cli.queries import fetch_state_or_exit
 from cluster.providers.hmmm_votes import (
     VOTE_MESSAGE_TYPE,
@@ -47,7 +47,7 @@ def council() -> None:
     """Elect a council (a team of agents with fixed roles), or remove members."""
 
 
-def _motion_options(command: CommandFunction) -> CommandFunction:
+def _add_motion_options(command: CommandFunction) -> CommandFunction:
     """Add the options --motion and --project to a command."""
     option = click.option(
         "--motion", default=APPROVE_MOTION, show_default=True, help="What is voted on: approve, eject:ROLE, or reelect."
@@ -56,14 +56,14 @@ def _motion_options(command: CommandFunction) -> CommandFunction:
 
 
 @council.command(epilog="Example: swoosh council vote --project atlas --key elector.pem --post")
-@_motion_options
+@_add_motion_options
 @click.option(
     "--out", "--to", "to", type=click.Path(dir_okay=False, path_type=Path), help="Write the vote here, not to stdout."
 )
 @click.option("--post", is_flag=True, help="Send the vote to the cluster's leader instead.")
 @yes_option
-@key_option("An elector's key")
-@connection_options
+@create_key_option("An elector's key")
+@add_connection_options
 def vote(
     connection: CommandConnection, motion: str, project: str, to: Path | None, post: bool, yes: bool, key: Key
 ) -> None:
@@ -73,7 +73,7 @@ def vote(
     whole council again. The vote is a message in JSON. Pass it to `swoosh council certify`, or to POST /hmmm/messages
     of any node.
     """
-    asked = _fetch_poll(connection, project, motion)
+    asked = _fetch_council_poll(connection, project, motion)
     if key.principal not in asked.poll.electors:
         exit_with_error(f"{key.principal} is not an elector of election {asked.poll.election} of {project}")
     _print_poll(asked.poll)
@@ -94,17 +94,17 @@ def vote(
         click.echo(message)
 
 
-@signing_command(
+@register_proposal_command(
     council,
     "The key of a proposer or operator",
     epilog="Example: swoosh council certify --project atlas --key operator.pem",
 )
-@_motion_options
+@_add_motion_options
 @click.argument("files", nargs=-1, type=click.Path(exists=True, dir_okay=False, allow_dash=True))
 @click.option("--reason", default="", help="The reason to record, for eject:ROLE and reelect.")
 def certify(
     connection: CommandConnection, motion: str, project: str, files: tuple[str, ...], reason: str
-) -> StepToSign:
+) -> ProposalToSign:
     """Count the votes, and propose what they decide.
 
     It checks the votes in FILES (one on each line; - is standard input), or those that the leader has collected, and
@@ -114,29 +114,27 @@ def certify(
     """
     if motion != APPROVE_MOTION and not reason:
         raise click.UsageError(f"--reason: say why {motion}")
-    asked = _fetch_poll(connection, project, motion)
+    asked = _fetch_council_poll(connection, project, motion)
     votes = (
         list(_parse_votes(_read_nonblank_lines(files)))
         if files
         else _fetch_collected_votes(connection, project, motion)
     )
     _print_poll(asked.poll)
-    good = asked.filter_valid_votes(votes)
+    good = asked.select_valid_votes(votes)
     for name in asked.poll.electors:
         if name not in good:
             print_message(f"  no vote of {name}")
     if len(good) < asked.poll.threshold:
         exit_with_error(f"{len(good)} of {len(asked.poll.electors)} electors voted; {asked.poll.threshold} are needed")
-    return _build_vote_result_step(asked.poll, list(good.values()), reason)
+    return _build_vote_result_proposal(asked.poll, list(good.values()), reason)
 
 
 # --- what is voted on -------------------------------------------------------------------------------------------------
 
 
-class ClusterPoll(NamedTuple):
-    """Holds a poll about a council, which is the question that electors vote on, together with the id of the
-    cluster in which the poll takes place.
-    """
+class CouncilPollInCluster(NamedTuple):
+    """Holds a council poll and the id of its cluster. A poll is the question that electors vote on."""
 
     cluster_id: str
     poll: CouncilPoll
@@ -158,7 +156,7 @@ class ClusterPoll(NamedTuple):
             {"type": VOTE_MESSAGE_TYPE, "from": key.principal, "timestamp": now.isoformat(), "data": data}
         )
 
-    def filter_valid_votes(self, votes: Iterable[SubmittedVote]) -> dict[str, SubmittedVote]:
+    def select_valid_votes(self, votes: Iterable[SubmittedVote]) -> dict[str, SubmittedVote]:
         """Return the valid votes by voter. For each other vote, print why it does not count."""
         found: dict[str, SubmittedVote] = {}
         for each in votes:
@@ -178,9 +176,10 @@ class ClusterPoll(NamedTuple):
         return None if has_valid_vote_signature(vote) else "the signature is not the voter's over this ballot"
 
 
-def _fetch_poll(connection: CommandConnection, project: str, motion: str) -> ClusterPoll:
-    """Fetch the project's council election, its role claims and the cluster's identities, and build from them the
-    poll on ``motion`` that electors vote on.
+def _fetch_council_poll(connection: CommandConnection, project: str, motion: str) -> CouncilPollInCluster:
+    """Build the poll in which electors vote on ``motion``.
+
+    For that, fetch the project's council election, its role claims and the cluster's identities.
     """
 
     async def read(client: Client) -> tuple[str, State, State]:
@@ -200,7 +199,7 @@ def _fetch_poll(connection: CommandConnection, project: str, motion: str) -> Clu
         exit_with_error(
             f"the cluster says that {region.member_set_hash} is seated; its members hash to {found.member_set_hash}"
         )
-    return ClusterPoll(cluster_id, found)
+    return CouncilPollInCluster(cluster_id, found)
 
 
 def _print_poll(asked: CouncilPoll) -> None:
@@ -243,7 +242,7 @@ def _fetch_collected_votes(connection: CommandConnection, project: str, motion: 
     return [each for each in votes if each.vote == motion]
 
 
-def _build_vote_result_step(asked: CouncilPoll, votes: list[SubmittedVote], reason: str) -> StepToSign:
+def _build_vote_result_proposal(asked: CouncilPoll, votes: list[SubmittedVote], reason: str) -> ProposalToSign:
     """Build the proposal that records the result of a council vote in the cluster.
 
     The proposal's idempotency key names the election, so sending it again changes nothing.
@@ -252,4 +251,6 @@ def _build_vote_result_step(asked: CouncilPoll, votes: list[SubmittedVote], reas
     if asked.motion.startswith(EJECT_MOTION_PREFIX):
         about["role"] = asked.motion.removeprefix(EJECT_MOTION_PREFIX)
     inputs = {**build_certificate_inputs(asked, votes), **about}
-    return StepToSign(asked.transition, inputs, asked.project, idem_key=f"certify:{asked.transition}:{asked.election}")
+    return ProposalToSign(
+        asked.transition, inputs, asked.project, idem_key=f"certify:{asked.transition}:{asked.election}"
+    )

@@ -25,7 +25,7 @@ def _parse_role_agents(_context: click.Context, _option: click.Parameter, values
     return {role: agent for role, _, agent in pairs}
 
 
-def council_options(command: CommandFunction) -> CommandFunction:
+def add_council_options(command: CommandFunction) -> CommandFunction:
     """Add the options --council, --brief, --roles and --role to ``command``."""
     council = click.option(
         "--council/--no-council",
@@ -65,12 +65,12 @@ def read_brief_file(path: Path, *, auto_accept: bool) -> NewGoal | Path:
     Raises:
         ValueError: The brief is empty or invalid, or contains a secret.
     """
-    from cluster.agents.councils.briefs import parse_brief
+    from cluster.agents.councils.briefs import parse_design_brief
     from cluster.agents.policy.plans.goals import NewGoal
     from cluster.cli import acting
 
     text = read_user_file(path)
-    if isinstance(parse_brief(text, str(path)), NewGoal):
+    if isinstance(parse_design_brief(text, str(path)), NewGoal):
         return acting.build_redacted_goal(text, auto_accept=auto_accept)
     return path
 
@@ -84,7 +84,7 @@ def read_role_file(path: Path) -> CouncilRoleSet:
         ValueError: The file has mistakes, which the message lists.
     """
     from cluster.agents.councils.roles import CouncilRoleSet
-    from cluster.agents.policy.plans.goals import has_secret, normalize_board_text
+    from cluster.agents.policy.plans.goals import contains_secret, normalize_board_text
     from cluster.providers.role_profiles import parse_role_profiles, sort_brief_owner_first
     from swoosh.errors import Malformed
     from swoosh.state import CouncilRoleDescription
@@ -94,7 +94,7 @@ def read_role_file(path: Path) -> CouncilRoleSet:
         profiles = sort_brief_owner_first(parse_role_profiles(text.encode()).values())
     except Malformed as error:
         raise ValueError(f"{path}: {error.reason}. See docs/councils.md#describe-the-roles") from None
-    if has_secret(text):
+    if contains_secret(text):
         raise ValueError(f"{path} seems to contain a secret, and the log would keep it for good; remove it")
     has_core = any(each.core for each in profiles)
     required, optional = list[CouncilRoleDescription](), list[CouncilRoleDescription]()

@@ -16,7 +16,7 @@ from cluster.agents.actions.council import (
     ReviewWindowClosed,
 )
 from cluster.agents.policy.text import to_one_line
-from cluster.cli.acting import perform_action
+from cluster.cli.acting import perform_board_action
 from cluster.cli.choices import PromptChoice, prompt_for_choice
 from cluster.cli.connection import CommandConnection
 from cluster.cli.errors import run_async_command
@@ -25,7 +25,7 @@ from cluster.cli.output import print_table
 from cluster.cli.project_status import fetch_project_status, format_status_lines
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, Key, Rejected
-from swoosh.council_tasks import CouncilTask, CouncilTaskPage, CouncilTaskStage
+from swoosh.council_tasks import CouncilTaskPage, CouncilTaskRow, CouncilTaskStage
 from swoosh.outcome import Code
 from swoosh.text import replace_unprintable
 
@@ -40,7 +40,7 @@ The limit is needed because the windows' schedule may change during the wait.
 NO_TASKS = CouncilTaskPage((), 0, 0)
 
 
-async def read_council_tasks(
+async def fetch_council_tasks(
     client: Client, project: str, *, limit: int | None = None, task: str = ""
 ) -> CouncilTaskPage:
     """Fetch the tasks of a project's council.
@@ -48,7 +48,7 @@ async def read_council_tasks(
     If ``task`` is given, fetch only the task with that id. Otherwise fetch the first ``limit`` tasks, or all tasks if
     ``limit`` is None.
     """
-    found: dict[str, CouncilTask] = {}
+    found: dict[str, CouncilTaskRow] = {}
     for offset in range(0, limit or 1 << 62, TASKS_PER_PAGE):
         query = (
             {"task": task}
@@ -67,10 +67,10 @@ async def read_council_tasks(
     return NO_TASKS
 
 
-def find_council_task(connection: CommandConnection, project: str, name: str) -> CouncilTask | None:
+def find_council_task(connection: CommandConnection, project: str, name: str) -> CouncilTaskRow | None:
     """Return the task of the project's council whose id is ``name``, or None if there is no such task."""
     return next(
-        iter(connection.run_with_client(lambda client: read_council_tasks(client, project, task=name)).tasks), None
+        iter(connection.run_with_client(lambda client: fetch_council_tasks(client, project, task=name)).tasks), None
     )
 
 
@@ -102,12 +102,12 @@ def print_project_status(connection: CommandConnection, project: str) -> None:
         print_message("\n".join(format_status_lines(project, status)))
 
 
-def format_council_task(task: CouncilTask) -> str:
+def format_council_task(task: CouncilTaskRow) -> str:
     """Format a council's task for the terminal, with its result and the reviewers' verdicts."""
     return replace_unprintable("\n".join(_iter_task_lines(task)))
 
 
-def _iter_task_lines(task: CouncilTask) -> Iterator[str]:
+def _iter_task_lines(task: CouncilTaskRow) -> Iterator[str]:
     yield f"{task.id}: {task.title}"
     yield f"Cycle {task.cycle}: {task.stage}" + (f", by {to_one_line(task.agent)}" if task.agent else "")
     yield from (f"Rejected earlier: {reason}" for reason in task.rejections)
@@ -120,7 +120,9 @@ def _iter_task_lines(task: CouncilTask) -> Iterator[str]:
         yield f"{to_one_line(each.by)} {verb}" + (f": {each.reason}" if each.reason else "")
 
 
-def review_council_tasks(connection: CommandConnection, project: str, key: Key, tasks: Sequence[CouncilTask]) -> None:
+def review_council_tasks(
+    connection: CommandConnection, project: str, key: Key, tasks: Sequence[CouncilTaskRow]
+) -> None:
     """Ask the user for a verdict on each of the council's ``tasks`` that is in review, and then send all verdicts
     to the cluster together. If the user quits early, send the verdicts given so far.
     """
@@ -135,13 +137,13 @@ def review_council_tasks(connection: CommandConnection, project: str, key: Key, 
                 case PromptChoice.APPROVE:
                     verdicts.append(CouncilVerdict(task.id, task.result_id, "approve"))
                 case PromptChoice.REJECT:
-                    verdicts.append(CouncilVerdict(task.id, task.result_id, "reject", _ask_for_reason()))
+                    verdicts.append(CouncilVerdict(task.id, task.result_id, "reject", _prompt_for_rejection_reason()))
                 case _:
                     pass
     send_council_verdicts(connection, project, key, verdicts)
 
 
-def _ask_for_reason() -> str:
+def _prompt_for_rejection_reason() -> str:
     while not (reason := str(click.prompt("What should change")).strip()):
         pass
     return reason
@@ -162,7 +164,7 @@ def send_council_verdicts(
         )
         while True:
             try:
-                print_message(perform_action(connection, project, key, action).message)
+                print_message(perform_board_action(connection, project, key, action).message)
                 break
             except ReviewWindowClosed as closed:
                 if not has_explained:

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import click
 
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FILE
@@ -87,7 +87,7 @@ def debug() -> None:
 @click.option(
     "--policy", type=EXISTING_FILE, help="The policy that says which secrets to remove. Default: the built-in one."
 )
-@connection_options
+@add_connection_options
 def bundle(connection: CommandConnection, out: Path, files: tuple[Path, ...], policy: Path | None) -> None:
     """Collect the nodes' reports in an archive for a bug report.
 

@@ -10,30 +10,30 @@ from functools import partial
 from pathlib import Path
 
 from cluster.agents.local import dev_record
-from cluster.agents.local.nodes import LocalNodes
-from cluster.agents.local.project import activate_chart
+from cluster.agents.local.nodes import LocalNodeRunner
+from cluster.agents.local.project import activate_newest_statechart
 from cluster.agents.local.supervisor import (
     RestartPolicy,
     ServiceFailed,
     ServiceSupervisor,
     SupervisedService,
+    get_pid_file_path,
     maintain_pid_file,
-    pid_file_path,
 )
 from cluster.agents.local.throwaway import (
-    command_state_folder,
     create_throwaway_folder,
     drop_swoosh_variables,
+    get_command_state_folder,
     remove_abandoned_folders,
 )
 from cluster.cli import dev_folder
 from cluster.cli.dev_sample import DevSampleProject
 from cluster.cli.local_cluster import LocalServer
-from cluster.cli.node_survey import SURVEY_INTERVAL_SECONDS, find_common_leader, survey_nodes_of_cluster
+from cluster.cli.node_survey import SURVEY_INTERVAL_SECONDS, fetch_health_of_cluster_nodes, find_common_leader
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
 from cluster.runtime.children import build_swoosh_command
 from cluster.runtime.clock import Clock
-from cluster.runtime.together import run_and_cancel_in_order, run_until_first_ends
+from cluster.runtime.together import run_until_first_ends, run_until_first_ends_then_cancel_in_order
 from cluster.runtime.watchdog import stop_tree_if_parent_dies
 from swoosh.client import Client, Key
 
@@ -54,7 +54,7 @@ class DevCluster:
 
     def __init__(self, folder: Path, clock: Clock, say: Callable[[str], None]) -> None:
         self.folder, self._clock, self._say = folder, clock, say
-        self._nodes = LocalNodes(folder / NODE_LIST_FILE_NAME, clock, say, restarts=DEV_RESTART_POLICY)
+        self._nodes = LocalNodeRunner(folder / NODE_LIST_FILE_NAME, clock, say, restarts=DEV_RESTART_POLICY)
         self.endpoints = self._nodes.endpoints
 
     async def run(
@@ -74,15 +74,15 @@ class DevCluster:
         async def serve() -> None:
             await _wait_until_all_nodes_serve(self.folder, self._clock)
             async with Client(self.endpoints, key=Key.load(dev_folder.get_user_key_path(self.folder))) as client:
-                await activate_chart(client, LocalServer(), self._nodes.names)
+                await activate_newest_statechart(client, LocalServer(), self._nodes.names)
                 when_serving()
                 supervisor = ServiceSupervisor(self.folder, DEV_RESTART_POLICY, self._clock, self._say)
-                helping = supervisor.keep_running(self._build_helper_service(sample))
+                helping = supervisor.keep_service_running(self._build_helper_service(sample))
                 await run_until_first_ends(
                     helping, *([sample.run(client, self.endpoints, supervisor)] if sample else [])
                 )
 
-        await run_and_cancel_in_order(run_until_first_ends(stopped, serve()), self._nodes.run())
+        await run_until_first_ends_then_cancel_in_order(run_until_first_ends(stopped, serve()), self._nodes.run())
 
     def _build_helper_service(self, sample: DevSampleProject | None) -> SupervisedService:
         """Build the description of the supervised service that runs `swoosh helper`.
@@ -113,32 +113,37 @@ def open_dev_cluster(
     drop_swoosh_variables()
     with ExitStack() as stack:
         try:
-            record = stack.enter_context(dev_record.claim_dev_record())
+            record = stack.enter_context(dev_record.lock_dev_cluster_file())
         except dev_record.DevAlreadyRunning:
             raise OSError(
-                f"`swoosh dev` is running already{_describe_running_instance()}. Use that one, or stop it with Ctrl-C"
+                f"`swoosh dev` is running already{_describe_running_dev_process()}. Use that one, "
+                "or stop it with Ctrl-C"
             ) from None
-        remove_abandoned_folders(command_state_folder(_DEV_SERVICE_NAME))
+        remove_abandoned_folders(get_command_state_folder(_DEV_SERVICE_NAME))
         folder = (
             data.resolve()
             if data
-            else stack.enter_context(create_throwaway_folder(command_state_folder(_DEV_SERVICE_NAME)))
+            else stack.enter_context(create_throwaway_folder(get_command_state_folder(_DEV_SERVICE_NAME)))
         )
         dev_folder.prepare_cluster_folder(folder, port, clock, say)
         stack.enter_context(maintain_pid_file(folder, _DEV_SERVICE_NAME, os.getpid()))
         cluster = DevCluster(folder, clock, say)
-        record.publish(cluster.endpoints, dev_folder.get_user_key_path(folder))
+        record.write_connection_details(cluster.endpoints, dev_folder.get_user_key_path(folder))
         yield cluster
 
 
-def _describe_running_instance() -> str:
+def _describe_running_dev_process() -> str:
     """Return a phrase with the address and process id of the running `swoosh dev`, for an error message.
 
     Return an empty string if these are unknown, as they are just after that process has started.
     """
     with suppress(OSError):
         if found := dev_record.find_running_dev_cluster():
-            pid = pid_file_path(dev_folder.get_cluster_folder(Path(found.key)), _DEV_SERVICE_NAME).read_text().strip()
+            pid = (
+                get_pid_file_path(dev_folder.get_cluster_folder_of_key(Path(found.key)), _DEV_SERVICE_NAME)
+                .read_text()
+                .strip()
+            )
             return f" at {found.endpoints[0]}, as process {pid}"
     return ""
 
@@ -154,9 +159,9 @@ async def kill_leader(clock: Clock) -> str:
     """
     if (found := dev_record.find_running_dev_cluster()) is None:
         raise ServiceFailed(dev_record.DEV_NOT_RUNNING_MESSAGE)
-    folder = dev_folder.get_cluster_folder(Path(found.key))
+    folder = dev_folder.get_cluster_folder_of_key(Path(found.key))
     leader = await _wait_until_all_nodes_serve(folder, clock)
-    os.kill(int(pid_file_path(folder, leader).read_text()), signal.SIGKILL)
+    os.kill(int(get_pid_file_path(folder, leader).read_text()), signal.SIGKILL)
     return leader
 
 
@@ -167,7 +172,7 @@ async def _wait_until_all_nodes_serve(folder: Path, clock: Clock) -> str:
     """
     listed, deadline = NodeList.read(folder / NODE_LIST_FILE_NAME), clock.monotonic() + STARTUP_TIMEOUT_SECONDS
     while dev_record.find_running_dev_cluster():
-        found = await survey_nodes_of_cluster(listed.cluster_id, listed.endpoints)
+        found = await fetch_health_of_cluster_nodes(listed.cluster_id, listed.endpoints)
         if leader := find_common_leader(found, [node.id for node in listed.nodes]):
             return leader
         if clock.monotonic() > deadline:

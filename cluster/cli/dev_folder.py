@@ -16,12 +16,12 @@ from pathlib import Path
 from cluster.agents.connecting import RUNNING_LOCK_FILE
 from cluster.agents.councils.roles import DEFAULT_ROLES
 from cluster.agents.local.node_ports import FIRST_PORT, find_free_base_port, read_node_ports, write_node_ports
-from cluster.agents.names import is_locked
+from cluster.agents.names import is_file_locked_exclusively
 from cluster.cli.init import DEFAULT_WINDOWS, KEY_ROLES, Plan, create, parse_window_settings, renew_license
 from cluster.cli.local_cluster import PEOPLE, LocalServer
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
 from cluster.runtime.clock import Clock
-from cluster.runtime.durable import sync_tree
+from cluster.runtime.durable import sync_tree_to_disk
 from cluster.runtime.randomness import SystemEntropy
 
 DEV_NODE_COUNT = 3
@@ -52,7 +52,7 @@ def get_helper_key_path(folder: Path) -> Path:
     return folder / "keys" / "proposer.pem"
 
 
-def get_cluster_folder(key: Path) -> Path:
+def get_cluster_folder_of_key(key: Path) -> Path:
     """Return the cluster folder that contains this key file."""
     return key.parents[1]
 
@@ -66,7 +66,7 @@ def prepare_cluster_folder(folder: Path, port: int | None, clock: Clock, say: Ca
         ValueError: A file of the cluster is damaged.
     """
     if (folder / MARKER_FILE_NAME).exists():
-        _reopen_cluster(folder, port, clock)
+        _prepare_existing_cluster(folder, port, clock)
         return
     if others := sorted(
         entry.name for entry in _list_folder_entries(folder) if entry.name not in (_DRAFT_FOLDER_NAME, "lost+found")
@@ -97,15 +97,15 @@ def _create_cluster_files(folder: Path, base_port: int, clock: Clock) -> None:
     create(draft, plan, clock, SystemEntropy())
     for node in NodeList.read(draft / NODE_LIST_FILE_NAME).nodes:
         node.config.write_text(node.config.read_text() + _OPEN_ROUTES_CONFIG)
-        node.config.with_name("roles.yaml").write_text(_format_role_file())
+        node.config.with_name("roles.yaml").write_text(_format_default_roles_yaml())
     for entry in _list_folder_entries(draft):
         entry.rename(folder / entry.name)
     draft.rmdir()
     (folder / MARKER_FILE_NAME).write_text("`swoosh dev --data THIS-FOLDER` starts this cluster again.\n")
-    sync_tree(folder)
+    sync_tree_to_disk(folder)
 
 
-def _format_role_file() -> str:
+def _format_default_roles_yaml() -> str:
     fields = "  {0.role}:\n    display_name: {1}\n    description: {2}\n    core: true\n"
     roles = (
         fields.format(each, *map(json.dumps, (each.display_name, each.description))) for each in DEFAULT_ROLES.required
@@ -113,16 +113,16 @@ def _format_role_file() -> str:
     return "".join(("roles:\n", *roles))
 
 
-def _reopen_cluster(folder: Path, port: int | None, clock: Clock) -> None:
+def _prepare_existing_cluster(folder: Path, port: int | None, clock: Clock) -> None:
     """Prepare the existing cluster in ``folder`` to start again.
 
     Keep the cluster's ports unless ``port`` names a different port for node 1, since other programs may rely on those
     ports.
     """
-    if is_locked(folder / RUNNING_LOCK_FILE):
+    if is_file_locked_exclusively(folder / RUNNING_LOCK_FILE):
         raise OSError(f"another `swoosh dev` is using {folder}; stop it, or name another folder with --data")
     server, earlier = LocalServer(), read_node_ports(folder)
     base_port = find_free_base_port(port or earlier[0], len(earlier) // 2, server)
     if base_port + 1 != earlier[0]:
-        write_node_ports(folder, server.ports(base_port, len(earlier) // 2))
+        write_node_ports(folder, server.list_cluster_ports(base_port, len(earlier) // 2))
     renew_license(folder, NodeList.read(folder / NODE_LIST_FILE_NAME).cluster_id, clock)

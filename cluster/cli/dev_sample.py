@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from cluster.agents.local.project import require_options_stored
+from cluster.agents.local.project import raise_unless_options_stored
 from cluster.agents.local.supervisor import ServiceSupervisor, SupervisedService
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.text import format_count_with_noun
@@ -61,18 +61,18 @@ class DevSampleProject:
             ServiceFailed: `swoosh up` does not stay up.
         """
         tide = {"name": "tidal_schedule", "value": tidal_schedule(SAMPLE_TIDE_MS)}
-        require_options_stored(
+        raise_unless_options_stored(
             "the tide", await client.propose("SETTING_SET", project=CLUSTER, inputs=tide, on_stale="resubmit")
         )
         top = await repository.create_sample_repository(self.folder / "sample")
         joining = ("--join", ",".join(endpoints), "--key", str(dev_folder.get_user_key_path(self.folder)))
-        command = build_swoosh_command("up", *repository.build_up_arguments(top, self.agent), *joining)
+        command = build_swoosh_command("up", *repository.build_swoosh_up_arguments(top, self.agent), *joining)
         variables = {"XDG_CACHE_HOME": str(self.folder / "cache")}  # so that its workspaces go with the cluster
         service = SupervisedService(
             "sample", command, variables, log=None, watchdog=partial(stop_tree_if_parent_dies, self.folder)
         )
         await run_until_first_ends(
-            supervisor.keep_running(service), self._announce_sample_finished(Board(client, self.project), top)
+            supervisor.keep_service_running(service), self._announce_sample_finished(Board(client, self.project), top)
         )
 
     async def _announce_sample_finished(self, board: Board, top: Path) -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from cluster.cli.errors import run_async_command
-from cluster.cli.forge_options import forge_options
+from cluster.cli.forge_options import create_forge_options_decorator
 from cluster.cli.messages import exit_with_error
 from cluster.cli.options import EXISTING_FOLDER
 from cluster.cli.output import output_option, print_result
@@ -20,7 +20,7 @@ from cluster.runtime.clock import SystemClock
     "--agent", metavar="NAME", help="Check only this agent, written as for `swoosh up`, such as 'acp gemini --acp'."
 )
 @click.option("--forge", is_flag=True, help="Check the forge and its token, also before the first `swoosh up --forge`.")
-@forge_options()
+@create_forge_options_decorator()
 @output_option
 def doctor(
     repository: Path, agent: str | None, forge: bool, forge_token_file: Path | None, forge_api: str | None, output: str

@@ -13,15 +13,15 @@ from typing import Any
 import click
 import msgspec
 
-from cluster.cli.completion import complete_project
-from cluster.cli.connection import CommandConnection, connection_options
-from cluster.cli.erased import describe_erasure, extract_erasure
+from cluster.cli.completion import complete_project_name
+from cluster.cli.connection import CommandConnection, add_connection_options
+from cluster.cli.erased import describe_erasure, extract_erasure_record
 from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import yes_option
 from cluster.cli.output import print_json
-from cluster.cli.project_options import key_option
-from cluster.cli.propose import report_outcome
+from cluster.cli.project_options import create_key_option
+from cluster.cli.propose import print_outcome_and_exit_on_failure
 from cluster.cli.queries import fetch_state_or_exit
 from cluster.cli.submitting import submit_proposal
 from cluster.runtime.clock import SystemClock
@@ -72,11 +72,11 @@ class NodeErasureProgress(msgspec.Struct, frozen=True):
 
 
 @click.command(epilog="Example: swoosh close-project atlas --reason 'delivered' --key operator.pem")
-@click.argument("project", shell_complete=complete_project)
+@click.argument("project", shell_complete=complete_project_name)
 @click.option("--reason", required=True, help="Why the project ends; this is recorded.")
 @yes_option
-@key_option("An operator's key")
-@connection_options
+@create_key_option("An operator's key")
+@add_connection_options
 def close_project(connection: CommandConnection, project: str, reason: str, yes: bool, key: Key) -> None:
     """End a project for good. It can still be read.
 
@@ -94,16 +94,16 @@ def close_project(connection: CommandConnection, project: str, reason: str, yes:
             client, "PROJECT_CLOSED", project=project, inputs={"reason": reason}, on_stale="resubmit"
         )
 
-    report_outcome(connection, connection.run_with_client(close, key))
+    print_outcome_and_exit_on_failure(connection, connection.run_with_client(close, key))
 
 
 @click.command(epilog="Example: swoosh erase atlas --key admin.pem")
-@click.argument("project", shell_complete=complete_project)
+@click.argument("project", shell_complete=complete_project_name)
 @yes_option
 @click.option("--again", is_flag=True, help="Erase a project that is erased already, with what was sent to it since.")
 @click.option("--wait/--no-wait", default=True, show_default=True, help="Wait until the running nodes are done.")
-@key_option("An admin's key", required=False)
-@connection_options
+@create_key_option("An admin's key", required=False)
+@add_connection_options
 def erase(connection: CommandConnection, project: str, yes: bool, again: bool, wait: bool, key: Key | None) -> None:
     """Erase a closed project from all nodes.
 
@@ -118,7 +118,7 @@ def erase(connection: CommandConnection, project: str, yes: bool, again: bool, w
             f"{project} is in use, and nothing was erased. Stop its agents, and close it first: "
             f"swoosh close-project {project} --reason TEXT"
         )
-    erasure = extract_erasure(state.projection)
+    erasure = extract_erasure_record(state.projection)
     if erasure is None or again:
         index = _confirm_and_erase(connection, project, key, confirmed=yes)
         print_message(f"{project} is erased at index {index}. Each node now deletes its older copies.")
@@ -160,7 +160,9 @@ def _confirm_and_erase(connection: CommandConnection, project: str, key: Key | N
         lambda client: client.propose(ERASURE_TRANSITION, project=project, dry_run=True), key
     )
     if not isinstance(trial, Accepted):
-        report_outcome(connection, trial, again="Nothing was erased. Run the command again; the key of the trial was")
+        print_outcome_and_exit_on_failure(
+            connection, trial, again="Nothing was erased. Run the command again; the key of the trial was"
+        )
     print_message(ERASURE_WARNING.format(project=project))
     print_message(ERASURE_LIMITS_NOTICE.format(project=project))
     if not confirmed:
@@ -169,7 +171,9 @@ def _confirm_and_erase(connection: CommandConnection, project: str, key: Key | N
         lambda client: submit_proposal(client, ERASURE_TRANSITION, project=project, on_stale="resubmit"), key
     )
     if not isinstance(outcome, Accepted):
-        report_outcome(connection, outcome, again="Run the command again to see whether it was; its key is")
+        print_outcome_and_exit_on_failure(
+            connection, outcome, again="Run the command again to see whether it was; its key is"
+        )
     assert isinstance(outcome, Accepted)
     return outcome.index
 

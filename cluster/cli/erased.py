@@ -12,7 +12,7 @@ from swoosh.hlc import format_timestamp
 from swoosh.state import Erasure
 
 
-def extract_erasure(projection: Mapping[str, Any]) -> Erasure | None:
+def extract_erasure_record(projection: Mapping[str, Any]) -> Erasure | None:
     """Return the record of a project's erasure from ``projection``, which holds the regions that `GET /state` returned.
 
     Return None if the project was not erased, or if the region `Retention` is missing.
@@ -30,7 +30,7 @@ async def fetch_erasure_notice(client: Client, project: str) -> str | None:
         state = await client.state(project, projection=["Retention"])
     except Rejected:
         return None
-    erasure = None if state is None else extract_erasure(state.projection)
+    erasure = None if state is None else extract_erasure_record(state.projection)
     return None if erasure is None else await describe_erasure(client, project, erasure)
 
 

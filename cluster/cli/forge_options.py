@@ -11,10 +11,10 @@ from cluster.cli.options import EXISTING_FILE, CommandFunction
 from cluster.runtime.clock import SystemClock
 
 if TYPE_CHECKING:
-    from cluster.agents.home import Home
+    from cluster.agents.home import RepositoryHome
 
 
-def forge_options(note: str = "") -> Callable[[CommandFunction], CommandFunction]:
+def create_forge_options_decorator(note: str = "") -> Callable[[CommandFunction], CommandFunction]:
     """Return a decorator that adds the options --forge-token-file and --forge-api to a command.
 
     ``note`` is an extra sentence for the help text of both options.
@@ -32,13 +32,13 @@ def forge_options(note: str = "") -> Callable[[CommandFunction], CommandFunction
     return lambda command: token_file(api(command))
 
 
-async def connect_to_known_forge(home: Home) -> None:
+async def set_up_saved_forge_token(home: RepositoryHome) -> None:
     """If the repository ``home`` has used a forge before, give git the forge's token, and hide the token from all
     other programs.
     """
-    from cluster.agents.local.files import forge_settings_path
+    from cluster.agents.local.files import get_forge_settings_path
 
-    if forge_settings_path(home).exists():
+    if get_forge_settings_path(home).exists():
         from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions
 
         await ForgeConnector(home, ForgeOptions(), SystemClock()).reconnect_if_known()

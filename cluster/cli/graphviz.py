@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import subprocess
 
-from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget
+from cluster.runtime.children import ChildProcess, ProcessGroupMode, StdioTarget
 
 GRAPHVIZ_TIMEOUT_SECONDS = 60.0
 
@@ -24,7 +24,7 @@ def convert_dot_to_svg(dot: str) -> str:
         stdin=StdioTarget.PIPE,
         stdout=StdioTarget.PIPE,
         stderr=StdioTarget.PIPE,
-        group=ProcessGroup.INHERITED,
+        group=ProcessGroupMode.INHERITED,
     )
     try:
         done = child.run_blocking(dot.encode(), seconds=GRAPHVIZ_TIMEOUT_SECONDS)

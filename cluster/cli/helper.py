@@ -10,11 +10,11 @@ import click
 
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.cli.agent import check_timeout_option
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
-from cluster.cli.forge_options import forge_options
+from cluster.cli.forge_options import create_forge_options_decorator
 from cluster.cli.messages import exit_with_error, print_message
-from cluster.cli.project_options import KEY_FILE_META_KEY, key_option
+from cluster.cli.project_options import KEY_FILE_META_KEY, create_key_option
 from cluster.cli.queries import iter_project_rows
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import catch_stop_signals
@@ -46,9 +46,9 @@ from swoosh.state import ForgeKind
     help="Open pull requests at this kind of forge, but take no tasks from issues. Closing a pull request opens its "
     "task again.",
 )
-@forge_options()
-@key_option("A key with the role proposer:execution; for councils, proposer:*")
-@connection_options
+@create_forge_options_decorator()
+@create_key_option("A key with the role proposer:execution; for councils, proposer:*")
+@add_connection_options
 def helper(
     connection: CommandConnection,
     projects: tuple[str, ...],
@@ -68,7 +68,7 @@ def helper(
     --sandbox limits them. See docs/merging.md.
     """
     from cluster.agents.credentials import FORGE_CREDENTIALS
-    from cluster.agents.forges.tokens import NoToken, TokenFinder, hide_forge_tokens
+    from cluster.agents.forges.tokens import ForgeTokenMissing, TokenFinder, hide_forge_tokens
     from cluster.agents.workspace.sandbox import choose_sandbox_mode
     from cluster.worker.helper import ForgeAccess, Helper, HelperSettings
 
@@ -87,7 +87,7 @@ def helper(
 
     async def go() -> None:
         if forge_token_file:
-            FORGE_CREDENTIALS.add(tokens.read_token_file().value)
+            FORGE_CREDENTIALS.register_token(tokens.read_token_file().value)
         if kind and not (forge_api or projects):
             print_message(
                 "The token goes to whatever host a project names. To prevent that, name your forge with --forge-api."
@@ -101,5 +101,5 @@ def helper(
 
     try:
         run_async_command(go())
-    except (RepositoryError, NoToken) as error:
+    except (RepositoryError, ForgeTokenMissing) as error:
         exit_with_error(str(error))

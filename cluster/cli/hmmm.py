@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE
 from cluster.cli.messages import exit_if_nothing_to_check, print_message
 from swoosh import canonical
@@ -27,7 +27,7 @@ def hmmm() -> None:
 
 @hmmm.command(epilog="Example: swoosh hmmm replay messages.ndjson")
 @click.argument("file", type=click.Path(exists=True, dir_okay=False, allow_dash=True, path_type=Path))
-@connection_options
+@add_connection_options
 def replay(connection: CommandConnection, file: Path) -> None:
     """Submit the saved messages in FILE, and show each result.
 

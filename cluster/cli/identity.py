@@ -14,13 +14,13 @@ import msgspec
 
 from cluster.agents.receipts.registry import IdentityCache, read_identities, register_identity
 from cluster.agents.receipts.trust import RECEIPT_ROLES
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.formatting import shorten_principal
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import yes_option
 from cluster.cli.output import print_json
-from cluster.cli.project_options import key_option
-from cluster.cli.propose import StepToSign, report_outcome, signing_command
+from cluster.cli.project_options import create_key_option
+from cluster.cli.propose import ProposalToSign, print_outcome_and_exit_on_failure, register_proposal_command
 from cluster.cli.queries import fetch_state_or_exit
 from cluster.cli.submitting import submit_proposal
 from cluster.runtime.clock import SystemClock
@@ -56,8 +56,8 @@ def identity() -> None:
     multiple=True,
     help="Let the key sign only in this project; repeatable. Default: in all projects.",
 )
-@key_option("An admin's key")
-@connection_options
+@create_key_option("An admin's key")
+@add_connection_options
 def add(
     connection: CommandConnection,
     name: str,
@@ -75,13 +75,13 @@ def add(
         new = Identity(name, _split_comma_lists(roles), _split_comma_lists(projects))
         return await register_identity(client, principal, new, partial(submit_proposal, client, on_stale="resubmit"))
 
-    report_outcome(connection, connection.run_with_client(send, key))
+    print_outcome_and_exit_on_failure(connection, connection.run_with_client(send, key))
 
 
 @identity.command(epilog="Example: swoosh identity certify --key admin.pem")
 @yes_option
-@key_option("An admin's key")
-@connection_options
+@create_key_option("An admin's key")
+@add_connection_options
 def certify(connection: CommandConnection, yes: bool, key: Key) -> None:
     """Certify registered keys, so that `swoosh audit` trusts them.
 
@@ -91,7 +91,7 @@ def certify(connection: CommandConnection, yes: bool, key: Key) -> None:
 
     async def read(client: Client) -> IdentityCache:
         registry = IdentityCache(client)
-        await registry.refresh()
+        await registry.refresh_if_changed()
         return registry
 
     registry = connection.run_with_client(read)
@@ -100,7 +100,7 @@ def certify(connection: CommandConnection, yes: bool, key: Key) -> None:
         for principal, each in sorted(registry.identities.items(), key=lambda entry: entry[1].name)
         if not each.revoked
         and "node" not in each.roles
-        and not _is_delegated_identity(each, registry.identities)
+        and not _is_registered_through_invitation(each, registry.identities)
         and not {*each.roles}.isdisjoint(RECEIPT_ROLES)
         and key.principal not in (principal, *registry.get_valid_certificates(principal))
     }
@@ -111,18 +111,18 @@ def certify(connection: CommandConnection, yes: bool, key: Key) -> None:
     state_hash = registry.state_hash
     for principal, each in due.items():
         outcome = connection.run_with_client(
-            partial(_register_key_again, principal=principal, identity=each, decided_on=state_hash), key
+            partial(_reregister_key_to_certify, principal=principal, identity=each, decided_on=state_hash), key
         )
         if not isinstance(outcome, Accepted):
             print_message(f"{each.name} and the keys after it are not certified yet.")
-            report_outcome(connection, outcome)
+            print_outcome_and_exit_on_failure(connection, outcome)
             return
         state_hash = outcome.state_post_hash
     rows = [(each.name, ", ".join(each.roles), principal) for principal, each in due.items()]
     connection.show(due, ("NAME", "ROLES", "PRINCIPAL"), rows, f"Certified now: {len(due)}. No other key needs it.")
 
 
-def _is_delegated_identity(identity: Identity, identities: Mapping[str, Identity]) -> bool:
+def _is_registered_through_invitation(identity: Identity, identities: Mapping[str, Identity]) -> bool:
     """Return whether ``identity`` was registered by an invitation or by an invited key.
 
     An admin must not register such an identity again, because it would then stay valid after the key that registered it
@@ -132,9 +132,10 @@ def _is_delegated_identity(identity: Identity, identities: Mapping[str, Identity
     return issuer is not None and delegation.may_register_key(issuer, identity)
 
 
-async def _register_key_again(client: Client, principal: str, identity: Identity, decided_on: str) -> Outcome:
-    """Register the key ``principal`` again with its unchanged ``identity``, so that the signing admin certifies the
-    key.
+async def _reregister_key_to_certify(client: Client, principal: str, identity: Identity, decided_on: str) -> Outcome:
+    """Certify the key ``principal`` by registering it again with its unchanged ``identity``.
+
+    The admin who signs this proposal thereby certifies the key.
 
     The cluster refuses the proposal if its state, such as the key's roles, has changed since the state hash
     ``decided_on``.
@@ -150,14 +151,14 @@ def _split_comma_lists(texts: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(word for text in texts for word in text.replace(",", " ").split())
 
 
-@signing_command(
+@register_proposal_command(
     identity,
     "An admin's key",
     epilog="Example: swoosh identity revoke $(swoosh keys show ada.pem) --key admin.pem",
 )
 @click.argument("principal")
 @yes_option
-def revoke(connection: CommandConnection, principal: str, yes: bool) -> StepToSign:
+def revoke(connection: CommandConnection, principal: str, yes: bool) -> ProposalToSign:
     """Revoke a key or an invitation, so that it can no longer sign.
 
     PRINCIPAL is a public key, or the name of an identity. Its claims, votes and facts no longer count. The agents of an
@@ -165,14 +166,14 @@ def revoke(connection: CommandConnection, principal: str, yes: bool) -> StepToSi
     """
     who, principal = principal, normalise(principal)
     if parse_public_key(principal) is None:
-        principal = _resolve_principal(principal, connection.run_with_client(read_identities))
+        principal = _resolve_name_to_public_key(principal, connection.run_with_client(read_identities))
         who = f"{who} ({principal})"
     if not yes:
         click.confirm(f"Revoke {who} for good?", abort=True, err=True)
-    return StepToSign("IDENTITY_REVOKED", {"principal": principal})
+    return ProposalToSign("IDENTITY_REVOKED", {"principal": principal})
 
 
-def _resolve_principal(name: str, entries: Mapping[str, Identity]) -> str:
+def _resolve_name_to_public_key(name: str, entries: Mapping[str, Identity]) -> str:
     """Return the public key of the identity that ``name`` refers to.
 
     ``name`` is the identity's name, or the end of its key as `swoosh log` shows it.
@@ -191,7 +192,7 @@ def _resolve_principal(name: str, entries: Mapping[str, Identity]) -> str:
 
 
 @identity.command(name="list", epilog="Example: swoosh identity list --output json")
-@connection_options
+@add_connection_options
 def list_(connection: CommandConnection) -> None:
     """List identities with their roles, and unused invitations."""
     entries, now_ms = connection.run_with_client(fetch_identity_entries), SystemClock().wall_us() // 1000
@@ -205,8 +206,8 @@ def list_(connection: CommandConnection) -> None:
 
 
 @identity.command(epilog="Example: swoosh identity token --key admin.pem > admin.token")
-@key_option("An admin's or an invited key")
-@connection_options
+@create_key_option("An admin's or an invited key")
+@add_connection_options
 def token(connection: CommandConnection, key: Key) -> None:
     """Print a key's token for reading from the cluster.
 

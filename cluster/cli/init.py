@@ -50,7 +50,7 @@ from cluster.network.peer_calls import IncompatiblePeerError
 from cluster.network.ports import is_port_in_use
 from cluster.providers.system import is_http_url
 from cluster.runtime.clock import Clock, SystemClock, run_with_timeout
-from cluster.runtime.durable import replace_file_atomically, sync_tree
+from cluster.runtime.durable import replace_file_atomically, sync_tree_to_disk
 from cluster.runtime.randomness import Entropy, SystemEntropy
 from cluster.security import certificates, secret_files
 from cluster.security.secret_files import write_private_file
@@ -112,7 +112,7 @@ class Plan:
     private: bool = False
     """Says whether only admins and invited keys may read from the cluster."""
 
-    def addresses(self) -> dict[str, tuple[Address, Address]]:
+    def compute_node_addresses(self) -> dict[str, tuple[Address, Address]]:
         """Map each node's id to the HTTP address and the peer address at which others reach it."""
         numbers = range(1, self.nodes + 1)
         places = self.at or tuple((self.host, self.base_port + number) for number in numbers)
@@ -204,7 +204,7 @@ def init(
     if (beginning is None) != (node is None):
         raise click.UsageError("--genesis and --node must be given together")
     if beginning is not None and node is not None:
-        _make_first_store(directory, beginning, node)
+        _create_node_store_from_genesis(directory, beginning, node)
         return
     if at and any(
         context.get_parameter_source(name) is ParameterSource.COMMANDLINE for name in _OPTIONS_REPLACED_BY_AT
@@ -223,7 +223,7 @@ def init(
     print_result(output, cluster, ("NODE", "HTTP", "PEER"), rows)
     if "origin" in cluster:
         print_message(f"Restored the state of {cluster['origin']['cluster_id']}: {cluster['origin']['known']}.")
-        _explain_older_chart(directory)
+        _print_statechart_upgrade_advice(directory)
     print_message(f"Made {cluster['cluster_id']} in {directory}. Start each node:")
     for each in cluster["nodes"]:
         print_message(f"  swoosh serve --config {quote(str(directory / each['config']))}")
@@ -232,7 +232,12 @@ def init(
         print_message(f"To let WHOOSH answer at first: swoosh rollout switch all legacy --key {admin}")
     if insecure_signers:
         print_message("INSECURE: this cluster accepts unsigned proposals. Never for production.")
-    taken = [config.format_address(each) for pair in plan.addresses().values() for each in pair if is_port_in_use(each)]
+    taken = [
+        config.format_address(each)
+        for pair in plan.compute_node_addresses().values()
+        for each in pair
+        if is_port_in_use(each)
+    ]
     if taken:
         print_message(
             f"WARNING: another program uses {', '.join(taken)}, so nodes with these addresses cannot start. Stop it, "
@@ -240,9 +245,10 @@ def init(
         )
 
 
-def _explain_older_chart(directory: Path) -> None:
-    """Tell the operator how to upgrade if the restored cluster in ``directory`` uses an older statechart than this
-    release has. The older statechart stays active until that upgrade.
+def _print_statechart_upgrade_advice(directory: Path) -> None:
+    """Tell the operator how to upgrade if the restored cluster in ``directory`` uses an outdated statechart.
+
+    The older statechart stays active until that upgrade.
     """
     newest, genesis = (
         config.packaged_chart(),
@@ -305,12 +311,12 @@ def create(
 def _write_cluster_files(
     directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source: StateLoader | None
 ) -> dict[str, Any]:
-    chart, addresses = config.packaged_chart(), plan.addresses()
+    chart, addresses = config.packaged_chart(), plan.compute_node_addresses()
     earlier = None if source is None else source(directory / "restoring", chart)
     node_keys = {node: Key.generate() for node in addresses}
     keys = {name: Key.generate() for name in (plan.people if earlier is None else KEYS_REGENERATED_ON_RESTORE)}
     genesis = Genesis(
-        nonce=entropy.token(genesis_document.NONCE_BYTES).hex(),
+        nonce=entropy.generate_token_bytes(genesis_document.NONCE_BYTES).hex(),
         nodes=tuple(addresses),
         identities=(
             *(GenesisIdentity(name, key.principal, NODE_ROLES) for name, key in node_keys.items()),
@@ -348,14 +354,14 @@ def _write_cluster_files(
             "known": earlier.completeness,
         }
     _write_new_file(directory / NODE_LIST_FILE_NAME, canonical.encode(cluster))
-    sync_tree(directory)
+    sync_tree_to_disk(directory)
     return cluster
 
 
 # --- one node elsewhere -----------------------------------------------------------------------------------------------
 
 
-def _make_first_store(home: Path, beginning: Path, node: str) -> None:
+def _create_node_store_from_genesis(home: Path, beginning: Path, node: str) -> None:
     try:
         settings = config.load_config(home / "swoosh.toml")
         if settings.node_id != node:
@@ -374,7 +380,7 @@ def _make_first_store(home: Path, beginning: Path, node: str) -> None:
                 f"members: {sorted(settings.members)}, but the genesis names {sorted(genesis.nodes)}. If the members "
                 "have changed, make the store with swoosh serve --rejoin"
             )
-        run_async_command(_check_cluster_not_started(settings, SystemClock()))
+        run_async_command(_exit_if_cluster_has_started(settings, SystemClock()))
         store_files.create_store(settings, genesis, chart, SystemEntropy())
     except (config.Misconfigured, OSError) as error:
         exit_with_error(str(error))
@@ -382,7 +388,7 @@ def _make_first_store(home: Path, beginning: Path, node: str) -> None:
     print_message(f"Made the store of {node}.{settings.cluster_id}. Start it: swoosh serve --config {file}")
 
 
-async def _check_cluster_not_started(settings: NodeConfig, clock: Clock) -> None:
+async def _exit_if_cluster_has_started(settings: NodeConfig, clock: Clock) -> None:
     """End the command if another member's log shows that the cluster has already started.
 
     The log of a cluster that has not started has only one entry.
@@ -441,10 +447,12 @@ def renew_license(directory: Path, cluster_id: str, clock: Clock) -> None:
 def _write_node_directories(
     directory: Path, cluster_id: str, plan: Plan, node_keys: Mapping[str, Key], clock: Clock
 ) -> None:
-    addresses = plan.addresses()
+    addresses = plan.compute_node_addresses()
     now = datetime.fromtimestamp(clock.wall_us() // 1_000_000, UTC)
     begin = now - CLOCK_SKEW_ALLOWANCE
-    authority = certificates.create_authority(cluster_id, not_before=begin, not_after=now + AUTHORITY_LIFETIME)
+    authority = certificates.create_certificate_authority(
+        cluster_id, not_before=begin, not_after=now + AUTHORITY_LIFETIME
+    )
     certificates.write_authority_files(directory, authority)
     members = {node: peer for node, (_, peer) in addresses.items()}
     identity, offline = secret_files.generate_age_identity()
@@ -505,7 +513,7 @@ def parse_node_addresses(at: tuple[str, ...]) -> tuple[Address, ...]:
     Raises:
         click.BadParameter: An address or the number of nodes is not valid, or two nodes need the same port.
     """
-    places = tuple(config.parse_address(text) for text in at if config.is_address(text))
+    places = tuple(config.parse_address(text) for text in at if config.is_host_and_port(text))
     if len(places) < len(at) or any(not 0 < port <= MAX_PORT - PEER_PORT_OFFSET for _, port in places):
         raise click.BadParameter(f"--at: expected HOST:PORT with a port up to {MAX_PORT - PEER_PORT_OFFSET}; got {at}")
     if at and len(at) not in CLUSTER_SIZES:

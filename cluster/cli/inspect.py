@@ -15,16 +15,16 @@ from typing import Any, NamedTuple
 
 import click
 
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.disks import print_disk_table
-from cluster.cli.erased import describe_erasure, extract_erasure
+from cluster.cli.erased import describe_erasure, extract_erasure_record
 from cluster.cli.errors import run_async_command
 from cluster.cli.formatting import shorten_hash
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json, print_table
 from cluster.cli.project_options import project_option
 from cluster.cli.project_status import (
-    format_attention_lines,
+    format_projects_needing_attention,
     format_status_lines,
     parse_project_status,
     summarize_wait_reasons,
@@ -85,9 +85,10 @@ class ClusterHealth(IntEnum):
     UNREACHABLE = 4
 
 
-class StateAgreement(NamedTuple):
-    """Says that ``agreeing`` of the cluster's ``nodes`` have the same state hash ``cluster_hash`` at the log index
-    ``at_index``.
+class StateHashAgreement(NamedTuple):
+    """Says how many nodes have the same state.
+
+    ``agreeing`` out of ``nodes`` report the state hash ``cluster_hash`` at the log index ``at_index``.
     """
 
     agreeing: int
@@ -100,13 +101,14 @@ class StateAgreement(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class ClusterSurvey:
-    """Holds the health ``reports`` of the nodes that responded to a survey, and in ``silent`` the error of each
-    endpoint that did not respond.
+class ClusterHealthSurvey:
+    """Holds the result of asking every endpoint for its health report.
 
-    ``removed`` lists the former members that responded, whose reports do not count. Only ``swoosh status`` fills the
-    other fields: ``members`` holds the rows of `GET /members`, ``refusal`` says why no node returned those rows, and
-    ``projects`` holds the first page of `GET /projects`.
+    ``reports`` has the reports of the nodes that responded. ``silent`` has the error of each endpoint that did not
+    respond. ``removed`` lists the former members that responded, whose reports do not count.
+
+    Only ``swoosh status`` fills the other fields. ``members`` holds the rows of `GET /members`, and ``refusal`` says
+    why no node returned those rows. ``projects`` holds the first page of `GET /projects`.
     """
 
     reports: dict[str, HealthReport]
@@ -116,18 +118,18 @@ class ClusterSurvey:
     removed: tuple[str, ...] = ()
     projects: HealthReport = field(default_factory=dict)
 
-    def exclude_removed_members(self) -> ClusterSurvey:
+    def exclude_removed_members(self) -> ClusterHealthSurvey:
         """Return a copy without the reports of former members, which no longer get updates from the cluster."""
         removed = tuple(sorted(node for node, report in self.reports.items() if report.get("removed")))
         reports = {node: report for node, report in self.reports.items() if node not in removed}
         return replace(self, reports=reports, removed=removed)
 
     @property
-    def verdict(self) -> ClusterHealth:
+    def overall_health(self) -> ClusterHealth:
         """Return the cluster's overall health, which is the most severe condition that the nodes' reports show."""
         if not self.reports:
             return ClusterHealth.UNREACHABLE
-        if self._has_diverged():
+        if self._have_node_states_diverged():
             return ClusterHealth.DIVERGED
         if not any(report["consensus"]["leader"] and report["consensus"]["quorum"] for report in self.reports.values()):
             return ClusterHealth.NO_LEADER
@@ -157,10 +159,10 @@ class ClusterSurvey:
         return max(heard, default=0)
 
     def iter_warnings(self) -> Iterator[str]:
-        """Yield warnings about membership changes, settings that differ between nodes, an outdated statechart, and data
-        that anybody can read although it seems to need a token.
+        """Yield warnings about conditions that may be intended, and so do not affect the cluster's health.
 
-        These conditions may be intended, so they do not affect the cluster's health verdict.
+        They cover membership changes, settings that differ between nodes, and an outdated statechart. They also cover
+        data that seems to need a token, but that anybody can read.
         """
         yield from self.describe_member_changes()
         yield from self.describe_setting_differences()
@@ -174,8 +176,9 @@ class ClusterSurvey:
                 yield f"Reads are open on {', '.join(nodes)}: {warning}"
 
     def _has_outdated_active_chart(self) -> bool:
-        """Return whether every node has responded, and has a newer statechart than the cluster's active statechart,
-        as happens after a restore.
+        """Return whether every node has a newer statechart than the active one, as happens after a restore.
+
+        Return False unless all nodes have responded.
         """
         newest = [each.get("charts", [None])[0] not in (None, each.get("chart_hash")) for each in self.reports.values()]
         return bool(newest) and all(newest) and not self.silent
@@ -206,7 +209,7 @@ class ClusterSurvey:
                 "Make it equal on all nodes; see docs/troubleshooting.md#settings-differ."
             )
 
-    def find_agreement(self) -> StateAgreement | None:
+    def find_largest_agreeing_group(self) -> StateHashAgreement | None:
         """Return the largest group of nodes that report the same verified state hash at the same log index.
 
         Return None if no node has verified its state yet.
@@ -219,7 +222,7 @@ class ClusterSurvey:
         if not found:
             return None
         (index, cluster_hash), agreeing = max(found.items(), key=lambda entry: (entry[1], entry[0]))
-        return StateAgreement(agreeing, len(self.reports) + len(self.silent), index, cluster_hash)
+        return StateHashAgreement(agreeing, len(self.reports) + len(self.silent), index, cluster_hash)
 
     def iter_table_rows(self) -> Iterator[tuple[Any, ...]]:
         """Yield one row of the status table for each node.
@@ -251,7 +254,7 @@ class ClusterSurvey:
                 return {peer["id"]: peer for peer in report["consensus"]["peers"]}
         return {}
 
-    def _has_diverged(self) -> bool:
+    def _have_node_states_diverged(self) -> bool:
         at_index: dict[int, str] = {}
         for report in self.reports.values():
             index, found = report["consensus"]["last_applied"], report["cluster_hash"]
@@ -268,7 +271,9 @@ def _is_fully_healthy(report: HealthReport) -> bool:
     return report["status"] == "healthy" and report["licensed"] is not False and not report["degraded"]
 
 
-async def survey_endpoints(endpoints: Sequence[str], timeout: float, project: str = DEFAULT_PROJECT) -> ClusterSurvey:
+async def fetch_health_of_endpoints(
+    endpoints: Sequence[str], timeout: float, project: str = DEFAULT_PROJECT
+) -> ClusterHealthSurvey:
     """Request the health report of every endpoint once, concurrently. ``timeout`` is in seconds, for each endpoint."""
     answers = await asyncio.gather(
         *(_get_once_or_error(endpoint, timeout, "/health", project=project) for endpoint in endpoints)
@@ -276,25 +281,27 @@ async def survey_endpoints(endpoints: Sequence[str], timeout: float, project: st
     reports = {report["node"]: report for report in answers if isinstance(report, dict)}
     pairs = zip(endpoints, answers, strict=True)
     silent = {endpoint: str(said) for endpoint, said in pairs if isinstance(said, ClientError)}
-    return ClusterSurvey(reports, silent)
+    return ClusterHealthSurvey(reports, silent)
 
 
-def _build_survey_if_nodes_stopped(connection: CommandConnection) -> ClusterSurvey | None:
+def _build_survey_if_nodes_stopped(connection: CommandConnection) -> ClusterHealthSurvey | None:
     """If the repository's own nodes are stopped, return a survey in which no node responds. Otherwise return None.
 
     The endpoints of stopped nodes must not be contacted, because another program may now have their ports.
     """
-    if not (connection.own_nodes and connection.is_stopped):
+    if not (connection.own_nodes and connection.is_local_cluster_stopped):
         return None
     why = f"the nodes of {connection.own_nodes.home.top} are stopped; `swoosh up` starts them"
-    return ClusterSurvey({}, dict.fromkeys(connection.endpoints, why))
+    return ClusterHealthSurvey({}, dict.fromkeys(connection.endpoints, why))
 
 
-async def survey_cluster(connection: CommandConnection, project: str = DEFAULT_PROJECT) -> ClusterSurvey:
-    """Survey the endpoints of a command's cluster, leaving out former members."""
+async def fetch_health_of_members(connection: CommandConnection, project: str = DEFAULT_PROJECT) -> ClusterHealthSurvey:
+    """Fetch the health report from each endpoint of the command's cluster. Leave out former members."""
     return (
         _build_survey_if_nodes_stopped(connection)
-        or (await survey_endpoints(connection.endpoints, connection.timeout, project)).exclude_removed_members()
+        or (
+            await fetch_health_of_endpoints(connection.endpoints, connection.timeout, project)
+        ).exclude_removed_members()
     )
 
 
@@ -303,8 +310,8 @@ async def fetch_member_reports(
 ) -> tuple[dict[str, HealthReport], str]:
     """Fetch `GET /members` from every endpoint.
 
-    Return the merged report on each member by node id, and the reason if the nodes refused the request, or else an
-    empty string.
+    Return the merged report on each member by node id. Also return the reason why the nodes refused the request, which
+    is empty if they did not.
     """
     answers = await asyncio.gather(
         *(_get_once_or_error(endpoint, timeout, "/members", token) for endpoint in endpoints)
@@ -316,7 +323,7 @@ async def fetch_member_reports(
     ), refusal
 
 
-async def fetch_first_projects_response(endpoints: Sequence[str], timeout: float, token: str | None) -> HealthReport:
+async def fetch_first_page_of_projects(endpoints: Sequence[str], timeout: float, token: str | None) -> HealthReport:
     """Return the response to `GET /projects`, which holds the first page of projects, from the first of
     ``endpoints`` that answers. Return an empty dict if no endpoint answers.
     """
@@ -363,7 +370,7 @@ async def _get_once_or_error(
 
 @click.command(epilog="Example: swoosh status --endpoint http://127.0.0.1:8101 --endpoint http://127.0.0.1:8102")
 @click.option("--watch", is_flag=True, help="Repeat every second, until interrupted.")
-@connection_options
+@add_connection_options
 def status(connection: CommandConnection, watch: bool) -> None:
     """Show each node with its problems and its disk, and how many more nodes may fail.
 
@@ -373,13 +380,13 @@ def status(connection: CommandConnection, watch: bool) -> None:
     """
     patience = min(connection.timeout, STATUS_TIMEOUT_SECONDS)
 
-    async def look() -> ClusterSurvey:
+    async def look() -> ClusterHealthSurvey:
         found, (members, refusal) = await asyncio.gather(
-            survey_endpoints(connection.endpoints, patience),
+            fetch_health_of_endpoints(connection.endpoints, patience),
             fetch_member_reports(connection.endpoints, patience, connection.token),
         )
         answering = [each for each in connection.endpoints if each not in found.silent]
-        page = await fetch_first_projects_response(answering, patience, connection.token) if found.leader else {}
+        page = await fetch_first_page_of_projects(answering, patience, connection.token) if found.leader else {}
         return replace(found.exclude_removed_members(), members=members, refusal=refusal, projects=page)
 
     async def show() -> ClusterHealth:
@@ -390,7 +397,7 @@ def status(connection: CommandConnection, watch: bool) -> None:
                 click.clear()
             print_cluster_status(found, as_json=connection.is_json_output)
             if not watch:
-                return found.verdict
+                return found.overall_health
             await clock.sleep(WATCH_INTERVAL_SECONDS)
 
     verdict = run_async_command(show())
@@ -398,15 +405,15 @@ def status(connection: CommandConnection, watch: bool) -> None:
         raise click.exceptions.Exit(int(verdict))
 
 
-def print_cluster_status(found: ClusterSurvey, *, as_json: bool = False) -> None:
+def print_cluster_status(found: ClusterHealthSurvey, *, as_json: bool = False) -> None:
     """Print the output of ``swoosh status`` for the survey ``found``: the table of nodes, any warnings, and a
     summary.
     """
-    agreement, projects = found.find_agreement(), found.projects.get("projects", [])
+    agreement, projects = found.find_largest_agreeing_group(), found.projects.get("projects", [])
     if as_json:
         agree = agreement._asdict() if agreement else None
         said = {"nodes": found.reports, "members": found.members, "silent": found.silent, "leader": found.leader}
-        overall = {"verdict": found.verdict.name.lower(), "faults_left": found.fault_tolerance, "agree": agree}
+        overall = {"verdict": found.overall_health.name.lower(), "faults_left": found.fault_tolerance, "agree": agree}
         statuses = {row["project"]: status for row in projects if (status := parse_project_status(row))}
         print_json({**said, **overall, "warnings": list(found.iter_warnings()), "projects": statuses})
         return
@@ -421,13 +428,13 @@ def print_cluster_status(found: ClusterSurvey, *, as_json: bool = False) -> None
         )
     for warning in found.iter_warnings():
         print_message(warning)
-    for line in format_attention_lines(projects):
+    for line in format_projects_needing_attention(projects):
         print_message(line)
     if found.projects.get("next"):
         print_message(
             f"Only the first {len(projects)} of {found.projects['total']} projects were checked; see `swoosh projects`."
         )
-    if found.verdict is ClusterHealth.NO_LEADER:
+    if found.overall_health is ClusterHealth.NO_LEADER:
         missing = f": {', '.join(found.unreachable_members)} cannot be reached" if found.unreachable_members else " yet"
         print_message(f"NO MAJORITY{missing}. Nothing can be written until a majority of the members is connected.")
     click.echo(f"leader: {found.leader or 'no leader'}")
@@ -437,17 +444,17 @@ def print_cluster_status(found: ClusterSurvey, *, as_json: bool = False) -> None
 
 @click.command(epilog="Example: swoosh health --project atlas")
 @project_option
-@connection_options
+@add_connection_options
 def health(connection: CommandConnection, project: str) -> None:
     """Print the cluster's health in one word, for scripts and monitoring.
 
     Exit 0 if it is healthy, 1 if degraded, 2 if it has no leader, 3 if nodes have diverged, and 4 if it is unreachable.
     """
-    found = run_async_command(survey_cluster(connection, project))
+    found = run_async_command(fetch_health_of_members(connection, project))
     if connection.is_json_output:
-        print_json({"verdict": found.verdict.name.lower(), "nodes": found.reports, "silent": found.silent})
+        print_json({"verdict": found.overall_health.name.lower(), "nodes": found.reports, "silent": found.silent})
     else:
-        click.echo(found.verdict.name.lower())
+        click.echo(found.overall_health.name.lower())
     for endpoint, reason in found.silent.items():
         print_message(f"{endpoint} is silent: {reason}")
     for node, report in sorted(found.reports.items()):
@@ -460,14 +467,14 @@ def health(connection: CommandConnection, project: str) -> None:
         project != DEFAULT_PROJECT or state.condition is not ProjectCondition.RUNNING
     ):
         print_message("\n".join(format_status_lines(project, state)))
-    if found.verdict:
-        raise click.exceptions.Exit(int(found.verdict))
+    if found.overall_health:
+        raise click.exceptions.Exit(int(found.overall_health))
     if project != CLUSTER and all(report["state_hash"] is None for report in found.reports.values()):
         exit_with_error(f"the cluster is healthy, but there is no project {project}")
 
 
 @click.command(epilog="Example: swoosh projects --endpoint http://127.0.0.1:8101")
-@connection_options
+@add_connection_options
 def projects(connection: CommandConnection) -> None:
     """List all projects with their phases, and what each waits for.
 
@@ -492,7 +499,7 @@ def projects(connection: CommandConnection) -> None:
     )
     connection.show(found, ("PROJECT", "LIFECYCLE", "EXECUTION", "STATE-HASH", "CONDITION", "WAITS FOR"), rows)
     if not connection.is_json_output:
-        for line in format_attention_lines(found):
+        for line in format_projects_needing_attention(found):
             print_message(line)
 
 
@@ -513,7 +520,7 @@ def _get_lifecycle_phase(phases: Mapping[str, str]) -> str | None:
 @click.option(
     "--at", help="Show the state as it was after this log index, or at this time, such as 2026-10-19T01:23:45Z."
 )
-@connection_options
+@add_connection_options
 def state(connection: CommandConnection, project: str, projection: str, consistency: str, at: str | None) -> None:
     """Show a project's state: the phase and hash of each region.
 
@@ -524,7 +531,7 @@ def state(connection: CommandConnection, project: str, projection: str, consiste
         query = {"project": project, "consistency": consistency} | ({"projection": projection} if projection else {})
         query |= {} if at is None else {"at": await resolve_log_position(client, project, at)}
         found = await client.get("/state", **query)
-        if erasure := extract_erasure(found["projection"]):
+        if erasure := extract_erasure_record(found["projection"]):
             print_message(await describe_erasure(client, project, erasure))
         return found
 

@@ -8,17 +8,17 @@ from pathlib import Path
 import click
 
 from cluster.agents.git.command import GitError
-from cluster.agents.home import Home, find_home
+from cluster.agents.home import RepositoryHome, find_repository_home
 from cluster.agents.local.invitation import KEY_SEED_BYTES, InvitationToken, issue_invitation
-from cluster.agents.local.pinned_key import apply_known_pin, list_invitation_endpoints
+from cluster.agents.local.pinned_key import add_known_tls_pin_to_addresses, list_invitation_endpoints
 from cluster.agents.local.project import read_repository_address
 from cluster.agents.names import to_agent_name
 from cluster.agents.policy.startup.start import ProjectRights
-from cluster.cli.connection import CommandConnection, connection_options
-from cluster.cli.join import address_option, is_loopback_url, warn_of_plain_http
+from cluster.cli.connection import CommandConnection, add_connection_options
+from cluster.cli.join import create_address_option, is_loopback_url, warn_of_plain_http
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json
-from cluster.cli.project_options import key_option, project_option
+from cluster.cli.project_options import create_key_option, project_option
 from cluster.cli.queries import fetch_state_or_exit
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
@@ -45,10 +45,10 @@ HOUR_MS = 3_600_000
     show_default=True,
     help="For how long the invitation can be used.",
 )
-@address_option("Where the other machine reaches the cluster, such as a tunnel or a load balancer")
+@create_address_option("Where the other machine reaches the cluster, such as a tunnel or a load balancer")
 @project_option
-@key_option("An admin's key")
-@connection_options
+@create_key_option("An admin's key")
+@add_connection_options
 def invite(
     connection: CommandConnection,
     name: str,
@@ -73,8 +73,8 @@ def invite(
         home = await _find_project_repository(connection, project)
         endpoints = list_invitation_endpoints(home, connection.endpoints) if home else connection.endpoints
         repository = await _find_shared_remote_url(client, home, project)
-        cluster_id, seed = (await client.health())["cluster_id"], SystemEntropy().token(KEY_SEED_BYTES)
-        endpoints = await apply_known_pin(addresses, endpoints, SystemClock()) or endpoints
+        cluster_id, seed = (await client.health())["cluster_id"], SystemEntropy().generate_token_bytes(KEY_SEED_BYTES)
+        endpoints = await add_known_tls_pin_to_addresses(addresses, endpoints, SystemClock()) or endpoints
         made = InvitationToken(seed, name, ProjectRights(rights), project, repository, cluster_id, endpoints)
         await issue_invitation(client, made, valid_ms)
         return made
@@ -98,19 +98,19 @@ def invite(
     warn_of_plain_http(invitation.endpoints)
 
 
-async def _find_project_repository(connection: CommandConnection, project: str) -> Home | None:
+async def _find_project_repository(connection: CommandConnection, project: str) -> RepositoryHome | None:
     """Return the repository that contains the current folder, if that repository belongs to ``project`` in the
     cluster of ``connection``. Otherwise return None.
     """
     with suppress(GitError, OSError, ValueError):
-        home = await find_home(Path.cwd())
-        member = home.membership()
+        home = await find_repository_home(Path.cwd())
+        member = home.read_membership()
         if member.project == project and {*member.endpoints} & {*connection.endpoints}:
             return home
     return None
 
 
-async def _find_shared_remote_url(client: Client, home: Home | None, project: str) -> str:
+async def _find_shared_remote_url(client: Client, home: RepositoryHome | None, project: str) -> str:
     """Return the URL of the remote on which machines share the project's branches."""
     if home is not None and not home.remote:
         raise ValueError(

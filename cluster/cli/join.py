@@ -16,7 +16,7 @@ import msgspec
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.invitation import InvitationToken
 from cluster.agents.local.joining import find_or_clone_repository, join_by_invitation
-from cluster.agents.local.pinned_key import apply_known_pin
+from cluster.agents.local.pinned_key import add_known_tls_pin_to_addresses
 from cluster.cli.connection import parse_endpoint
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error, print_message
@@ -29,7 +29,7 @@ RESPONSE_TIMEOUT_SECONDS = 10.0
 _OPTIONS_INVALID_WITH_INVITATION = ("join", "key", "token_file", "project", "nodes", "port", "hosts", "listen")
 
 
-def address_option(what: str) -> Callable[[CommandFunction], CommandFunction]:
+def create_address_option(what: str) -> Callable[[CommandFunction], CommandFunction]:
     """Return a decorator that adds the option --address URL to a command, with the help text ``what``.
 
     The command receives the validated values as ``addresses``. An address has a scheme, such as http://, only if the
@@ -67,7 +67,7 @@ def warn_of_plain_http(endpoints: tuple[str, ...]) -> None:
 @click.command(context_settings={"ignore_unknown_options": True}, epilog="Example: swoosh join swoosh-invite-…")
 @click.argument("text", metavar="INVITATION")
 @click.argument("options", nargs=-1, type=click.UNPROCESSED, metavar="[OPTIONS OF swoosh up]")
-@address_option("Where this machine reaches the cluster, if not where the invitation says")
+@create_address_option("Where this machine reaches the cluster, if not where the invitation says")
 @click.option(
     "--remote",
     metavar="NAME",
@@ -84,11 +84,11 @@ def join(
     them. If it is interrupted, run it again.
     """
     try:
-        invitation = InvitationToken.parse(text)
+        invitation = InvitationToken.from_text(text)
     except ValueError as error:
         exit_with_error(str(error))
     if addresses:
-        endpoints = run_async_command(apply_known_pin(addresses, invitation.endpoints, SystemClock()))
+        endpoints = run_async_command(add_known_tls_pin_to_addresses(addresses, invitation.endpoints, SystemClock()))
         invitation = msgspec.structs.replace(invitation, endpoints=endpoints)
     starting = up.make_context("up", list(options), parent=context.parent)
     for option in up.params:

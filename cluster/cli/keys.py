@@ -23,7 +23,7 @@ from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FILE, EXISTING_FOLDER
 from cluster.cli.output import output_option, print_result
 from cluster.config import Misconfigured
-from cluster.runtime.durable import replace_file_atomically, sync_tree
+from cluster.runtime.durable import replace_file_atomically, sync_tree_to_disk
 from cluster.security import owners, secret_files
 from cluster.security.secret_files import AGE_FILE_SUFFIX, SecretError, SecretFileDecryptor
 from swoosh import text as text_file
@@ -55,7 +55,7 @@ def new(path: Path, is_age: bool, output: str) -> None:
     identity, recipient = secret_files.generate_age_identity()
     try:
         secret_files.write_private_file(path, identity if is_age else key.pem())
-        sync_tree(path)
+        sync_tree_to_disk(path)
     except FileExistsError:
         exit_with_error(f"{path} exists; a key is never overwritten")
     except OSError as error:
@@ -94,8 +94,8 @@ def recipients(home: Path, output: str) -> None:
     HOME is the node's directory. It also checks that the node's own age identity decrypts each secret.
     """
     try:
-        vault, secrets = _load_vault(home), list_sealed_files(home)
-        own = vault.read_public_recipient()
+        vault, secrets = _load_secret_decryptor(home), list_encrypted_node_files(home)
+        own = vault.read_age_public_key()
         listed = secret_files.read_recipients_file(home / RECIPIENTS_FILE_NAME)
         for path in secrets:
             vault.decrypt_file(path)
@@ -131,7 +131,7 @@ def seal(path: Path, into: Path | None) -> None:
             ),
         )
         owners.copy_ownership(target, home.stat())
-        sync_tree(target)
+        sync_tree_to_disk(target)
     except FileExistsError:
         exit_with_error(f"{target} exists; remove it first if it is to be replaced")
     except (OSError, SecretError) as error:
@@ -148,14 +148,14 @@ def rotate(home: Path) -> None:
     the other recipients.
     """
     try:
-        held = _load_vault(home)
-        own = held.read_public_recipient()
+        held = _load_secret_decryptor(home)
+        own = held.read_age_public_key()
         others = _list_other_recipients(home / RECIPIENTS_FILE_NAME, own)
         identity, recipient = secret_files.generate_age_identity()
-        plain = {path: held.decrypt_file(path) for path in list_sealed_files(home)}
-        _seal_files(plain, [own, recipient, *others])
+        plain = {path: held.decrypt_file(path) for path in list_encrypted_node_files(home)}
+        _write_encrypted_files(plain, [own, recipient, *others])
         replace_file_keeping_owner(held.path, identity)
-        _seal_files(plain, [recipient, *others])
+        _write_encrypted_files(plain, [recipient, *others])
         lines = [OWN_RECIPIENT_COMMENT, recipient, "# offline", *others]
         replace_file_keeping_owner(home / RECIPIENTS_FILE_NAME, "\n".join([*lines, ""]).encode())
     except (OSError, SecretError, Misconfigured) as error:
@@ -184,7 +184,7 @@ def _list_other_recipients(path: Path, own: str) -> list[str]:
     return [each for each in listed if each not in (own, *last)]
 
 
-def list_sealed_files(home: Path) -> list[Path]:
+def list_encrypted_node_files(home: Path) -> list[Path]:
     """List the encrypted files of the node in the directory ``home``: the files in that directory, and files
     elsewhere that the node's configuration names.
     """
@@ -199,11 +199,11 @@ def list_sealed_files(home: Path) -> list[Path]:
     return sorted({path.resolve() for path in found})
 
 
-def _load_vault(home: Path) -> SecretFileDecryptor:
+def _load_secret_decryptor(home: Path) -> SecretFileDecryptor:
     return config.load_config(home / "swoosh.toml").vault
 
 
-def _seal_files(plain: dict[Path, bytes], recipients: Iterable[str]) -> None:
+def _write_encrypted_files(plain: dict[Path, bytes], recipients: Iterable[str]) -> None:
     for path, content in plain.items():
         replace_file_keeping_owner(path, secret_files.encrypt_for_recipients(content, list(recipients)))
 

@@ -24,7 +24,7 @@ from click.core import ParameterSource
 from click.shell_completion import CompletionItem
 
 from cluster.agents.git.command import GitError
-from cluster.agents.home import Home, Membership, config_folder, find_home
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome, find_repository_home, get_user_config_folder
 from cluster.agents.local import dev_record
 from cluster.network.ports import is_closed_local_port
 from swoosh import text
@@ -38,18 +38,20 @@ def read_token_variable() -> str | None:
     return os.environ.get("SWOOSH_TOKEN", "").strip() or None
 
 
-def get_selected_cluster(ctx: click.Context) -> Membership:
-    """Return the settings of the cluster that ``--cluster`` names, or else of the current repository's cluster.
+def get_selected_cluster(ctx: click.Context) -> ClusterMembershipFile:
+    """Return the settings of the cluster that ``--cluster`` names.
 
-    Return an empty ``Membership`` if neither exists, or if ``--cluster`` is missing and --endpoint names a cluster
-    other than the repository's.
+    Without that option, use the current repository's cluster.
+
+    Return an empty ``Membership`` if there is no such cluster. Also return an empty one if ``--cluster`` is missing and
+    --endpoint names a cluster other than the repository's.
     """
-    found: Membership = ctx.meta.get(_META, Membership())
+    found: ClusterMembershipFile = ctx.meta.get(_META, ClusterMembershipFile())
     if ctx.get_parameter_source("cluster") is ParameterSource.COMMANDLINE:
         return found
     are_typed = ctx.get_parameter_source("endpoints") is ParameterSource.COMMANDLINE
     return (
-        Membership()
+        ClusterMembershipFile()
         if are_typed and not _have_common_endpoint(ctx.params.get("endpoints", ()), found.endpoints)
         else found
     )
@@ -61,7 +63,7 @@ def find_default_key_file(ctx: click.Context) -> Path | None:
     This is the key of the selected cluster, or the key of `swoosh dev` if all given endpoints belong to `swoosh dev`.
     """
     found = get_selected_cluster(ctx)
-    dev: Membership | None = ctx.meta.get(_DEV)
+    dev: ClusterMembershipFile | None = ctx.meta.get(_DEV)
     if dev and not found.endpoints:
         given = (
             ctx.params.get("endpoints") or _read_endpoints_variable().replace(",", " ").split()
@@ -92,9 +94,11 @@ def is_on_command_line(ctx: click.Context, parameter: click.Parameter) -> bool:
 
 def _load_cluster_option(ctx: click.Context, _: click.Parameter, name: str | None) -> None:
     if name is None:
-        dev = ctx.meta[_DEV] = None if find_own_workspace() else dev_record.find_running_dev_cluster()
+        dev = ctx.meta[_DEV] = None if find_calling_agent_workspace() else dev_record.find_running_dev_cluster()
         found = _find_implicit_cluster()
-        if dev and not (found.endpoints or _read_endpoints_variable() or is_default_endpoint_taken(dev.endpoints)):
+        if dev and not (
+            found.endpoints or _read_endpoints_variable() or is_default_endpoint_used_by_other(dev.endpoints)
+        ):
             found = dev
         ctx.meta[_META] = found
         return
@@ -103,9 +107,9 @@ def _load_cluster_option(ctx: click.Context, _: click.Parameter, name: str | Non
             raise click.BadParameter(dev_record.DEV_NOT_RUNNING_MESSAGE)
         ctx.meta[_META] = dev
         return
-    path = config_folder() / f"{name}.toml"
+    path = get_user_config_folder() / f"{name}.toml"
     try:
-        named = Membership.read(path)
+        named = ClusterMembershipFile.read(path)
     except FileNotFoundError:
         others = ", ".join(_list_cluster_names()) or "none"
         raise click.BadParameter(f"there is no {path}; known clusters: {others}") from None
@@ -115,20 +119,20 @@ def _load_cluster_option(ctx: click.Context, _: click.Parameter, name: str | Non
     ctx.meta[_META] = own if own and _matches_workspace_cluster(named, own) else named
 
 
-def _find_implicit_cluster() -> Membership:
+def _find_implicit_cluster() -> ClusterMembershipFile:
     """Return the cluster to use if ``--cluster`` is not given: the cluster of the agent's workspace, or of the
     current repository. An empty ``Membership`` means that SWOOSH_ENDPOINTS or the default endpoint applies.
     """
     own, has_variable = _read_workspace_membership(), bool(_read_endpoints_variable())
     if own is None:
-        return Membership() if has_variable else _read_repository_membership()
+        return ClusterMembershipFile() if has_variable else _read_repository_membership()
     here = _read_repository_membership()
     if not here.endpoints or _matches_workspace_cluster(here, own):
         return own
-    return Membership() if has_variable else here
+    return ClusterMembershipFile() if has_variable else here
 
 
-def is_default_endpoint_taken(own: Collection[str]) -> bool:
+def is_default_endpoint_used_by_other(own: Collection[str]) -> bool:
     """Return whether a program other than the nodes at ``own`` listens at the default endpoint."""
     return DEFAULT_ENDPOINT not in own and not is_closed_local_port(DEFAULT_ENDPOINT)
 
@@ -137,7 +141,7 @@ def _read_endpoints_variable() -> str:
     return os.environ.get("SWOOSH_ENDPOINTS", "")
 
 
-def _matches_workspace_cluster(found: Membership, own: Membership) -> bool:
+def _matches_workspace_cluster(found: ClusterMembershipFile, own: ClusterMembershipFile) -> bool:
     """Return whether ``found`` names the same cluster and project as the workspace's settings ``own``.
 
     If ``found`` names no project, only the cluster must match.
@@ -145,36 +149,36 @@ def _matches_workspace_cluster(found: Membership, own: Membership) -> bool:
     return _have_common_endpoint(found.endpoints, own.endpoints) and found.project in ("", own.project)
 
 
-def find_own_workspace() -> Home | None:
+def find_calling_agent_workspace() -> RepositoryHome | None:
     """Return the agent's workspace for which this command was started, as named by the variable SWOOSH_FOLDER.
 
     Return None if that variable names no workspace.
     """
     named = os.environ.get("SWOOSH_FOLDER", "")
-    home = Home(Path(named), Path(named) / ".git" / "swoosh")
+    home = RepositoryHome(Path(named), Path(named) / ".git" / "swoosh")
     return home if named and home.is_workspace else None
 
 
-def _read_workspace_membership() -> Membership | None:
+def _read_workspace_membership() -> ClusterMembershipFile | None:
     try:
-        return home.membership() if (home := find_own_workspace()) else None
+        return home.read_membership() if (home := find_calling_agent_workspace()) else None
     except (OSError, ValueError):
         return None
 
 
-def _read_repository_membership() -> Membership:
+def _read_repository_membership() -> ClusterMembershipFile:
     """Return the cluster settings that `swoosh up` has stored for the git repository that contains the current folder.
 
     Return an empty ``Membership`` if there are no such settings.
     """
     try:
-        return asyncio.run(find_home(Path.cwd())).membership()
+        return asyncio.run(find_repository_home(Path.cwd())).read_membership()
     except (GitError, OSError, ValueError):
-        return Membership()
+        return ClusterMembershipFile()
 
 
 def _list_cluster_names() -> list[str]:
-    names = (path.stem for path in config_folder().glob("*.toml"))
+    names = (path.stem for path in get_user_config_folder().glob("*.toml"))
     return sorted(
         name for name in names if name != dev_record.DEV_CLUSTER_NAME or dev_record.find_running_dev_cluster()
     )

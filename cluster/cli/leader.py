@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import click
 
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
-from cluster.cli.inspect import survey_endpoints
+from cluster.cli.inspect import fetch_health_of_endpoints
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json
-from cluster.cli.project_options import key_option
+from cluster.cli.project_options import create_key_option
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Key
 
@@ -27,8 +27,8 @@ def leader() -> None:
 
 @leader.command(epilog="Example: swoosh leader transfer --to node-2 --key admin.pem")
 @click.option("--to", "successor", help="The new leader. Default: the most up-to-date member.")
-@key_option("An admin's key")
-@connection_options
+@create_key_option("An admin's key")
+@add_connection_options
 def transfer(connection: CommandConnection, successor: str | None, key: Key) -> None:
     """Make another node the leader.
 
@@ -52,7 +52,7 @@ async def _transfer_leadership(connection: CommandConnection, key: Key, successo
     clock = SystemClock()
     deadline = clock.monotonic() + connection.timeout
     while clock.monotonic() < deadline:
-        after = (await survey_endpoints(connection.endpoints, connection.timeout)).leader
+        after = (await fetch_health_of_endpoints(connection.endpoints, connection.timeout)).leader
         if after not in (None, before):
             return before, after
         await clock.sleep(POLL_INTERVAL_SECONDS)
@@ -64,7 +64,9 @@ async def find_leader(connection: CommandConnection) -> tuple[str, str]:
 
     End the command if no leader is known, or if the leader's address is not among the command's endpoints.
     """
-    found = {endpoint: await survey_endpoints([endpoint], connection.timeout) for endpoint in connection.endpoints}
+    found = {
+        endpoint: await fetch_health_of_endpoints([endpoint], connection.timeout) for endpoint in connection.endpoints
+    }
     reports = {endpoint: report for endpoint, one in found.items() for report in one.reports.values()}
     newest = max(reports.values(), key=lambda report: int(report["consensus"]["term"]), default=None)
     name = newest["consensus"]["leader"] if newest else None

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import click
 
-from cluster.cli.connection import CommandConnection, endpoint_option, token_option
+from cluster.cli.connection import CommandConnection, add_endpoint_options, token_option
 from cluster.cli.errors import run_async_command
 from cluster.cli.identity import fetch_identity_entries
 from cluster.cli.init import sign_development_license
 from cluster.cli.messages import exit_with_error, print_message
-from cluster.cli.project_options import key_option
+from cluster.cli.project_options import create_key_option
 from cluster.providers.license import LICENSE_SIGNER_ROLES
 from cluster.runtime.clock import SystemClock
 from swoosh import canonical
@@ -33,8 +33,8 @@ def license() -> None:
 @click.option(
     "--days", type=click.IntRange(min=1), default=365, show_default=True, help="For how many days the license is valid."
 )
-@key_option("The key of a license provider, such as keys/provider.pem")
-@endpoint_option
+@create_key_option("The key of a license provider, such as keys/provider.pem")
+@add_endpoint_options
 @token_option
 def new(path: Path, cluster_id: str, days: int, key: Key, endpoints: tuple[str, ...], token: str | None) -> None:
     """Write a development license to PATH.
@@ -43,7 +43,7 @@ def new(path: Path, cluster_id: str, days: int, key: Key, endpoints: tuple[str, 
     signed by this key.
     """
     doubt = run_async_command(
-        _check_license_signer(
+        _verify_license_signer_or_exit(
             CommandConnection(endpoints, "json", REQUEST_TIMEOUT_SECONDS, token), cluster_id, key.principal
         )
     )
@@ -56,7 +56,7 @@ def new(path: Path, cluster_id: str, days: int, key: Key, endpoints: tuple[str, 
     print_message(f"{path} is valid until {format_timestamp(now_ms + days * DAY_MS)[:10]}{doubt}.")
 
 
-async def _check_license_signer(connection: CommandConnection, cluster_id: str, signer: str) -> str:
+async def _verify_license_signer_or_exit(connection: CommandConnection, cluster_id: str, signer: str) -> str:
     """End the command if the cluster would not accept a license that is signed by the key ``signer``.
 
     Return an empty string if the cluster accepts that key. If the cluster could not be asked, return a caveat to append

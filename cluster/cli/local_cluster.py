@@ -12,9 +12,9 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.local.supervisor import ServiceFailed
-from cluster.agents.local.temporary_nodes import serve_commands
+from cluster.agents.local.temporary_nodes import run_nodes_while_commands_need_them
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.cli.init import Plan, create, parse_window_settings, renew_license
 from cluster.config import packaged_chart
@@ -35,10 +35,10 @@ class LocalServer:
     machine.
     """
 
-    def ports(self, base_port: int, nodes: int) -> list[int]:
-        return [port for pair in Plan(nodes, base_port=base_port).addresses().values() for _, port in pair]
+    def list_cluster_ports(self, base_port: int, nodes: int) -> list[int]:
+        return [port for pair in Plan(nodes, base_port=base_port).compute_node_addresses().values() for _, port in pair]
 
-    def create(self, folder: Path, base_port: int, nodes: int) -> Path:
+    def create_cluster_files(self, folder: Path, base_port: int, nodes: int) -> Path:
         plan = Plan(nodes, base_port=base_port, settings=parse_window_settings("always_open"), people=PEOPLE)
         create(folder, plan, SystemClock(), SystemEntropy())
         return folder / "keys" / "person.pem"
@@ -46,7 +46,7 @@ class LocalServer:
     def renew_license(self, folder: Path, cluster_id: str) -> None:
         renew_license(folder, cluster_id, SystemClock())
 
-    def chart(self) -> tuple[str, str]:
+    def get_newest_chart_hash_and_version(self) -> tuple[str, str]:
         chart = packaged_chart()
         return chart.hash, chart.version
 
@@ -69,9 +69,11 @@ def main(top: str, folder: str, lock: str) -> None:
 
     Print any error to standard error, where the command that started this process reads it.
     """
-    home = Home(Path(top), Path(folder))
+    home = RepositoryHome(Path(top), Path(folder))
     try:
-        asyncio.run(run_until_stop_signal(serve_commands(home, int(lock), LocalServer(), SystemClock())))
+        asyncio.run(
+            run_until_stop_signal(run_nodes_while_commands_need_them(home, int(lock), LocalServer(), SystemClock()))
+        )
     except (ServiceFailed, OSError, ValueError) as error:
         sys.exit(str(error))
 

@@ -13,7 +13,7 @@ import msgspec
 
 from cluster.agents.policy.reports import log_entries
 from cluster.cli.completion import complete_task_id
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import exit_on_storage_error
 from cluster.cli.formatting import shorten_hash, shorten_principal
 from cluster.cli.messages import exit_with_error, print_message
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 @click.option(
     "--archive", type=EXISTING_FOLDER, help="The folder of the archive. Begin with the records that are there."
 )
-@connection_options
+@add_connection_options
 def log(
     connection: CommandConnection, project: str, start: int, follow: bool, task: str | None, archive: Path | None
 ) -> None:
@@ -92,7 +92,7 @@ class _LogPrinter:
         async for record in client.wal(project, start=self._next, skip_removed=True):
             if self._archive is not None and record["seq"] > self._next:
                 for each in _read_archived_records(
-                    self._archive, await _list_archiving_clusters(client), self._next, record
+                    self._archive, await _list_clusters_that_wrote_archive(client), self._next, record
                 ):
                     await self._print_record_if_selected(each)
             await self._print_record_if_selected(record)
@@ -103,7 +103,7 @@ class _LogPrinter:
             hint = f"{self._archive} lacks them." if self._archive else "If they were archived, --archive shows them."
             print_message(f"Records {self._next} to {record['seq'] - 1} were removed from the cluster. {hint}")
         self._next = record["seq"] + 1
-        if self._task and log_entries.lacks_task_id(record) and not self._has_warned:
+        if self._task and log_entries.omits_affected_task_ids(record) and not self._has_warned:
             self._has_warned = True
             print_message("Some steps from before statechart 5 do not name their task, and are left out.")
         if self._task is None or self._task in log_entries.list_record_tasks(record):
@@ -140,9 +140,10 @@ def _format_timestamp(stamp_us: int) -> str:
     return (datetime.fromtimestamp(0, UTC) + timedelta(microseconds=stamp_us)).isoformat(timespec="microseconds")
 
 
-async def _list_archiving_clusters(client: Client) -> list[ArchivingCluster]:
-    """List the clusters that may have written to this cluster's archive, oldest first: the earlier clusters from
-    which it was restored, and then the cluster itself.
+async def _list_clusters_that_wrote_archive(client: Client) -> list[ArchivingCluster]:
+    """List the clusters that may have written to this cluster's archive, oldest first.
+
+    The list has the earlier clusters from which this cluster was restored, and then the cluster itself.
     """
     from cluster.storage.archive import ArchivingCluster
     from swoosh.restore import RESTORED_RECORD_NAME
@@ -159,10 +160,10 @@ async def _list_archiving_clusters(client: Client) -> list[ArchivingCluster]:
 def _read_archived_records(
     folder: Path, writers: list[ArchivingCluster], start: int, kept: dict[str, Any]
 ) -> Iterator[dict[str, Any]]:
-    """Yield the records in the archive ``folder`` from the sequence number ``start`` up to, but not including,
-    ``kept``, which is the next record that the cluster still has.
+    """Yield the records in the archive ``folder``, beginning at the sequence number ``start``.
 
-    Yield a record only after the following record has confirmed its hash. End the command if a hash does not match.
+    Stop before ``kept``, which is the next record that the cluster still has. Yield a record only after the following
+    record has confirmed its hash. End the command if a hash does not match.
     """
     from cluster.storage import archive  # with it comes the store, which takes long to load
     from swoosh import wal

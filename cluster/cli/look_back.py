@@ -11,7 +11,7 @@ from typing import Any
 
 import click
 
-from cluster.cli.connection import CommandConnection, connection_options, parse_endpoint, token_option
+from cluster.cli.connection import CommandConnection, add_connection_options, parse_endpoint, token_option
 from cluster.cli.errors import run_async_command
 from cluster.cli.formatting import format_table_cell
 from cluster.cli.messages import exit_if_nothing_to_check, print_message
@@ -24,8 +24,8 @@ from cluster.integrity.first_difference import (
     ProjectHead,
     RecordDifference,
     RecordFields,
-    StateCopy,
-    StoredStateCopy,
+    StateCopyReader,
+    StoredStateReader,
     compare_state_copies,
 )
 from cluster.storage.store import Store
@@ -41,7 +41,7 @@ LOG_POSITION_HELP = "A log index, or a time such as 2026-10-19T01:23:45Z."
 @project_option
 @click.option("--from", "since", required=True, help=f"Show the changes after this point. {LOG_POSITION_HELP}")
 @click.option("--to", help="Show the changes up to this point. Default: the newest entry.")
-@connection_options
+@add_connection_options
 def diff(connection: CommandConnection, project: str, since: str, to: str | None) -> None:
     """Show what changed in a project between two points in the log, and who did it.
 
@@ -69,8 +69,10 @@ async def _fetch_changes(client: Client, project: str, since: str, to: str | Non
 
 
 def _iter_changed_fields(steps: Iterable[dict[str, Any]]) -> Iterator[tuple[Any, ...]]:
-    """Yield a table row for each state field whose value after the last of ``steps`` differs from its value before
-    the first. The row has both values, and the last transition that changed the field.
+    """Yield a table row for each state field that ``steps`` have changed overall.
+
+    The row has the value before the first step, the value after the last step, and the last transition that changed the
+    field.
     """
     before, last = dict[str, Any](), dict[str, tuple[Any, dict[str, Any]]]()
     for step in steps:
@@ -119,35 +121,35 @@ async def _open_and_compare_copies(one: str, other: str, token: str | None) -> C
         )
 
 
-async def _open_state_copy(stack: AsyncExitStack, place: str, token: str | None) -> StateCopy:
+async def _open_state_copy(stack: AsyncExitStack, place: str, token: str | None) -> StateCopyReader:
     exists = Path(place).exists()
     if "://" in place or (":" in place and not exists):
-        return _RunningNodeCopy(await stack.enter_async_context(Client(parse_endpoint(place), token=token)))
+        return _RunningNodeStateReader(await stack.enter_async_context(Client(parse_endpoint(place), token=token)))
     if not exists:
         raise click.BadParameter(f"{place} is no URL, and there is no such file or directory")
-    return StoredStateCopy(Store(open_store_at(stack, Path(place))))
+    return StoredStateReader(Store(open_store_at(stack, Path(place))))
 
 
-class _RunningNodeCopy:
+class _RunningNodeStateReader:
     """Reads a running node's own copy of the state, even if no other node agrees with it."""
 
     def __init__(self, client: Client) -> None:
         self._client = client
 
-    async def read_heads(self) -> tuple[int, dict[str, ProjectHead]]:
+    async def read_project_heads(self) -> tuple[int, dict[str, ProjectHead]]:
         index: int = (await self._client.get("/projects", limit="1", **LOCAL_READ_QUERY))["index"]
         rows = [row async for row in iter_project_rows(self._client, **LOCAL_READ_QUERY)]
         return index, {
             row["project"]: ProjectHead(row["seq"], row.get("record_hash", ""), row["state_hash"]) for row in rows
         }
 
-    async def first_seq(self, project: str) -> int:
+    async def read_first_seq(self, project: str) -> int:
         empty = await self._client.get(
             "/wal", **{"project": project, "from": str(limits.INTEGER_MAX)}, **LOCAL_READ_QUERY
         )
         return int(empty.get("first_seq", 1))  # earlier releases remove nothing
 
-    async def record(self, project: str, seq: int) -> RecordFields | None:
+    async def read_record_fields(self, project: str, seq: int) -> RecordFields | None:
         query = {"project": project, "from": str(seq), "limit": "1"}
         records: list[RecordFields] = (await self._client.get("/wal", **query, **LOCAL_READ_QUERY))["records"]
         return records[0] if records else None

@@ -14,7 +14,7 @@ import click
 
 from cluster.cli.agent import label_option
 from cluster.cli.errors import run_async_command
-from cluster.cli.forge_options import connect_to_known_forge
+from cluster.cli.forge_options import set_up_saved_forge_token
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import run_until_stop_signal
@@ -68,10 +68,10 @@ def mcp(ctx: click.Context, name: str, labels: tuple[str, ...], listen: str | No
 
 async def _connect_to_repository_forge() -> None:
     from cluster.agents.git.command import GitError
-    from cluster.agents.home import find_home
+    from cluster.agents.home import find_repository_home
 
     with suppress(GitError):  # outside a repository, the tools say what is wrong
-        await connect_to_known_forge(await find_home(Path.cwd()))
+        await set_up_saved_forge_token(await find_repository_home(Path.cwd()))
 
 
 async def _run_stdio_server(name: str, labels: tuple[str, ...]) -> None:
@@ -110,7 +110,7 @@ def install(agents: tuple[str, ...], yes: bool) -> None:
     cursor or vscode. Default: those that are on this machine.
     """
     from cluster.agents.git.command import GitError
-    from cluster.agents.home import find_home
+    from cluster.agents.home import find_repository_home
     from cluster.agents.mcp.install import MCP_CLIENTS_BY_NAME, plan_mcp_install_changes
 
     if unknown := [name for name in agents if name not in MCP_CLIENTS_BY_NAME]:
@@ -122,17 +122,17 @@ def install(agents: tuple[str, ...], yes: bool) -> None:
         )
     program = "swoosh" if shutil.which("swoosh") else str(Path(sys.argv[0]).absolute())
     try:
-        top = run_async_command(find_home(Path.cwd())).top
+        top = run_async_command(find_repository_home(Path.cwd())).top
         found = {change.path: change for name in names for change in plan_mcp_install_changes(top, name, program)}
         for change in found.values():
-            _offer_file_change(change, yes=yes)
+            _confirm_and_write_config_change(change, yes=yes)
     except (GitError, OSError, ValueError) as error:
         exit_with_error(str(error))
     if not found:
         print_message(f"nothing is missing for {', '.join(names)}")
 
 
-def _offer_file_change(change: InstallFileChange, *, yes: bool) -> None:
+def _confirm_and_write_config_change(change: InstallFileChange, *, yes: bool) -> None:
     """Show the text that `swoosh mcp install` would add to a coding agent's configuration file, and write the file
     if the user agrees or ``yes`` is set.
     """

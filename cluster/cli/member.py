@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import click
 
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
-from cluster.cli.inspect import survey_cluster
+from cluster.cli.inspect import fetch_health_of_members
 from cluster.cli.member_change import change
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import add_unsupported_command, yes_option
-from cluster.cli.propose import StepToSign, signing_command
+from cluster.cli.propose import ProposalToSign, register_proposal_command
 from cluster.cli.queries import fetch_state_or_exit
 from swoosh.proposal import CLUSTER
 
@@ -32,7 +32,7 @@ for _action in ("add", "remove"):
 
 
 @member.command(name="list", epilog="Example: swoosh member list")
-@connection_options
+@add_connection_options
 def list_members(connection: CommandConnection) -> None:
     """List the members, and new stores that await approval.
 
@@ -42,7 +42,7 @@ def list_members(connection: CommandConnection) -> None:
     nodes = connection.run_with_client(lambda client: fetch_state_or_exit(client, CLUSTER, "Members")).projection[
         "Members"
     ]["Nodes"]
-    waiting = run_async_command(_find_waiting_stores(connection))
+    waiting = run_async_command(_find_stores_awaiting_approval(connection))
     document = {name: {**each, "Waiting": sorted(waiting.get(name, ()))} for name, each in nodes.items()}
     rows = [
         (name, each["Incarnation"] or None, each["Rejoined"], ", ".join(sorted(waiting.get(name, ()))) or None)
@@ -51,16 +51,16 @@ def list_members(connection: CommandConnection) -> None:
     connection.show(document, ("NODE", "INCARNATION", "REPLACED", "WAITING"), rows)
 
 
-@signing_command(member, "An admin's key", epilog="Example: swoosh member replace node-2 --key admin.pem")
+@register_proposal_command(member, "An admin's key", epilog="Example: swoosh member replace node-2 --key admin.pem")
 @click.argument("node")
 @yes_option
-def replace(connection: CommandConnection, node: str, yes: bool) -> StepToSign:
+def replace(connection: CommandConnection, node: str, yes: bool) -> ProposalToSign:
     """Accept NODE back into the cluster with a new store.
 
     Run this after a node has lost its data, and you have started it with `swoosh serve --rejoin`. The node can then
     vote again.
     """
-    found = run_async_command(_find_waiting_stores(connection)).get(node, set())
+    found = run_async_command(_find_stores_awaiting_approval(connection)).get(node, set())
     if not found:
         exit_with_error(
             f"no node that answered sees a new store of {node} waiting for approval. Start it with "
@@ -76,15 +76,16 @@ def replace(connection: CommandConnection, node: str, yes: bool) -> StepToSign:
     if not yes:
         print_message(f"The old store of {node} must never run again, on any machine.")
         click.confirm(f"Accept store {incarnation} in its place?", abort=True, err=True)
-    return StepToSign("MEMBER_REJOINED", {"node": node, "incarnation": incarnation})
+    return ProposalToSign("MEMBER_REJOINED", {"node": node, "incarnation": incarnation})
 
 
-async def _find_waiting_stores(connection: CommandConnection) -> dict[str, set[str]]:
-    """Map each node to the ids (incarnations) of its new stores that wait for an admin to accept them into the
-    cluster, according to the nodes that respond.
+async def _find_stores_awaiting_approval(connection: CommandConnection) -> dict[str, set[str]]:
+    """Map each node to the ids of its new stores that an admin has not accepted yet.
+
+    A store's id is also called its incarnation. Only the nodes that respond are consulted.
     """
     found: dict[str, set[str]] = {}
-    for answered in (await survey_cluster(connection)).reports.values():
+    for answered in (await fetch_health_of_members(connection)).reports.values():
         for peer in answered["consensus"]["peers"]:
             if peer["rejoining"]:
                 found.setdefault(peer["id"], set()).add(peer["incarnation"])

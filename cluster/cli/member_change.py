@@ -20,14 +20,14 @@ import click
 import msgspec
 
 from cluster import config
-from cluster.cli.caller_access import find_access_problems
+from cluster.cli.caller_access import find_caller_access_problems
 from cluster.cli.cluster_directory import ClusterDirectory, derive_http_address, derive_peer_address
-from cluster.cli.connection import CommandConnection, connection_options, is_option_given
+from cluster.cli.connection import CommandConnection, add_connection_options, is_option_or_cluster_given
 from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE, exit_on_storage_error
 from cluster.cli.init import MAX_PORT
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FOLDER, yes_option
-from cluster.cli.project_options import key_option
+from cluster.cli.project_options import create_key_option
 from cluster.cli.queries import fetch_active_chart, fetch_state_or_exit
 from cluster.config import Address, Misconfigured, format_address
 from cluster.network.ports import is_port_in_use
@@ -72,9 +72,9 @@ that node, or to None.
     metavar="NAME",
     help="Go on although a new node differs from the members in NAME, as the command has reported. Repeatable.",
 )
-@key_option("An admin's key, if not that of --cluster or DIRECTORY/keys/admin.pem", required=False, known=False)
+@create_key_option("An admin's key, if not that of --cluster or DIRECTORY/keys/admin.pem", required=False, known=False)
 @yes_option
-@connection_options
+@add_connection_options
 def change(
     connection: CommandConnection,
     directory: Path,
@@ -101,19 +101,21 @@ def change(
     try:
         with exit_on_storage_error():
             files = ClusterDirectory(directory)
-            urls = [*files.urls.values(), *files.iter_new_node_urls(wanted)]
-            endpoints = tuple(dict.fromkeys([*(connection.endpoints if is_option_given("endpoints") else ()), *urls]))
-            admin = key if key and is_option_given("key") else _load_admin_key(directory)
+            urls = [*files.urls.values(), *files.iter_unlisted_new_node_urls(wanted)]
+            endpoints = tuple(
+                dict.fromkeys([*(connection.endpoints if is_option_or_cluster_given("endpoints") else ()), *urls])
+            )
+            admin = key if key and is_option_or_cluster_given("key") else _load_admin_key(directory)
             token = connection.token or create_read_token(admin, files.cluster_id)
-            guide = MemberChangeGuide(files, wanted, wait, frozenset(allowed), (*connection.endpoints, *urls))
+            guide = MemberChangeCommand(files, wanted, wait, frozenset(allowed), (*connection.endpoints, *urls))
             connection = replace(connection, endpoints=endpoints, token=token, own_nodes=None)
-            before = connection.run_with_client(guide.check_and_fetch_members)
+            before = connection.run_with_client(guide.verify_cluster_and_fetch_members)
             added = [files.build_node_url(http) for http in wanted.values() if http]
             connection = replace(connection, endpoints=tuple(dict.fromkeys([*endpoints, *added])))
             removing = sorted(before.nodes.keys() - wanted.keys())
             if removing and not (cancel or yes or before.change) and sys.stdin.isatty():
                 click.confirm(f"Remove {', '.join(removing)} from the cluster for good?", abort=True, err=True)
-            after = connection.run_with_client(guide.cancel if cancel else guide.complete_change, admin)
+            after = connection.run_with_client(guide.cancel_change if cancel else guide.complete_change, admin)
     except (Misconfigured, SecretError, ValueError) as error:
         exit_with_error(str(error))
     rows = [(name, files.urls.get(name)) for name in sorted(after.nodes)]
@@ -135,7 +137,7 @@ def _parse_member_arguments(members: tuple[str, ...]) -> RequestedMembers:
             raise click.BadParameter(f"{text!r}: expected NAME or NAME=HOST:PORT, with a name of a-z, 0-9 and hyphens")
         if name in wanted:
             raise click.BadParameter(f"{name} is named twice")
-        http = wanted[name] = config.parse_address(address) if config.is_address(address) else None
+        http = wanted[name] = config.parse_address(address) if config.is_host_and_port(address) else None
         if has_address and not (http and http[1] > 0 and derive_peer_address(http)[1] <= MAX_PORT):
             raise click.BadParameter(f"{text!r}: expected NAME=HOST:PORT, where PORT and PORT + 100 are valid ports")
     if len(wanted) not in CLUSTER_SIZES:
@@ -156,7 +158,7 @@ async def _propose_or_exit(client: Client, transition: str, inputs: dict[str, An
 
 
 @dataclass(frozen=True, slots=True)
-class MemberChangeGuide:
+class MemberChangeCommand:
     """Carries out one run of ``swoosh member change``.
 
     ``wait`` is the time in seconds to wait for the new members. ``allowed`` has the names from --allow-difference.
@@ -172,7 +174,7 @@ class MemberChangeGuide:
     endpoints: tuple[str, ...]
     reported_secrets: set[str] = field(default_factory=set)
 
-    async def check_and_fetch_members(self, client: Client) -> MembersRegion:
+    async def verify_cluster_and_fetch_members(self, client: Client) -> MembersRegion:
         """Return the cluster's current members.
 
         End the command if the responding cluster is not the one in the cluster directory, or if its statechart is too
@@ -196,7 +198,7 @@ class MemberChangeGuide:
             )
         return members
 
-    async def cancel(self, client: Client) -> MembersRegion:
+    async def cancel_change(self, client: Client) -> MembersRegion:
         """Cancel the change of members that is in progress, and return the cluster's members.
 
         End the command if the change is already sealed.
@@ -226,7 +228,7 @@ class MemberChangeGuide:
             members = await self._wait_for_change_to_end(client, members.change)
         if members.nodes.keys() != self.wanted.keys():
             exit_with_error(f"somebody has cancelled the change; the members are {', '.join(sorted(members.nodes))}")
-        self._conclude_change(members)
+        self._print_completed_change(members)
         return members
 
     def _validate_requested_members(self, members: MembersRegion) -> None:
@@ -260,7 +262,7 @@ class MemberChangeGuide:
             name: {
                 "host": addresses[name][0],
                 "port": addresses[name][1],
-                "principal": keys[name].principal if name in keys else files.read_node_principal(name, http),
+                "principal": keys[name].principal if name in keys else files.read_new_node_public_key(name, http),
             }
             for name, http in new.items()
         }
@@ -272,7 +274,7 @@ class MemberChangeGuide:
                 print_message(f"Made {files.path / name}, with the settings and shared secrets of {like}.")
             else:
                 files.write_members_section(name, addresses)
-        if new and (missing := files.list_external_secrets(like)):
+        if new and (missing := files.list_config_keys_of_missing_secrets(like)):
             print_message(
                 f"These secrets are not in {files.path / like}; seal them for each new node: {', '.join(missing)}"
             )
@@ -385,7 +387,9 @@ class MemberChangeGuide:
                 node: self.files.build_node_url(derive_http_address((each.host, each.port)))
                 for node, each in pending.adding.items()
             }
-            problems = await find_access_problems(self.files.cluster_id, present, new, self.endpoints, has_tls=has_tls)
+            problems = await find_caller_access_problems(
+                self.files.cluster_id, present, new, self.endpoints, has_tls=has_tls
+            )
             found += [(ACCESS, f"Callers on this machine cannot use {node}: {why}") for node, why in problems.items()]
         for _, message in found:
             print_message(message)
@@ -396,7 +400,7 @@ class MemberChangeGuide:
                 f"If it is intended, add {options}. To go back, run `{self._cancel_command}`"
             )
 
-    def _conclude_change(self, members: MembersRegion) -> None:
+    def _print_completed_change(self, members: MembersRegion) -> None:
         print_message(f"The members are {', '.join(sorted(members.nodes))}.")
         if not members.seals:
             return
@@ -404,7 +408,7 @@ class MemberChangeGuide:
             print_message(f"Removed, with their keys revoked: {', '.join(sorted(removed))}.")
             print_message("Take them out of your load balancer, stop them, and delete their directories.")
             self._print_secrets_to_rotate([*removed, self._choose_template_member(members)])
-        self.files.record_members(members)
+        self.files.write_members_to_all_files(members)
         print_message(
             f"[members] is up to date in each swoosh.toml in {self.files.path}. Copy that table to nodes on other "
             "machines, which need it if they ever lose their store. No restart is needed."
@@ -416,7 +420,10 @@ class MemberChangeGuide:
         List the secrets in those nodes' configurations, and the secrets that the running members have reported.
         """
         configured = {
-            key for node in nodes if self.files.has_node_directory(node) for key in self.files.list_shared_secrets(node)
+            key
+            for node in nodes
+            if self.files.has_node_directory(node)
+            for key in self.files.list_shared_secret_config_keys(node)
         }
         if secrets := sorted(configured | self.reported_secrets):
             print_message(f"They knew these shared secrets, which you should change: {', '.join(secrets)}.")
@@ -435,7 +442,7 @@ class MemberChangeGuide:
 
         Prefer a member that stays in the cluster after the change.
         """
-        return self.files.find_first_local_member(
+        return self.files.find_first_member_with_directory(
             sorted(members.nodes, key=lambda name: (name not in self.wanted, name))
         )
 

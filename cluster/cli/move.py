@@ -9,11 +9,11 @@ from shlex import quote
 
 import click
 
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local import moving
-from cluster.agents.local.files import former_nodes_folder
-from cluster.agents.local.pinned_key import CERTIFICATE, KEY, PinnedKey
+from cluster.agents.local.files import get_former_nodes_folder
+from cluster.agents.local.pinned_key import CERTIFICATE, KEY, PinnedTlsKey
 from cluster.cli.errors import exit_on_storage_error, run_async_command
 from cluster.cli.init import Plan, create, parse_node_addresses
 from cluster.cli.keys import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
@@ -47,7 +47,7 @@ def move(directory: Path, at: tuple[str, ...]) -> None:
         plan, source = Plan(len(places), at=places, private=True), partial(restore.load_from_most_advanced_store, nodes)
         made = create(directory, plan, SystemClock(), SystemEntropy(), source)
         endpoints = tuple(node["http"] for node in made["nodes"])
-        if (key := PinnedKey(home)).key_file.exists():
+        if (key := PinnedTlsKey(home)).key_file.exists():
             certificate = key.create_certificate([host for host, _ in places], SystemClock())
             for node in made["nodes"]:
                 _install_pinned_tls_key(directory / node["config"], certificate, key.load_or_create_pem())
@@ -56,7 +56,7 @@ def move(directory: Path, at: tuple[str, ...]) -> None:
 
     try:
         with exit_on_storage_error():
-            home = run_async_command(find_home(Path()))
+            home = run_async_command(find_repository_home(Path()))
             endpoints = moving.move_to_new_cluster(home, directory, make_cluster).endpoints
     except (RepositoryError, ValueError) as error:
         exit_with_error(str(error))
@@ -68,11 +68,11 @@ def move(directory: Path, at: tuple[str, ...]) -> None:
         )
     print_message("Then run `swoosh up` here as before. Everybody who has joined runs this once:")
     print_message(f"  swoosh up --join {quote(','.join(endpoints))} --key .git/swoosh/key.pem")
-    print_message(f"The old nodes are kept in {former_nodes_folder(home)}.")
+    print_message(f"The old nodes are kept in {get_former_nodes_folder(home)}.")
 
 
 def _install_pinned_tls_key(config: Path, certificate: bytes, key: bytes) -> None:
-    """Install the TLS ``key`` and ``certificate`` in the new node whose configuration file is ``config``.
+    """Install the TLS ``key`` and ``certificate`` in a new node. ``config`` is that node's configuration file.
 
     The machines that have joined the project have pinned this key, so they will trust the new node.
     """

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 
-from cluster.cli.inspect import ClusterSurvey, survey_endpoints
+from cluster.cli.inspect import ClusterHealthSurvey, fetch_health_of_endpoints
 from swoosh.proposal import DEFAULT_PROJECT
 
 SURVEY_INTERVAL_SECONDS = 0.2
@@ -16,20 +16,20 @@ SURVEY_INTERVAL_SECONDS = 0.2
 SURVEY_TIMEOUT_SECONDS = 2.0
 
 
-async def survey_nodes_of_cluster(
+async def fetch_health_of_cluster_nodes(
     cluster_id: str, endpoints: Sequence[str], within: float = SURVEY_TIMEOUT_SECONDS, project: str = DEFAULT_PROJECT
-) -> ClusterSurvey:
+) -> ClusterHealthSurvey:
     """Request the health reports of the nodes at ``endpoints``, and keep only the reports from the cluster
     ``cluster_id``.
 
     A node of another cluster may have taken the port of a node that is down.
     """
-    found = await survey_endpoints(endpoints, within, project)
+    found = await fetch_health_of_endpoints(endpoints, within, project)
     ours = {node: report for node, report in found.reports.items() if report["cluster_id"] == cluster_id}
     return replace(found, reports=ours)
 
 
-def find_common_leader(found: ClusterSurvey, nodes: Collection[str]) -> str | None:
+def find_common_leader(found: ClusterHealthSurvey, nodes: Collection[str]) -> str | None:
     """Return the leader's name if all of ``nodes`` serve requests and follow the same leader, which is itself among
     ``nodes``. Otherwise return None.
     """

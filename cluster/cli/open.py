@@ -18,7 +18,12 @@ import click
 from click.core import ParameterSource
 
 from cluster.agents.local import dev_record
-from cluster.agents.local.browser import REDIRECT_FILE_NAME, is_remote_shell, open_private_url, open_public_url
+from cluster.agents.local.browser import (
+    REDIRECT_FILE_NAME,
+    is_remote_shell,
+    open_public_url_in_browser,
+    open_secret_url_in_browser,
+)
 from cluster.agents.page.address import (
     PAGE_HOST,
     PAGE_PORT_RANGE,
@@ -26,12 +31,12 @@ from cluster.agents.page.address import (
     load_or_create_token,
     read_stored_port,
 )
-from cluster.cli.board import find_current_home, require_user_repository
+from cluster.cli.board import find_current_repository, require_user_repository
 from cluster.cli.completion import complete_task_id
-from cluster.cli.connection import CommandConnection, endpoint_option, token_option
+from cluster.cli.connection import CommandConnection, add_endpoint_options, token_option
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error, print_message
-from cluster.cli.project_options import key_option
+from cluster.cli.project_options import create_key_option
 from cluster.cli.queries import fetch_state_or_exit
 from cluster.network.ports import is_closed_local_port, is_port_in_use
 from cluster.runtime.process import catch_stop_signals
@@ -54,8 +59,8 @@ class _PageLink(NamedTuple):
 @click.argument("task", required=False, shell_complete=complete_task_id)
 @click.option("--print", "only_print", is_flag=True, help="Print the address with its token, and start no browser.")
 @click.option("--project", help="Open the page at this project, where an operator can judge its council's tasks.")
-@key_option("With --project, an operator's key", required=False)
-@endpoint_option
+@create_key_option("With --project, an operator's key", required=False)
+@add_endpoint_options
 @token_option
 def open(
     task: str | None,
@@ -75,17 +80,21 @@ def open(
     source = click.get_current_context().get_parameter_source
     is_named = ParameterSource.COMMANDLINE in (source("endpoints"), source("cluster"))
     has_own_page = (
-        not is_named and (home := find_current_home()) is not None and (home.cluster_file.exists() or home.is_up)
+        not is_named
+        and (home := find_current_repository()) is not None
+        and (home.cluster_file.exists() or home.is_swoosh_up_running)
     )
     try:
         if has_own_page:
-            _open_or_print_page(_find_repository_page(project, task), only_print=only_print)
+            _open_or_print_page(_find_repository_page_link(project, task), only_print=only_print)
         elif project or is_named:
             connection = CommandConnection(endpoints, "table", CLUSTER_TIMEOUT_SECONDS, token)
             key = key or exit_with_error("the page signs verdicts with an operator's key; name it with --key")
             run_async_command(_serve_operator_page(connection, key, project, task, only_print=only_print))
         else:
-            _open_or_print_page(_find_dev_page(task) or _find_repository_page(None, task), only_print=only_print)
+            _open_or_print_page(
+                _find_dev_cluster_page_link(task) or _find_repository_page_link(None, task), only_print=only_print
+            )
     except (OSError, ValueError) as error:
         exit_with_error(str(error))
 
@@ -118,25 +127,26 @@ async def _serve_operator_page(
         async with serve_operator_page(client, connection.endpoints, connection.token, PAGE_PORT_RANGE, route) as url:
             with tempfile.TemporaryDirectory(prefix="swoosh-page-") as folder:
                 _open_or_print_page(
-                    _PageLink(url, partial(open_private_url, Path(folder, REDIRECT_FILE_NAME))), only_print=only_print
+                    _PageLink(url, partial(open_secret_url_in_browser, Path(folder, REDIRECT_FILE_NAME))),
+                    only_print=only_print,
                 )
                 print_message("The page works until you press Ctrl-C.")
                 await stopped
 
 
-def _find_dev_page(task: str | None) -> _PageLink | None:
+def _find_dev_cluster_page_link(task: str | None) -> _PageLink | None:
     """Return the link to the web page of a running node of `swoosh dev`, or None if `swoosh dev` is not running."""
     dev = dev_record.find_running_dev_cluster()
     if dev is None:
         return None
     endpoint = min(dev.endpoints, key=is_closed_local_port)
     route = f"#{_build_page_route(DEFAULT_PROJECT, task)}" if task else ""
-    return _PageLink(f"{endpoint}/{route}", open_public_url)
+    return _PageLink(f"{endpoint}/{route}", open_public_url_in_browser)
 
 
-def _find_repository_page(project: str | None, task: str | None) -> _PageLink:
+def _find_repository_page_link(project: str | None, task: str | None) -> _PageLink:
     home = require_user_repository("open")
-    if not home.is_up:
+    if not home.is_swoosh_up_running:
         exit_with_error(
             f"`swoosh up` is not running for {home.top}, and it serves the page; start it, or `swoosh up --detach`"
         )
@@ -145,10 +155,10 @@ def _find_repository_page(project: str | None, task: str | None) -> _PageLink:
         exit_with_error(
             "`swoosh up` serves no page yet. Wait until it is ready; if it is of an older version, start it again"
         )
-    route = _build_page_route(project or home.membership().project, task) if project or task else None
+    route = _build_page_route(project or home.read_membership().project, task) if project or task else None
     return _PageLink(
         build_page_url(port, load_or_create_token(home), route),
-        partial(open_private_url, home.folder / REDIRECT_FILE_NAME),
+        partial(open_secret_url_in_browser, home.folder / REDIRECT_FILE_NAME),
     )
 
 

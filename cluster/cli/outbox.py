@@ -11,13 +11,13 @@ from typing import Any
 
 import click
 
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
 from cluster.cli.leader import find_leader
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import yes_option
 from cluster.cli.output import print_json, print_table
-from cluster.cli.project_options import key_option
+from cluster.cli.project_options import create_key_option
 from swoosh.client import Key
 
 OUTBOX_COLUMNS = ("OUTBOX", "SINK", "BACKLOG", "OLDEST", "DELIVERED", "FAILED", "REFUSED", "BLOCKED")
@@ -30,7 +30,7 @@ def outbox() -> None:
 
 
 @outbox.command(epilog="Example: swoosh outbox show")
-@connection_options
+@add_connection_options
 def show(connection: CommandConnection) -> None:
     """Show the records that wait to be delivered.
 
@@ -53,14 +53,14 @@ def show(connection: CommandConnection) -> None:
 
 @outbox.command(epilog="Example: swoosh outbox retry bubble --key admin.pem")
 @click.argument("name", type=click.Choice(["bubble", "slurp"]))
-@key_option("An admin's key")
-@connection_options
+@create_key_option("An admin's key")
+@add_connection_options
 def retry(connection: CommandConnection, name: str, key: Key) -> None:
     """Retry all waiting deliveries of an outbox now.
 
     Use it after the receiving system has been repaired.
     """
-    run_async_command(_send_order_to_leader(connection, key, "outbox-retry", name))
+    run_async_command(_send_admin_order_to_leader(connection, key, "outbox-retry", name))
     print_message(f"{name}: retrying everything that waits")
 
 
@@ -69,8 +69,8 @@ def retry(connection: CommandConnection, name: str, key: Key) -> None:
 @click.argument("project")
 @click.argument("seq", type=click.IntRange(min=1))
 @yes_option
-@key_option("An admin's key")
-@connection_options
+@create_key_option("An admin's key")
+@add_connection_options
 def pass_over(connection: CommandConnection, name: str, project: str, seq: int, yes: bool, key: Key) -> None:
     """Skip a record that the receiving system refuses.
 
@@ -78,7 +78,7 @@ def pass_over(connection: CommandConnection, name: str, project: str, seq: int, 
     """
     if not yes:
         click.confirm(f"{name} will never have record {seq} of {project}. Go on?", abort=True, err=True)
-    run_async_command(_send_order_to_leader(connection, key, "outbox-pass-over", f"{name}/{project}/{seq}"))
+    run_async_command(_send_admin_order_to_leader(connection, key, "outbox-pass-over", f"{name}/{project}/{seq}"))
     print_message(f"{name}: record {seq} of {project} is passed over")
 
 
@@ -91,7 +91,7 @@ async def _fetch_outboxes(connection: CommandConnection) -> dict[str, Any]:
     return found
 
 
-async def _send_order_to_leader(connection: CommandConnection, key: Key, order: str, target: str) -> None:
+async def _send_admin_order_to_leader(connection: CommandConnection, key: Key, order: str, target: str) -> None:
     leader, endpoint = await find_leader(connection)
     async with connection.create_client(key) as client:
         await client.order(order, leader, endpoint, to=target)

@@ -9,10 +9,10 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 
-from cluster.agents.connecting import OwnNodesTransport, read_temporary_endpoints
-from cluster.agents.home import Home
-from cluster.agents.local.files import commands_lock_path
-from cluster.agents.names import has_shared_lock, is_locked, try_lock, wait_for_lock
+from cluster.agents.connecting import OwnNodesTransport, read_temporary_node_endpoints
+from cluster.agents.home import RepositoryHome
+from cluster.agents.local.files import get_commands_lock_path
+from cluster.agents.names import has_shared_lock, is_file_locked_exclusively, try_lock_file, wait_for_file_lock
 from cluster.runtime.children import PACKAGE_ROOT, BlockingProcess, ChildProcess, StdioTarget, build_python_command
 from cluster.runtime.clock import sleep_blocking
 from swoosh.client import ClientError
@@ -21,14 +21,14 @@ from swoosh.client.local_reads import LoopbackTransport
 LOCK_POLL_SECONDS = 0.05
 
 
-class NodesOnDemand:
+class OnDemandRepositoryNodes:
     """Starts the repository's own nodes temporarily when a command needs them and `swoosh up` is stopped.
 
     ``endpoints`` are the nodes' usual addresses, which the command uses. The command must call ``close`` when it is
     done.
     """
 
-    def __init__(self, home: Home, endpoints: Sequence[str]) -> None:
+    def __init__(self, home: RepositoryHome, endpoints: Sequence[str]) -> None:
         self.home, self.endpoints = home, endpoints
         self._lock: int | None = None
         self._process: BlockingProcess | None = None
@@ -47,15 +47,15 @@ class NodesOnDemand:
         Raises:
             ClientError: The nodes have failed.
         """
-        if self.home.is_up:
+        if self.home.is_swoosh_up_running:
             return ()
         if self._lock is None:
-            self._lock = wait_for_lock(commands_lock_path(self.home), shared=True)
+            self._lock = wait_for_file_lock(get_commands_lock_path(self.home), shared=True)
         if self._process and self._process.poll() is not None:
             ended, self._process = self._process, None
             if (why := ended.communicate()[1].decode(errors="replace").strip()) and ended.returncode:
                 raise ClientError(f"the board of {self.home.top} cannot be opened: {why}")
-        if not self._process and (lock := try_lock(self.home.temporary_nodes_lock)) is not None:
+        if not self._process and (lock := try_lock_file(self.home.temporary_nodes_lock_path)) is not None:
             try:
                 os.ftruncate(lock, 0)
                 self._process = ChildProcess(
@@ -63,10 +63,10 @@ class NodesOnDemand:
                     folder=PACKAGE_ROOT,  # it may outlive this command, so it must not keep the user's folder in use
                     stderr=StdioTarget.PIPE,
                     pass_fds=[lock],
-                ).start_blocking()
+                ).start_without_event_loop()
             finally:
                 os.close(lock)
-        return read_temporary_endpoints(self.home)
+        return read_temporary_node_endpoints(self.home)
 
     def close(self) -> None:
         """Stop using the temporary nodes.
@@ -78,8 +78,8 @@ class NodesOnDemand:
             return
         os.close(self._lock)
         self._lock = None
-        while is_locked(self.home.temporary_nodes_lock):
-            if has_shared_lock(commands_lock_path(self.home)):
+        while is_file_locked_exclusively(self.home.temporary_nodes_lock_path):
+            if has_shared_lock(get_commands_lock_path(self.home)):
                 return
             sleep_blocking(LOCK_POLL_SECONDS)
         if self._process:
@@ -87,14 +87,14 @@ class NodesOnDemand:
             self._process = None
 
 
-class NodeStartingTransport(OwnNodesTransport):
+class AutoStartingNodesTransport(OwnNodesTransport):
     """Sends a command's requests to the repository's own nodes, and starts those nodes temporarily if they are stopped.
 
     Once the transport has reached the nodes of a running `swoosh up`, it never starts nodes. Otherwise a long-running
     command such as `swoosh log --follow` would undo `swoosh stop`.
     """
 
-    def __init__(self, nodes: NodesOnDemand, token: str | None, *, may_start: bool) -> None:
+    def __init__(self, nodes: OnDemandRepositoryNodes, token: str | None, *, may_start: bool) -> None:
         super().__init__(nodes.home, nodes.endpoints, LoopbackTransport(), token)
         self._nodes, self._may_start = nodes, may_start
 

@@ -9,8 +9,8 @@ from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.agents.git.command import inherited_environment
-from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget
+from cluster.agents.git.command import build_inherited_environment
+from cluster.runtime.children import ChildProcess, ProcessGroupMode, StdioTarget
 
 _COMMAND_NOT_FOUND_EXIT_CODE = 127
 """A shell exits with this code if it does not find a command."""
@@ -21,7 +21,7 @@ def should_colour_diff() -> bool:
 
     Colour is used on a terminal, unless ``NO_COLOR`` or git's ``color.diff`` turns it off.
     """
-    is_wanted = sys.stdout.isatty() and not inherited_environment().get("NO_COLOR")
+    is_wanted = sys.stdout.isatty() and not build_inherited_environment().get("NO_COLOR")
     return is_wanted and _read_git_output("config", "--get-colorbool", "color.diff", "true") == "true"
 
 
@@ -54,7 +54,7 @@ def edit_in_git_editor(text: str, name: str = "review.txt") -> str:
 
 
 def _read_git_output(*words: str) -> str:
-    done = ChildProcess(("git", *words), stdout=StdioTarget.PIPE, group=ProcessGroup.INHERITED).run_blocking()
+    done = ChildProcess(("git", *words), stdout=StdioTarget.PIPE, group=ProcessGroupMode.INHERITED).run_blocking()
     return os.fsdecode(done.stdout).strip()
 
 
@@ -65,13 +65,13 @@ def _run_interactive_command(command: str, data: bytes | None, *arguments: str) 
     """
     child = ChildProcess(
         ("/bin/sh", "-c", command, command, *arguments),
-        environment={"LESS": "FRX", "LV": "-c", **inherited_environment()},
+        environment={"LESS": "FRX", "LV": "-c", **build_inherited_environment()},
         stdin=StdioTarget.INHERITED if data is None else StdioTarget.PIPE,
         stdout=StdioTarget.INHERITED,
         stderr=StdioTarget.INHERITED,
-        group=ProcessGroup.INHERITED,
+        group=ProcessGroupMode.INHERITED,
     )
-    with child.start_blocking() as program:
+    with child.start_without_event_loop() as program:
         usual = signal.signal(signal.SIGINT, signal.SIG_IGN)
         try:
             with suppress(BrokenPipeError):

@@ -18,29 +18,33 @@ import click
 
 from cluster.agents.actions.goals import AcceptPlan, add_goal_if_missing
 from cluster.agents.adapters.registry import list_installed_agents
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.local import background, records
 from cluster.agents.policy.plans import goals
 from cluster.agents.policy.plans.goals import NewGoal, get_pending_proposal
-from cluster.agents.policy.plans.proposal_text import format_proposal
+from cluster.agents.policy.plans.proposal_text import format_proposed_tasks
 from cluster.agents.policy.plans.proposals import get_proposed_task_fields
 from cluster.agents.policy.reports.news import describe_task_progress
-from cluster.agents.policy.scheduling.routing import PresentWorkers
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.status.task_status import EndedWithQuestion, RunningAgentAsks, derive_awaiting_input_status
+from cluster.agents.policy.status.task_status import (
+    AgentAwaitingAnswer,
+    EndedWithQuestion,
+    derive_awaiting_input_status,
+)
 from cluster.agents.policy.text import to_short_line
-from cluster.cli.acting import build_redacted_goal, perform_action_or_exit
-from cluster.cli.board import now_ms, require_user_repository, run_with_cluster
-from cluster.cli.choices import PromptChoice, is_interactive
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.acting import build_redacted_goal, perform_board_action_or_exit
+from cluster.cli.board import get_unix_time_ms, require_user_repository, run_with_cluster_client
+from cluster.cli.choices import PromptChoice, is_interactive_terminal
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FILE, read_user_file
 from cluster.cli.output import print_json
-from cluster.cli.plan_review import format_awaited_proposal
-from cluster.cli.project_options import key_option, project_option
+from cluster.cli.plan_review import format_plan_awaiting_review
+from cluster.cli.project_options import create_key_option, project_option
 from cluster.cli.review import ReviewSession
-from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget, build_swoosh_command
+from cluster.runtime.children import ChildProcess, ProcessGroupMode, StdioTarget, build_swoosh_command
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key
 from swoosh.client.tasks import BoardExcerpt
@@ -71,8 +75,8 @@ Waiting for another attempt does not help with these causes.
     "last run.",
 )
 @project_option
-@key_option("Your key", required=False)
-@connection_options
+@create_key_option("Your key", required=False)
+@add_connection_options
 def plan(
     connection: CommandConnection,
     project: str,
@@ -92,34 +96,34 @@ def plan(
         raise click.UsageError('say what you want, as in `swoosh plan "Add a search"`, or name a file with --from')
     wanted = _parse_goal_argument(goal, path, auto_accept=yes)
     name, home = wanted if isinstance(wanted, str) else wanted.id, require_user_repository("plan")
-    is_served = key is not None and (home.is_up or not connection.is_stopped)
-    if key and is_served and (home.is_up or not agent):
+    is_served = key is not None and (home.is_swoosh_up_running or not connection.is_local_cluster_stopped)
+    if key and is_served and (home.is_swoosh_up_running or not agent):
         if agent:
             print_message("`swoosh up` is running, so the agents that are there plan, and --agent is not used.")
-        _GoalFollower(ReviewSession(connection, project, key, home), name, yes, is_alone=False).follow_until_decided(
-            wanted
-        )
+        _GoalPlanningWatcher(
+            ReviewSession(connection, project, key, home), name, yes, is_alone=False
+        ).watch_until_plan_decided(wanted)
         return
     options = ("--agent", agent) if agent else _read_last_up_options(home)
     if key and connection.own_nodes and isinstance(wanted, str):
-        planning = _GoalFollower(ReviewSession(connection, project, key, home), name, yes, is_alone=True)
-        if not planning.handle_without_agent():
+        planning = _GoalPlanningWatcher(ReviewSession(connection, project, key, home), name, yes, is_alone=True)
+        if not planning.handle_steps_awaiting_user():
             _suggest_swoosh_up(planning.session, name, options or ("--agent", _pick_installed_agent()))
             return
     if not options:
         words = ("--from", str(path)) if path else (goal or "",)
         command = shlex.join(("swoosh", "plan", *words, *["--yes"] * yes, "--agent", _pick_installed_agent()))
         exit_with_error(f"`swoosh up` is not running, so name the agent that plans: {command}")
-    with _run_planning_only_up(home, name, options):
-        member = home.membership()
+    with _run_swoosh_up_for_planning(home, name, options):
+        member = home.read_membership()
         connection = replace(connection, endpoints=member.endpoints, token=member.read_token())
-        session = ReviewSession(connection, member.project, home.key(), home)
-        _GoalFollower(session, name, yes, is_alone=True).follow_until_decided(wanted)
+        session = ReviewSession(connection, member.project, home.load_signing_key(), home)
+        _GoalPlanningWatcher(session, name, yes, is_alone=True).watch_until_plan_decided(wanted)
         _suggest_swoosh_up(session, name, options)
 
 
 def _suggest_swoosh_up(session: ReviewSession, name: str, options: Sequence[str]) -> None:
-    if goals.is_planned_goal(_find_goal_or_exit(session, name)):
+    if goals.is_goal_with_accepted_plan(_find_goal_or_exit(session, name)):
         print_message(f"Let agents do the tasks: {shlex.join(('swoosh', 'up', *options))}")
 
 
@@ -135,7 +139,7 @@ def _parse_goal_argument(goal: str | None, path: Path | None, *, auto_accept: bo
         exit_with_error(str(error))
 
 
-def _read_last_up_options(home: Home) -> tuple[str, ...]:
+def _read_last_up_options(home: RepositoryHome) -> tuple[str, ...]:
     record = records.load_run_record(home)
     return record.options if record else ()
 
@@ -145,17 +149,17 @@ def _pick_installed_agent() -> str:
 
 
 @contextmanager
-def _run_planning_only_up(home: Home, name: str, options: Sequence[str]) -> Iterator[None]:
+def _run_swoosh_up_for_planning(home: RepositoryHome, name: str, options: Sequence[str]) -> Iterator[None]:
     """Run a `swoosh up` that does nothing but plan the goal ``name``, for the duration of the ``with`` block."""
     print_message(f"`swoosh up` is not running, so {options[1]} is started for the planning alone.")
     up = ChildProcess(
         build_swoosh_command("up", home.top, *options, "--detach", "--plan-only", name),
         stdout=StdioTarget.INHERITED,
         stderr=StdioTarget.INHERITED,
-        group=ProcessGroup.INHERITED,
+        group=ProcessGroupMode.INHERITED,
     )
     usual = signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
-    starting = up.start_blocking()
+    starting = up.start_without_event_loop()
     try:
         if code := starting.wait():
             raise click.exceptions.Exit(code)
@@ -163,12 +167,12 @@ def _run_planning_only_up(home: Home, name: str, options: Sequence[str]) -> Iter
     finally:
         signal.signal(signal.SIGTERM, usual)
         starting.terminate()  # if the start is not over, this ends it
-        if starting.wait() == 0 and home.is_up:
-            run_async_command(background.stop_up_process(home, SystemClock()))
+        if starting.wait() == 0 and home.is_swoosh_up_running:
+            run_async_command(background.stop_swoosh_up_process(home, SystemClock()))
 
 
 def _find_goal_or_exit(session: ReviewSession, name: str) -> BoardTask:
-    found = run_with_cluster(
+    found = run_with_cluster_client(
         session.connection, lambda client: Board(client, session.project).excerpt(name)
     ).board.tasks.get(name)
     if found is None or not found.goal:
@@ -179,7 +183,7 @@ def _find_goal_or_exit(session: ReviewSession, name: str) -> BoardTask:
 
 
 @dataclass(frozen=True, slots=True)
-class _GoalFollower:
+class _GoalPlanningWatcher:
     """Follows the planning of the goal ``name`` until its plan is accepted or the user quits.
 
     ``is_alone`` is true if no regular `swoosh up` is running, so that at most a temporary `swoosh up` plans this goal.
@@ -192,13 +196,13 @@ class _GoalFollower:
 
     @property
     def _can_prompt_user(self) -> bool:
-        return is_interactive() and not self.session.connection.is_json_output
+        return is_interactive_terminal() and not self.session.connection.is_json_output
 
-    def follow_until_decided(self, wanted: NewGoal | str) -> None:
-        session, again = self.session, goals.format_plan_command(self.name)
+    def watch_until_plan_decided(self, wanted: NewGoal | str) -> None:
+        session, again = self.session, goals.format_plan_review_command(self.name)
         if isinstance(wanted, NewGoal):
             try:
-                run_with_cluster(
+                run_with_cluster_client(
                     session.connection,
                     lambda client: add_goal_if_missing(Board(client, session.project), wanted),
                     session.key,
@@ -210,7 +214,9 @@ class _GoalFollower:
                 f"The goal is on the board as {self.name}. `swoosh open {self.name}` shows what its agent does."
             )
         try:
-            while self._handle_halted_goal(run_with_cluster(session.connection, self._wait_until_user_needed)):
+            while self._handle_goal_without_active_agent(
+                run_with_cluster_client(session.connection, self._wait_until_user_needed)
+            ):
                 pass
         except (click.exceptions.Exit, click.Abort) as end:
             if isinstance(end, click.Abort) or end.exit_code in (0, 130):
@@ -219,35 +225,40 @@ class _GoalFollower:
                 )
             raise
 
-    def handle_without_agent(self) -> bool:
-        """Handle the goal for as long as it waits for the user rather than for an agent, for example by asking the
-        user to accept its plan. Return whether the goal then needs an agent.
+    def handle_steps_awaiting_user(self) -> bool:
+        """Handle every step in which the goal waits for the user, such as accepting its plan.
+
+        Return whether the goal then needs an agent.
         """
         while (task := _find_goal_or_exit(self.session, self.name)).state not in (TaskState.OPEN, TaskState.CLAIMED):
-            if not self._handle_halted_goal(task):
+            if not self._handle_goal_without_active_agent(task):
                 return False
         return True
 
-    def _handle_halted_goal(self, task: BoardTask) -> bool:
+    def _handle_goal_without_active_agent(self, task: BoardTask) -> bool:
         """Take the next step for a goal that no agent is working on: show its accepted plan, accept or review its
         proposed plan, or answer its agent's question. Return whether the command should keep following the goal.
         """
         session, name = self.session, self.name
-        if goals.is_planned_goal(task):
+        if goals.is_goal_with_accepted_plan(task):
             self._print_added_tasks(task)
         elif get_pending_proposal(task) and self.yes:
-            perform_action_or_exit(session.connection, session.project, session.key, AcceptPlan(name, task.evidence))
+            perform_board_action_or_exit(
+                session.connection, session.project, session.key, AcceptPlan(name, task.evidence)
+            )
             return True
         elif get_pending_proposal(task) and self._can_prompt_user:
             if session.review_plan(name, task, PromptChoice.LATER):
                 return not _find_goal_or_exit(session, name).is_finished
-            print_message(f"Come back to it: {goals.format_plan_command(name)}")
+            print_message(f"Come back to it: {goals.format_plan_review_command(name)}")
         elif get_pending_proposal(task):
-            self._print_proposal(task, get_pending_proposal(task), format_awaited_proposal(task))
+            self._print_proposed_plan(task, get_pending_proposal(task), format_plan_awaiting_review(task))
             approve = f"swoosh task approve {name} --commit {task.evidence}"
-            print_message(f"Accept it: {f'{goals.format_plan_command(name)} --yes' if self.is_alone else approve}")
+            print_message(
+                f"Accept it: {f'{goals.format_plan_review_command(name)} --yes' if self.is_alone else approve}"
+            )
         elif self._can_prompt_user and isinstance(
-            derive_awaiting_input_status(task), EndedWithQuestion | RunningAgentAsks
+            derive_awaiting_input_status(task), EndedWithQuestion | AgentAwaitingAnswer
         ):
             session.prompt_for_answer(name, task)
             now = _find_goal_or_exit(session, name)
@@ -274,10 +285,10 @@ class _GoalFollower:
             )
             for name, it in added
         ]
-        self._print_proposal(task, tasks, format_proposal(tasks))
+        self._print_proposed_plan(task, tasks, format_proposed_tasks(tasks))
         print_message(goals.describe_goal_status(self.name, task))
 
-    def _print_proposal(self, task: BoardTask, tasks: Sequence[ProposedTask], text: str) -> None:
+    def _print_proposed_plan(self, task: BoardTask, tasks: Sequence[ProposedTask], text: str) -> None:
         if not self.session.connection.is_json_output:
             click.echo(text)
             return
@@ -290,7 +301,7 @@ class _GoalFollower:
         Return the board's task for the goal.
         """
         board, clock, last_message = Board(client, self.session.project), SystemClock(), None
-        began, began_ms = clock.monotonic(), now_ms()
+        began, began_ms = clock.monotonic(), get_unix_time_ms()
         while True:
             excerpt = await board.excerpt(self.name)
             task = excerpt.board.tasks[self.name]
@@ -300,7 +311,7 @@ class _GoalFollower:
                 excerpt, began_ms, has_waited=clock.monotonic() > began + AGENT_STARTUP_SECONDS
             )
             if obstacle and (self.is_alone or not self._can_prompt_user):
-                exit_with_error(f"{obstacle}. Then go on: {goals.format_plan_command(self.name)}")
+                exit_with_error(f"{obstacle}. Then go on: {goals.format_plan_review_command(self.name)}")
             if (
                 news := task_wording.capitalize_first_letter(obstacle) if obstacle else self._describe_progress(excerpt)
             ) and news != last_message:
@@ -320,15 +331,15 @@ class _GoalFollower:
 
         Return None if there is no such problem, or if the goal's task is not open.
         """
-        task, now = seen.board.tasks[self.name], now_ms()
+        task, now = seen.board.tasks[self.name], get_unix_time_ms()
         if task.state != TaskState.OPEN:
             return None
-        if why := task_wording.explain_standstill(seen.board, seen.usage, now):
-            return f"{why}; {task_wording.advise_on_standstill(seen.board.rules)}"
+        if why := task_wording.explain_pause_or_spent_budget(seen.board, seen.usage, now):
+            return f"{why}; {task_wording.suggest_command_to_resume_agents(seen.board.rules)}"
         for last in (task.attempts or ())[-1:]:
             if last.ended_ms >= began_ms and last.cause in _CAUSES_NEEDING_PERSON:
                 return to_short_line(f"{last.agent} cannot plan: {last.reason}", 600)
-        if has_waited and not PresentWorkers.from_announced_pools(seen.pools, now).pools and not self.is_alone:
+        if has_waited and not PresentWorkerPools.from_announced_pools(seen.pools, now).pools and not self.is_alone:
             return (
                 "no agent is there to plan. Start one in another terminal: "
                 f"swoosh agent --agent {_pick_installed_agent()}"

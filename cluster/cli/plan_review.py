@@ -15,14 +15,14 @@ import click
 from cluster.agents.actions.base import BoardAction
 from cluster.agents.actions.goals import AcceptPlan
 from cluster.agents.actions.verdicts import RejectSubmission
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.plans.proposal_notation import (
     PROPOSAL_FILE_NAME,
     format_proposal_checklist,
     parse_proposal_checklist,
 )
 from cluster.agents.policy.plans.goals import get_pending_proposal, normalize_board_text
-from cluster.agents.policy.plans.proposal_text import format_proposal
+from cluster.agents.policy.plans.proposal_text import format_proposed_tasks
 from cluster.agents.policy.plans.proposals import ParsedProposal, find_proposal_errors, get_proposed_task_fields
 from cluster.agents.policy.text import to_one_line
 from cluster.agents.policy.views.goal import ProposedTaskDraft
@@ -34,12 +34,16 @@ from swoosh.state import BoardTask, ProposedTask
 from swoosh.text import replace_unprintable
 
 
-def format_awaited_proposal(task: BoardTask) -> str:
-    """Format the plan that an agent has proposed for the goal ``task`` and that awaits the user's decision,
-    preceded by the agent's summary.
+def format_plan_awaiting_review(task: BoardTask) -> str:
+    """Format the plan that an agent has proposed for the goal ``task``, for the user to review.
+
+    Put the agent's summary first.
     """
     summary = f"\n{replace_unprintable(task.note)}" if task.note else ""
-    return f"{to_one_line(task.agent)} proposes this plan.{summary}\n\n{format_proposal(get_pending_proposal(task))}\n"
+    return (
+        f"{to_one_line(task.agent)} proposes this plan.{summary}\n\n"
+        f"{format_proposed_tasks(get_pending_proposal(task))}\n"
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +53,7 @@ class PlanReview:
     The user's verdict applies only to the plan in this copy of ``task``, and not to any newer plan on the board.
     """
 
-    home: Home
+    home: RepositoryHome
     name: str
     task: BoardTask
     read: Callable[[], BoardSnapshot]
@@ -58,12 +62,12 @@ class PlanReview:
 
     def prompt_for_verdict(self, *ways_out: PromptChoice) -> bool:
         """Prompt until the user gives a verdict or chooses one of ``ways_out``. Return whether they gave a verdict."""
-        proposal = self._show_proposal()
+        proposal = self._show_proposed_plan()
         while True:
             undo = [PromptChoice.UNDO] * self._edits_file.exists()
             accept = [PromptChoice.ACCEPT] * (not proposal.faults)
             match prompt_for_choice(self.name, *accept, PromptChoice.EDIT, *undo, PromptChoice.REJECT, *ways_out):
-                case PromptChoice.ACCEPT if self._accept_proposal(proposal.tasks):
+                case PromptChoice.ACCEPT if self._accept_proposed_plan(proposal.tasks):
                     return True
                 case PromptChoice.REJECT if self._request_changes():
                     return True
@@ -73,11 +77,11 @@ class PlanReview:
                         self._print_edits_location()
                         return False
                 case PromptChoice.EDIT:
-                    self._edit_proposal()
-                    proposal = self._show_proposal()
+                    self._edit_proposed_plan()
+                    proposal = self._show_proposed_plan()
                 case PromptChoice.UNDO:
                     self._edits_file.unlink(missing_ok=True)
-                    proposal = self._show_proposal()
+                    proposal = self._show_proposed_plan()
                 case _:
                     self._print_edits_location()
                     return False
@@ -86,7 +90,7 @@ class PlanReview:
     def _edits_file(self) -> Path:
         return self.home.folder / "proposals" / f"{self.name}.{self.task.claims}.md"
 
-    def _show_proposal(self) -> ParsedProposal:
+    def _show_proposed_plan(self) -> ParsedProposal:
         """Print the proposed plan, including any edits by the user, and the errors that prevent its acceptance.
 
         Return the parsed plan.
@@ -97,17 +101,17 @@ class PlanReview:
                 self._edits_file.read_text(encoding="utf-8", errors="replace"), board
             )
             if not proposal.faults:
-                print_paged(f"The plan with your edits:\n\n{format_proposal(proposal.tasks)}\n\n")
+                print_paged(f"The plan with your edits:\n\n{format_proposed_tasks(proposal.tasks)}\n\n")
         else:
             proposal = ParsedProposal(tasks, find_proposal_errors(tasks, board))
-            print_paged(f"{format_awaited_proposal(self.task)}\n")
+            print_paged(f"{format_plan_awaiting_review(self.task)}\n")
         for note in notes:
             print_message(note)
         if proposal.faults:
             print_message("\n  ".join(["This plan cannot be accepted before it is corrected:", *proposal.faults]))
         return proposal
 
-    def _edit_proposal(self) -> None:
+    def _edit_proposed_plan(self) -> None:
         original = format_proposal_checklist(get_pending_proposal(self.task))
         try:
             before = (
@@ -123,11 +127,11 @@ class PlanReview:
         except OSError as error:
             print_message(str(error))
 
-    def _accept_proposal(self, tasks: Sequence[ProposedTask]) -> bool:
+    def _accept_proposed_plan(self, tasks: Sequence[ProposedTask]) -> bool:
         """Accept the goal's plan with ``tasks``, and return whether that succeeded.
 
-        Include the tasks in the approval if the user has edited them, or if a task has an acceptance command, since
-        such a command runs only if the approval contains it.
+        Include the tasks in the approval if the user has edited them. Also include them if a task has an acceptance
+        command, since such a command runs only if the approval contains it.
         """
         is_plain = tasks == get_pending_proposal(self.task) and not any(each.acceptance for each in tasks)
         sent = None if is_plain else tuple(ProposedTaskDraft(**get_proposed_task_fields(each)) for each in tasks)

@@ -12,12 +12,12 @@ from typing import Any
 import click
 
 from cluster import config
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE, exit_on_storage_error
 from cluster.cli.messages import exit_if_nothing_to_check, exit_with_error, print_message
 from cluster.cli.options import EXISTING_FILE
 from cluster.cli.output import output_option, print_result
-from cluster.cli.project_options import key_option
+from cluster.cli.project_options import create_key_option
 from cluster.shhh import report, tree
 from cluster.shhh.policy import BUILT_IN, SecretPolicy
 from cluster.shhh.scanner import Scanner, SecretFinding
@@ -62,8 +62,8 @@ def show_policy(path: Path | None, output: str) -> None:
     "content",
     help="Report the most severe finding to the cluster, as a fact about the content with this hash.",
 )
-@key_option("With --report: a key of role provider:finding", required=False)
-@connection_options
+@create_key_option("With --report: a key of role provider:finding", required=False)
+@add_connection_options
 def scan(
     connection: CommandConnection, path: Path, policy_path: Path | None, content: str | None, key: Key | None
 ) -> None:
@@ -85,17 +85,17 @@ def scan(
         exit_with_error(str(error), NO_INPUT_EXIT_CODE)
     grave = report.select_quarantining_findings(findings)
     if content is not None and key is not None:
-        _report_finding(connection, key, content, report.fact(findings, found))
+        _send_finding_to_cluster(connection, key, content, report.fact(findings, found))
     rows = [(each.location, each.rule, each.severity, each.verdict, each.value_hash) for each in findings]
     connection.show(
-        _build_scan_document(found, findings), ("LOCATION", "RULE", "SEVERITY", "VERDICT", "VALUE-HASH"), rows
+        _build_scan_json_output(found, findings), ("LOCATION", "RULE", "SEVERITY", "VERDICT", "VALUE-HASH"), rows
     )
     print_message(f"{len(findings)} findings in {len(files)} files")
     if grave:
         raise click.exceptions.Exit(1)
 
 
-def _build_scan_document(policy: SecretPolicy, findings: tuple[SecretFinding, ...]) -> dict[str, Any]:
+def _build_scan_json_output(policy: SecretPolicy, findings: tuple[SecretFinding, ...]) -> dict[str, Any]:
     """Build the JSON output of ``swoosh scan``.
 
     It lists the ``findings``, and has the inputs for the transition INGESTION_REJECTED if any finding would quarantine
@@ -110,7 +110,9 @@ def _build_scan_document(policy: SecretPolicy, findings: tuple[SecretFinding, ..
     }
 
 
-def _report_finding(connection: CommandConnection, key: Key, content: str, body: dict[str, Any] | None) -> None:
+def _send_finding_to_cluster(
+    connection: CommandConnection, key: Key, content: str, body: dict[str, Any] | None
+) -> None:
     if body is None:
         print_message("nothing was found, so there is no fact to report")
         return

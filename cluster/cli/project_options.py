@@ -10,7 +10,7 @@ import click
 from click.shell_completion import CompletionItem
 
 from cluster.cli import known_clusters
-from cluster.cli.completion import complete_project
+from cluster.cli.completion import complete_project_name
 from cluster.cli.options import EXISTING_FILE, CommandFunction
 from swoosh.client import Key
 from swoosh.proposal import DEFAULT_PROJECT
@@ -36,12 +36,14 @@ project_option = click.option(
     default=DEFAULT_PROJECT,
     show_default="that of the repository, or default",
     callback=_resolve_project_option,
-    shell_complete=complete_project,
+    shell_complete=complete_project_name,
     help="The project's name.",
 )
 
 
-def key_option(what: str, *, required: bool = True, known: bool = True) -> Callable[[CommandFunction], CommandFunction]:
+def create_key_option(
+    what: str, *, required: bool = True, known: bool = True
+) -> Callable[[CommandFunction], CommandFunction]:
     """Return a decorator that adds the option --key FILE to a command.
 
     The command receives the loaded key, or None if the option is not ``required`` and no key is found.

@@ -68,7 +68,7 @@ def project_needs_attention(status: ProjectStatus) -> bool:
     return status.needs_person or status.condition in (ProjectCondition.HELD, ProjectCondition.DEGRADED)
 
 
-def format_attention_lines(rows: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+def format_projects_needing_attention(rows: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     """Yield status lines for the projects in ``rows`` that need attention, for at most ``MAX_PROJECTS_SHOWN`` projects.
 
     Leave out projects that have never been used.

@@ -8,14 +8,14 @@ from typing import Any, NamedTuple
 
 import click
 
-from cluster.cli.completion import complete_transition
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.completion import complete_transition_name
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE
 from cluster.cli.formatting import format_table_cell, shorten_hash
 from cluster.cli.messages import print_message
 from cluster.cli.options import read_json_object
 from cluster.cli.output import print_json, print_table
-from cluster.cli.project_options import key_option, project_option
+from cluster.cli.project_options import create_key_option, project_option
 from cluster.cli.project_status import fetch_project_status, format_status_lines
 from cluster.cli.queries import expand_state_hash, fetch_active_chart, fetch_state_or_exit
 from cluster.cli.submitting import submit_proposal
@@ -26,7 +26,7 @@ from swoosh.proposal import CLUSTER
 from swoosh.text import replace_unprintable
 
 
-def _proposal_content_options(command: Any) -> Any:
+def _add_proposal_content_options(command: Any) -> Any:
     """Add the options that give a proposal's content to a command."""
     for option in (
         click.option(
@@ -54,8 +54,8 @@ def _proposal_content_options(command: Any) -> Any:
 @click.command(
     epilog="""Example: swoosh propose PROJECT_CREATED --project atlas --inputs '{"brief": "Map it"}' --key me.pem"""
 )
-@click.argument("transition", shell_complete=complete_transition)
-@_proposal_content_options
+@click.argument("transition", shell_complete=complete_transition_name)
+@_add_proposal_content_options
 @click.option(
     "--idem-key",
     help="The idempotency key: a proposal that is repeated with the same key is applied only once. Default: a new one.",
@@ -68,8 +68,8 @@ def _proposal_content_options(command: Any) -> Any:
     show_default=True,
     help="If the state has changed since --head: report the refusal, or propose again on the new state.",
 )
-@key_option("The signer's key")
-@connection_options
+@create_key_option("The signer's key")
+@add_connection_options
 def propose(
     connection: CommandConnection,
     transition: str,
@@ -90,19 +90,21 @@ def propose(
     values = read_json_object(inputs, "--inputs")
 
     async def ask(client: Client) -> Outcome:
-        await _check_named_project_exists(client, project, values)
+        await _exit_if_named_project_missing(client, project, values)
         decided_on = None if head is None else await expand_state_hash(client, project, head)
         about = {"inputs": values, "window_id": window_id, "evidence": evidence, "decided_on": decided_on}
         return await submit_proposal(client, transition, project=project, idem_key=idem_key, on_stale=on_stale, **about)
 
-    report_outcome(connection, connection.run_with_client(ask, key), again="Repeat it with --idem-key")
+    print_outcome_and_exit_on_failure(
+        connection, connection.run_with_client(ask, key), again="Repeat it with --idem-key"
+    )
 
 
 @click.command(epilog="Example: swoosh explain INGESTION_SOURCES_RESOLVED --project atlas --key me.pem")
-@click.argument("transition", required=False, shell_complete=complete_transition)
-@_proposal_content_options
-@key_option("The signer's key, to check a transition", required=False)
-@connection_options
+@click.argument("transition", required=False, shell_complete=complete_transition_name)
+@_add_proposal_content_options
+@create_key_option("The signer's key, to check a transition", required=False)
+@add_connection_options
 def explain(
     connection: CommandConnection,
     transition: str | None,
@@ -130,7 +132,7 @@ def explain(
         raise click.UsageError("a transition is checked for one signer; name that signer's key with --key")
 
     async def ask(client: Client) -> dict[str, Outcome]:
-        await _check_named_project_exists(client, project, values)
+        await _exit_if_named_project_missing(client, project, values)
         about: dict[str, Any] = {"inputs": values, "project": project, "window_id": window_id, "evidence": evidence}
         names = [transition] if transition else await _list_possible_transitions(client, project)
         return {name: await client.propose(name, **about, dry_run=True) for name in names}
@@ -141,7 +143,7 @@ def explain(
     if connection.is_json_output:
         print_json(
             {
-                name: {**_outcome_to_json(each), "against": _get_head_to_propose_on(each)}
+                name: {**_outcome_to_json(each), "against": _get_state_hash_from_dry_run(each)}
                 for name, each in verdicts.items()
             }
         )
@@ -151,7 +153,7 @@ def explain(
         print_table(("TRANSITION", "WOULD BE", "BECAUSE"), (_build_outcome_row(*each) for each in verdicts.items()))
 
 
-class StepToSign(NamedTuple):
+class ProposalToSign(NamedTuple):
     """Describes a proposal that a command signs and sends.
 
     By default its project is ``@cluster``, which holds the state that all projects share.
@@ -169,23 +171,23 @@ class StepToSign(NamedTuple):
     idem_key: str | None = None
 
 
-def signing_command(
+def register_proposal_command(
     group: click.Group, key: str, **settings: Any
-) -> Callable[[Callable[..., StepToSign]], click.Command]:
-    """Return a decorator that turns a function which returns a ``StepToSign`` into a command of ``group``.
+) -> Callable[[Callable[..., ProposalToSign]], click.Command]:
+    """Return a decorator that adds a function to ``group`` as a command. The function must return a ``ProposalToSign``.
 
     The function receives the connection and the command's arguments, and may read the cluster and prompt the user.
-    ``key`` is the help text of --key, which says whose key must sign. The command signs and sends the step, prints the
-    outcome, and exits as `swoosh propose` does.
+    ``key`` is the help text of --key, which says whose key must sign. The command signs and sends the proposal, prints
+    the outcome, and exits as `swoosh propose` does.
     """
 
-    def define(step: Callable[..., StepToSign]) -> click.Command:
-        @key_option(key)
-        @connection_options
+    def define(step: Callable[..., ProposalToSign]) -> click.Command:
+        @create_key_option(key)
+        @add_connection_options
         def command(connection: CommandConnection, key: Key, **arguments: Any) -> None:
             wanted = step(connection, **arguments)
             on_stale = "refuse" if wanted.decided_on else "resubmit"
-            report_outcome(
+            print_outcome_and_exit_on_failure(
                 connection,
                 connection.run_with_client(
                     lambda each: submit_proposal(each, **wanted._asdict(), on_stale=on_stale), key
@@ -199,7 +201,7 @@ def signing_command(
     return define
 
 
-async def propose_cluster_step(
+async def propose_cluster_wide_transition(
     connection: CommandConnection, key: Key, transition: str, inputs: dict[str, Any]
 ) -> Outcome:
     """Propose a step that changes the state that all projects share."""
@@ -207,7 +209,7 @@ async def propose_cluster_step(
         return await submit_proposal(client, transition, inputs=inputs, project=CLUSTER, on_stale="resubmit")
 
 
-def report_outcome(
+def print_outcome_and_exit_on_failure(
     connection: CommandConnection,
     outcome: Outcome,
     *,
@@ -236,12 +238,18 @@ def report_outcome(
     else:
         print_message(f"unknown: {outcome.reason}")
         print_message(f"It may still be applied, once at most. {again} {outcome.idem_key}")
-    code = 0 if isinstance(outcome, Accepted) else UNKNOWN_OUTCOME_EXIT_CODE if _is_outcome_undecided(outcome) else 1
+    code = (
+        0
+        if isinstance(outcome, Accepted)
+        else UNKNOWN_OUTCOME_EXIT_CODE
+        if _may_proposal_still_be_applied(outcome)
+        else 1
+    )
     if code:
         raise click.exceptions.Exit(code)
 
 
-def _is_outcome_undecided(outcome: Outcome) -> bool:
+def _may_proposal_still_be_applied(outcome: Outcome) -> bool:
     """Return whether a proposal with this ``outcome`` may still be applied.
 
     That is also possible after a refusal that is due to the cluster's condition, such as a missing leader, because an
@@ -250,7 +258,7 @@ def _is_outcome_undecided(outcome: Outcome) -> bool:
     return isinstance(outcome, Unknown) or (isinstance(outcome, Refused) and outcome.code in CLUSTER_CONDITION_CODES)
 
 
-async def _check_named_project_exists(client: Client, project: str, inputs: dict[str, Any]) -> None:
+async def _exit_if_named_project_missing(client: Client, project: str, inputs: dict[str, Any]) -> None:
     """If a proposal for ``@cluster`` names a project in its ``inputs``, end the command unless that project exists.
 
     The statechart's guards cannot check this, because a guard sees only the state of its own project.
@@ -301,21 +309,21 @@ def _print_dry_run_outcome(name: str, outcome: Outcome) -> None:
     match outcome:
         case Accepted():
             print_message(f"{name} would be accepted; HEAD would become {outcome.state_post_hash}")
-            _print_guards(outcome.guard_outcomes)
+            _print_guard_outcomes(outcome.guard_outcomes)
             rows = [
                 (change.path, format_table_cell(change.before), format_table_cell(change.after))
                 for change in outcome.changes
             ]
             print_table(("FIELD", "BEFORE", "AFTER"), rows)
-            click.echo(f"propose against: {_get_head_to_propose_on(outcome)}")
+            click.echo(f"propose against: {_get_state_hash_from_dry_run(outcome)}")
         case Refused():
-            _print_guards(outcome.guard_outcomes)
+            _print_guard_outcomes(outcome.guard_outcomes)
             _print_refusal(outcome)
         case Unknown():
             print_message(f"unknown: {outcome.reason}")
 
 
-def _get_head_to_propose_on(outcome: Outcome) -> str | None:
+def _get_state_hash_from_dry_run(outcome: Outcome) -> str | None:
     """Return the project's current state hash according to the ``outcome`` of a dry run, for use with `swoosh
     propose --head`. Return None if the outcome does not show the hash.
     """
@@ -328,7 +336,7 @@ def _get_head_to_propose_on(outcome: Outcome) -> str | None:
             return None
 
 
-def _print_guards(outcomes: Iterable[GuardOutcome]) -> None:
+def _print_guard_outcomes(outcomes: Iterable[GuardOutcome]) -> None:
     rows = [(each.name, "ok" if each.ok else "REFUSED", "; ".join(each.reasons)) for each in outcomes]
     if rows:
         print_table(("GUARD", "VERDICT", "WHAT IT SAW"), rows)

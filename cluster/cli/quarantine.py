@@ -12,13 +12,13 @@ from typing import Any
 
 import click
 
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.formatting import shorten_hash
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FILE, yes_option
 from cluster.cli.output import print_json, print_table
 from cluster.cli.project_options import project_option
-from cluster.cli.propose import StepToSign, signing_command
+from cluster.cli.propose import ProposalToSign, register_proposal_command
 from cluster.cli.queries import fetch_state_or_exit, iter_project_rows
 from swoosh.client import Client
 
@@ -32,7 +32,7 @@ def quarantine() -> None:
 
 @quarantine.command(epilog="Example: swoosh quarantine show --project atlas")
 @click.option("--project", help="Show only this project. Default: every quarantined project.")
-@connection_options
+@add_connection_options
 def show(connection: CommandConnection, project: str | None) -> None:
     """Show why projects are quarantined."""
 
@@ -53,7 +53,7 @@ def show(connection: CommandConnection, project: str | None) -> None:
         click.echo(f"none of {count} projects is quarantined")
 
 
-@signing_command(
+@register_proposal_command(
     quarantine,
     "A person's policy key",
     epilog="Example: swoosh quarantine release --project atlas --reason 'a test key' --key policy.pem",
@@ -61,7 +61,7 @@ def show(connection: CommandConnection, project: str | None) -> None:
 @project_option
 @click.option("--reason", required=True, help="Why the project may continue; this is recorded.")
 @yes_option
-def release(connection: CommandConnection, project: str, reason: str, yes: bool) -> StepToSign:
+def release(connection: CommandConnection, project: str, reason: str, yes: bool) -> ProposalToSign:
     """Lift a project's quarantine, so that it continues.
 
     This confirms that you have checked every finding that it shows. Exit codes as for `swoosh propose`.
@@ -76,10 +76,10 @@ def release(connection: CommandConnection, project: str, reason: str, yes: bool)
         click.confirm("Have you checked all of these, and may the project continue?", abort=True, err=True)
     named = [{"rule": each["Rule"], "location": each["Location"]} for each in region["Findings"]]
     inputs = {"reason": reason, "findings": named}
-    return StepToSign("POLICY_QUARANTINE_RELEASED", inputs, project, held.state_hash)
+    return ProposalToSign("POLICY_QUARANTINE_RELEASED", inputs, project, held.state_hash)
 
 
-@signing_command(
+@register_proposal_command(
     quarantine,
     "A person's policy key",
     epilog="Example: swoosh quarantine reassess --project atlas --policy policy.toml --key policy.pem",
@@ -93,7 +93,7 @@ def release(connection: CommandConnection, project: str, reason: str, yes: bool)
     help="The policy file by which recorded findings are judged again.",
 )
 @click.option("--address", help="An address to record, at which others can read the policy. Default: its hash.")
-def reassess(connection: CommandConnection, project: str, path: Path, address: str | None) -> StepToSign:
+def reassess(connection: CommandConnection, project: str, path: Path, address: str | None) -> ProposalToSign:
     """Judge the recorded findings by another policy.
 
     Findings that the new policy permits no longer keep the project in quarantine.
@@ -107,7 +107,7 @@ def reassess(connection: CommandConnection, project: str, path: Path, address: s
         "quarantines": list(policy.quarantining_rules),
     }
     held = connection.run_with_client(lambda client: fetch_state_or_exit(client, project, "Policy"))
-    return StepToSign("POLICY_UPDATED", inputs, project, held.state_hash)
+    return ProposalToSign("POLICY_UPDATED", inputs, project, held.state_hash)
 
 
 def _print_findings(project: str, region: dict[str, Any]) -> None:

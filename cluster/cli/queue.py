@@ -8,14 +8,19 @@ from cluster.agents.policy.reports.task_list import TASKS_FETCHED_PER_STATE
 from cluster.agents.policy.status.queue_status import (
     CHECKS_SHOWN,
     WAITING_SHOWN,
-    QueueStatus,
+    MergeQueueStatus,
     build_queue_status,
     describe_check_subject,
     format_elapsed_time,
     format_target_status,
 )
-from cluster.cli.board import OLD_STATECHART_MESSAGE, does_chart_record_merges, now_ms, run_with_cluster
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.board import (
+    OLD_STATECHART_MESSAGE,
+    does_chart_record_merges,
+    get_unix_time_ms,
+    run_with_cluster_client,
+)
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.messages import print_message
 from cluster.cli.output import print_json, print_table
 from cluster.cli.project_options import project_option
@@ -25,7 +30,7 @@ from swoosh.state import TaskState
 
 @click.command(epilog="Example: swoosh queue")
 @project_option
-@connection_options
+@add_connection_options
 def queue(connection: CommandConnection, project: str) -> None:
     """Show what is being checked, and what waits to be merged.
 
@@ -33,16 +38,16 @@ def queue(connection: CommandConnection, project: str) -> None:
     output has the complete lists.
     """
 
-    async def read(client: Client) -> QueueStatus:
+    async def read(client: Client) -> MergeQueueStatus:
         board = Board(client, project)
         seen, _, recorded, *_ = await board.excerpt(each=TASKS_FETCHED_PER_STATE)
         if seen.count_in_states(TaskState.ACCEPTED) > TASKS_FETCHED_PER_STATE:
             seen, recorded = await board.read_with_queue()
         if not await does_chart_record_merges(client, recorded):
             print_message(f"Only the waiting tasks are shown: {OLD_STATECHART_MESSAGE}.")
-        return build_queue_status(seen, recorded, now_ms())
+        return build_queue_status(seen, recorded, get_unix_time_ms())
 
-    status = run_with_cluster(connection, read)
+    status = run_with_cluster_client(connection, read)
     if connection.is_json_output:
         print_json(status)
         return

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import click
 
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.receipts.store import ReceiptStore
 from cluster.cli.errors import run_async_command
@@ -28,7 +28,7 @@ def push(remote: str | None) -> None:
 
     REMOTE is by default the git setting swoosh.remote, or else origin. See docs/receipts.md.
     """
-    remote, _, after = _exchange_receipts(ReceiptStore.push, remote)
+    remote, _, after = _push_or_fetch_receipts(ReceiptStore.push_to_remote, remote)
     print_message(f"Receipts on {remote}: {after}." if after else "This repository has no receipts to push.")
 
 
@@ -39,12 +39,12 @@ def fetch(remote: str | None) -> None:
 
     REMOTE is by default the git setting swoosh.remote, or else origin. See docs/receipts.md.
     """
-    remote, before, after = _exchange_receipts(ReceiptStore.fetch, remote)
+    remote, before, after = _push_or_fetch_receipts(ReceiptStore.fetch_from_remote, remote)
     none = f"{remote} has no receipts. Whoever has taken the work sends them with `swoosh receipts push`."
     print_message(f"New receipts from {remote}: {after - before}." if after else none)
 
 
-def _exchange_receipts(
+def _push_or_fetch_receipts(
     step: Callable[[ReceiptStore, str], Awaitable[None]], remote: str | None
 ) -> tuple[str, int, int]:
     """Run ``step``, which pushes or fetches receipts, against the git ``remote``.
@@ -53,11 +53,11 @@ def _exchange_receipts(
     """
 
     async def go() -> tuple[str, int, int]:
-        home = await find_home(Path.cwd())
+        home = await find_repository_home(Path.cwd())
         store, chosen = ReceiptStore(home.top), remote or home.remote or "origin"
-        before = await store.count()
+        before = await store.count_receipts()
         await step(store, chosen)
-        return chosen, before, await store.count()
+        return chosen, before, await store.count_receipts()
 
     try:
         return run_async_command(go())

@@ -21,7 +21,7 @@ import msgspec
 
 from cluster import config
 from cluster.cli.cluster_directory import NEXT_AUTHORITY_FILE, ClusterDirectory
-from cluster.cli.connection import CommandConnection, connection_options, is_option_given
+from cluster.cli.connection import CommandConnection, add_connection_options, is_option_or_cluster_given
 from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE, exit_on_storage_error, run_async_command
 from cluster.cli.init import AUTHORITY_LIFETIME, CERTIFICATE_LIFETIME, CLOCK_SKEW_ALLOWANCE
 from cluster.cli.keys import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
@@ -32,7 +32,7 @@ from cluster.config.reader import read_config_file
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.durable import sync_directory
 from cluster.security import certificates, secret_files
-from cluster.security.certificates import AUTHORITY, NODE, KeyPair, TrustedAuthorities
+from cluster.security.certificates import AUTHORITY, NODE, CertificateAndKey, TrustedAuthorities
 from cluster.security.key_tokens import create_read_token
 from cluster.security.secret_files import SecretError
 from cluster.security.tls import NodeTlsCredentials, PeerName
@@ -66,25 +66,25 @@ class NodeCertificateFiles:
         self._name, self._home = PeerName(node, directory.cluster_id), directory.path / node
         self.folder = self._home / read_config_file(directory.get_config_path(node), {}).file.peer.certificates
         self._recipients = secret_files.read_recipients_file(self._home / RECIPIENTS_FILE_NAME)
-        self._read_trust()  # fails before anything is changed
+        self._read_trusted_authorities()  # fails before anything is changed
 
-    def add_trusted_authority(self, authority: KeyPair) -> None:
+    def add_trusted_authority(self, authority: CertificateAndKey) -> None:
         """Add the certificate of ``authority`` to the node's file of trusted certificate authorities, unless it is
         there already.
         """
-        if certificates.compute_authority_id(authority.certificate) not in self._read_trust().authorities:
+        if certificates.compute_authority_id(authority.certificate) not in self._read_trusted_authorities().authorities:
             replace_file_keeping_owner(
                 self.folder / AUTHORITY, authority.certificate + (self.folder / AUTHORITY).read_bytes()
             )
 
-    def issue_certificate(self, authority: KeyPair) -> None:
+    def issue_certificate(self, authority: CertificateAndKey) -> None:
         """Give the node a new key and a certificate from ``authority``, unless its certificate is already from that
         authority.
 
         The certificate is written after the key, so a certificate from the new authority shows that both files are
         complete.
         """
-        if self._read_trust().issuer == certificates.compute_authority_id(authority.certificate):
+        if self._read_trusted_authorities().issuer == certificates.compute_authority_id(authority.certificate):
             return
         now = _utc_now()
         until = min(now + CERTIFICATE_LIFETIME, certificates.get_latest_expiry(authority.certificate))
@@ -96,11 +96,11 @@ class NodeCertificateFiles:
         )
         replace_file_keeping_owner(self.folder / NODE, made.certificate, mode=0o644)
 
-    def remove_other_authorities(self, authority: KeyPair) -> None:
+    def remove_other_authorities(self, authority: CertificateAndKey) -> None:
         """Make the node trust only the certificate authority ``authority``."""
         replace_file_keeping_owner(self.folder / AUTHORITY, authority.certificate)
 
-    def _read_trust(self) -> TrustedAuthorities:
+    def _read_trusted_authorities(self) -> TrustedAuthorities:
         trusted, own = ((self.folder / name).read_bytes() for name in (AUTHORITY, NODE))
         try:
             return certificates.list_trusted_authorities(NodeTlsCredentials(self.folder, trusted, own, key=b""))
@@ -116,7 +116,7 @@ class AuthorityReplacementStep(NamedTuple):
     """
 
     title: str
-    write: Callable[[NodeCertificateFiles, KeyPair], None]
+    write: Callable[[NodeCertificateFiles, CertificateAndKey], None]
     is_taken: Callable[[TrustedAuthorities, str], bool]
 
 
@@ -138,8 +138,9 @@ REPLACEMENT_STEPS = (
 
 
 class MemberTrustReport(msgspec.Struct, frozen=True):
-    """Holds the fields of a member's row in `GET /members` that are needed to replace the certificate authority,
-    such as the authorities that the member trusts.
+    """Holds the certificate authorities that a member trusts, with its id, role and problem.
+
+    The fields come from the member's row in `GET /members`.
     """
 
     id: str
@@ -168,7 +169,7 @@ class MemberTrustReport(msgspec.Struct, frozen=True):
     help="Seconds to wait for the nodes in each step. After that the command exits with 75, and can be run again.",
 )
 @yes_option
-@connection_options
+@add_connection_options
 def replace_authority(
     connection: CommandConnection, directory: Path, stopped: tuple[str, ...], wait: float, yes: bool
 ) -> None:
@@ -181,11 +182,16 @@ def replace_authority(
     try:
         with exit_on_storage_error():
             files = ClusterDirectory(directory)
-            endpoints = connection.endpoints if is_option_given("endpoints") else tuple(files.urls.values())
-            token = connection.token if is_option_given("token") else _derive_admin_token(files) or connection.token
-            guide = AuthorityReplacementGuide(files, endpoints, token, frozenset(stopped), wait)
+            endpoints = connection.endpoints if is_option_or_cluster_given("endpoints") else tuple(files.urls.values())
+            token = (
+                connection.token
+                if is_option_or_cluster_given("token")
+                else _derive_admin_token(files) or connection.token
+            )
+            guide = AuthorityReplacementCommand(files, endpoints, token, frozenset(stopped), wait)
             nodes = {
-                node: NodeCertificateFiles(files, node) for node in run_async_command(guide.check_and_list_members())
+                node: NodeCertificateFiles(files, node)
+                for node in run_async_command(guide.verify_replaceable_and_list_members())
             }
             if not (yes or (directory / NEXT_AUTHORITY_FILE).exists()) and sys.stdin.isatty():
                 click.confirm(f"Replace the certificate authority of {', '.join(nodes)}?", abort=True, err=True)
@@ -204,7 +210,7 @@ def replace_authority(
 
 
 @dataclass(frozen=True, slots=True)
-class AuthorityReplacementGuide:
+class AuthorityReplacementCommand:
     """Carries out one run of ``swoosh certs replace-authority``.
 
     ``wait`` is the time in seconds to wait for the nodes in each step, and ``stopped`` names the nodes that are not
@@ -217,14 +223,14 @@ class AuthorityReplacementGuide:
     stopped: frozenset[str]
     wait: float
 
-    async def check_and_list_members(self) -> list[str]:
+    async def verify_replaceable_and_list_members(self) -> list[str]:
         """Return the names of the cluster's members.
 
         End the command if their certificate authority cannot be replaced now, for example because a member runs an
         older release.
         """
         try:
-            found = await self._fetch_members()
+            found = await self._fetch_member_trust_reports()
         except Unavailable as error:
             if self.stopped != self.files.urls.keys():
                 raise Unavailable(f"{error}. Start the nodes, or name their addresses with --endpoint") from None
@@ -236,7 +242,9 @@ class AuthorityReplacementGuide:
             exit_with_error(f"upgrade {', '.join(old)} first: an older release keeps trusting the old authority")
         return sorted(found)
 
-    async def complete_replacement_steps(self, nodes: Mapping[str, NodeCertificateFiles], authority: KeyPair) -> None:
+    async def complete_replacement_steps(
+        self, nodes: Mapping[str, NodeCertificateFiles], authority: CertificateAndKey
+    ) -> None:
         """Carry out the remaining steps of replacing the certificate authority of ``nodes`` with ``authority``.
 
         After each step, wait until all running nodes use the new files.
@@ -247,17 +255,19 @@ class AuthorityReplacementGuide:
                 print_message(f"Step {number} of {len(REPLACEMENT_STEPS)}: the nodes {step.title}.")
                 for each in nodes.values():
                     step.write(each, authority)
-                await self._wait_for_step(step, new, {node: nodes[node] for node in nodes if node not in self.stopped})
+                await self._wait_until_nodes_complete_step(
+                    step, new, {node: nodes[node] for node in nodes if node not in self.stopped}
+                )
         except asyncio.CancelledError:
             print_message(f"Interrupted. {RERUN_ADVICE}.")
             raise
 
-    async def _wait_for_step(
+    async def _wait_until_nodes_complete_step(
         self, step: AuthorityReplacementStep, new: str, nodes: Mapping[str, NodeCertificateFiles]
     ) -> None:
         clock, reported = SystemClock(), list[str]()
         deadline, report_at = clock.monotonic() + self.wait, clock.monotonic() + WAIT_NOTICE_SECONDS
-        obstacles = await self._find_obstacles(step, new, nodes)
+        obstacles = await self._explain_nodes_not_done_with_step(step, new, nodes)
         if obstacles:
             print_message("If these nodes run elsewhere, copy the files into their directories there now:")
         for node in obstacles:
@@ -271,15 +281,17 @@ class AuthorityReplacementGuide:
             if now >= deadline:
                 exit_with_error(f"the old authority is still trusted. {RERUN_ADVICE}", UNKNOWN_OUTCOME_EXIT_CODE)
             await clock.sleep(LOOK_SECONDS)
-            obstacles = await self._find_obstacles(step, new, nodes)
+            obstacles = await self._explain_nodes_not_done_with_step(step, new, nodes)
 
-    async def _find_obstacles(self, step: AuthorityReplacementStep, new: str, nodes: Collection[str]) -> dict[str, str]:
+    async def _explain_nodes_not_done_with_step(
+        self, step: AuthorityReplacementStep, new: str, nodes: Collection[str]
+    ) -> dict[str, str]:
         """Return, for each of ``nodes`` that has not completed ``step``, the reason why.
 
         ``new`` is the id of the new certificate authority.
         """
         try:
-            found = await self._fetch_members() if nodes else {}
+            found = await self._fetch_member_trust_reports() if nodes else {}
         except Unavailable as error:
             return dict.fromkeys(nodes, f"cannot be asked: {error}")
         obstacles = {}
@@ -292,7 +304,7 @@ class AuthorityReplacementGuide:
                 obstacles[node] = f"does not use the new files yet{trouble}"
         return obstacles
 
-    async def _fetch_members(self) -> dict[str, MemberTrustReport]:
+    async def _fetch_member_trust_reports(self) -> dict[str, MemberTrustReport]:
         """Fetch `GET /members` from all endpoints, and return each member's report of the authorities that it trusts.
 
         Raise Unavailable if no endpoint responds.
@@ -326,23 +338,23 @@ def _derive_admin_token(files: ClusterDirectory) -> str | None:
     return create_read_token(Key.load(key), files.cluster_id) if key.exists() else None
 
 
-def _load_or_create_next_authority(files: ClusterDirectory) -> KeyPair:
+def _load_or_create_next_authority(files: ClusterDirectory) -> CertificateAndKey:
     """Return the new certificate authority that will replace the cluster's current one.
 
     Load it if an interrupted run has already created it, and otherwise create it.
     """
     path, now = files.path / NEXT_AUTHORITY_FILE, _utc_now()
     if not path.exists():
-        made = certificates.create_authority(
+        made = certificates.create_certificate_authority(
             files.cluster_id, not_before=now - CLOCK_SKEW_ALLOWANCE, not_after=now + AUTHORITY_LIFETIME
         )
         replace_file_keeping_owner(path, made.certificate + made.key)
     certificate, begins, key = path.read_bytes().partition(_PRIVATE_KEY_HEADER)
     certificates.parse_private_key(begins + key, f"the key in {path}")
-    return KeyPair(certificate, begins + key)
+    return CertificateAndKey(certificate, begins + key)
 
 
-def _install_authority(directory: Path, authority: KeyPair) -> None:
+def _install_authority(directory: Path, authority: CertificateAndKey) -> None:
     replace_file_keeping_owner(directory / "ca.key", authority.key)
     replace_file_keeping_owner(directory / AUTHORITY, authority.certificate, mode=0o644)
     (directory / NEXT_AUTHORITY_FILE).unlink()

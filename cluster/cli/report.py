@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.names import list_agent_names_in_use
 from cluster.cli.errors import run_async_command
@@ -36,7 +36,7 @@ def report(repository: Path, diff: bool, output: str) -> None:
     its tests and its cost. It also works after `swoosh up` has ended.
     """
     if diff:
-        _print_untaken_diff(repository, output)
+        _print_diff_of_untaken_work(repository, output)
     else:
         _build_and_print_report(repository, output, stop_first=False)
 
@@ -54,16 +54,16 @@ def stop(repository: Path, output: str) -> None:
 
 def _build_and_print_report(repository: Path, output: str, *, stop_first: bool) -> None:
     from cluster.agents.local import background
-    from cluster.agents.local.files import run_record_path
+    from cluster.agents.local.files import get_run_record_path
     from cluster.agents.local.records import build_current_report
 
     async def go() -> RunReport:
-        home, clock = await find_home(repository), SystemClock()
-        background.reject_agent_callers(home, "stop" if stop_first else "report")
-        if stop_first and home.is_up:
+        home, clock = await find_repository_home(repository), SystemClock()
+        background.raise_if_called_by_agent(home, "stop" if stop_first else "report")
+        if stop_first and home.is_swoosh_up_running:
             print_message("Stopping `swoosh up`. Its agents save their work first.")
-            await background.stop_up_process(home, clock)
-            if not run_record_path(home).exists():
+            await background.stop_swoosh_up_process(home, clock)
+            if not get_run_record_path(home).exists():
                 print_message("It was stopped while it started, so there is nothing to report.")
                 raise click.exceptions.Exit
         elif stop_first:
@@ -85,19 +85,19 @@ def _build_and_print_report(repository: Path, output: str, *, stop_first: bool) 
         print_report(found)
 
 
-def _print_untaken_diff(repository: Path, output: str) -> None:
+def _print_diff_of_untaken_work(repository: Path, output: str) -> None:
     from cluster.agents.local import background, records
     from cluster.agents.take.outstanding import compare_with_merged_work
-    from cluster.cli.forge_options import connect_to_known_forge
+    from cluster.cli.forge_options import set_up_saved_forge_token
     from cluster.cli.task_diff import TaskDiff, print_task_diff, read_comparison_diff
 
     async def go() -> TaskDiff:
-        home = await find_home(repository)
-        background.reject_agent_callers(home, "report")
+        home = await find_repository_home(repository)
+        background.raise_if_called_by_agent(home, "report")
         known = await records.try_read_board(home) or records.load_run_record(home)
         if known is None:
             raise FileNotFoundError(f"no report is stored for {home.top}; run `swoosh up`")
-        await connect_to_known_forge(home)
+        await set_up_saved_forge_token(home)
         return await read_comparison_diff(home, await compare_with_merged_work(home, known.board.rules))
 
     try:

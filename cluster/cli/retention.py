@@ -10,10 +10,10 @@ from typing import Any
 import click
 import msgspec
 
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import yes_option
-from cluster.cli.propose import StepToSign, signing_command
+from cluster.cli.propose import ProposalToSign, register_proposal_command
 from cluster.cli.queries import fetch_active_chart, fetch_state_or_exit
 from swoosh import limits
 from swoosh.client import Client
@@ -64,7 +64,7 @@ def retention() -> None:
 
 @retention.command(epilog="Example: swoosh retention show --project atlas")
 @click.option("--project", help="Also show this project's period, and what has been removed from it.")
-@connection_options
+@add_connection_options
 def show(connection: CommandConnection, project: str | None) -> None:
     """Show the retention period, and the gaps in the log's time. If removal is held up, `swoosh status` says why."""
     policy = connection.run_with_client(_fetch_cluster_retention)
@@ -86,10 +86,10 @@ def show(connection: CommandConnection, project: str | None) -> None:
     connection.show(document, ("OF", "KEPT"), rows, "\n".join(filter(None, (last, *map(_describe_time_gap, gaps)))))
 
 
-@signing_command(retention, "An admin's key", epilog="Example: swoosh retention accept --key admin.pem")
+@register_proposal_command(retention, "An admin's key", epilog="Example: swoosh retention accept --key admin.pem")
 @click.argument("starts", nargs=-1, metavar="[START]...")
 @yes_option
-def accept(connection: CommandConnection, starts: tuple[str, ...], yes: bool) -> StepToSign:
+def accept(connection: CommandConnection, starts: tuple[str, ...], yes: bool) -> ProposalToSign:
     """Confirm that time has really passed while no leader ran.
 
     After an outage, a restore or a jump of the clocks, the log's time has a gap. A long gap does not count toward the
@@ -115,7 +115,7 @@ def accept(connection: CommandConnection, starts: tuple[str, ...], yes: bool) ->
     )
     if not yes:
         click.confirm("Has this time really passed?", abort=True, err=True)
-    return StepToSign(GAPS_ACCEPTED_TRANSITION, {"gaps": gaps})
+    return ProposalToSign(GAPS_ACCEPTED_TRANSITION, {"gaps": gaps})
 
 
 def _fetch_time_gaps(connection: CommandConnection) -> list[dict[str, int]]:
@@ -129,7 +129,7 @@ def _describe_time_gap(gap: dict[str, int]) -> str:
     return f"No leader has lived through the time {span} ({duration_text(end_ms - start_ms)})."
 
 
-@signing_command(retention, "An admin's key", epilog="Example: swoosh retention set 90d --key admin.pem")
+@register_proposal_command(retention, "An admin's key", epilog="Example: swoosh retention set 90d --key admin.pem")
 @click.argument("period", type=RetentionPeriodType())
 @click.option("--project", help="Only this project. Without it, all that have no period of their own.")
 @click.option(
@@ -141,13 +141,13 @@ def _describe_time_gap(gap: dict[str, int]) -> str:
 @yes_option
 def set(
     connection: CommandConnection, period: int, project: str | None, archive: bool | None, allow_short: bool, yes: bool
-) -> StepToSign:
+) -> ProposalToSign:
     """Remove records, idempotency keys and finished tasks from the nodes once they are older than PERIOD.
 
     PERIOD is a number with a unit (y, w, d, h, min or s), such as 90d. `forever` keeps everything, and is the default.
     A request that is retried after the period is a new request. See docs/retention.md.
     """
-    _check_retention_settable(connection, project)
+    _exit_if_retention_cannot_be_set(connection, project)
     if 0 < period < limits.RETENTION_MS_USUAL_MIN and not allow_short:
         exit_with_error(
             f"{format_retention_period(period)} is under a day, "
@@ -157,20 +157,24 @@ def set(
     policy = RetentionPolicy(period, bool(period) and _should_archive(connection, archive))
     _confirm_retention(policy, f"project {project}" if project else "every project without a period of its own", yes)
     inputs = {"period_ms": policy.period_ms, "archive": policy.archive, "allow_short": allow_short}
-    return StepToSign("RETENTION_SET", inputs, project) if project else StepToSign("CLUSTER_RETENTION_SET", inputs)
+    return (
+        ProposalToSign("RETENTION_SET", inputs, project) if project else ProposalToSign("CLUSTER_RETENTION_SET", inputs)
+    )
 
 
-@signing_command(retention, "An admin's key", epilog="Example: swoosh retention unset --project atlas --key admin.pem")
+@register_proposal_command(
+    retention, "An admin's key", epilog="Example: swoosh retention unset --project atlas --key admin.pem"
+)
 @click.option("--project", required=True, help="The project's name.")
 @yes_option
-def unset(connection: CommandConnection, project: str, yes: bool) -> StepToSign:
+def unset(connection: CommandConnection, project: str, yes: bool) -> ProposalToSign:
     """Let a project have the cluster's period again."""
-    _check_retention_settable(connection, project)
+    _exit_if_retention_cannot_be_set(connection, project)
     _confirm_retention(connection.run_with_client(_fetch_cluster_retention), f"project {project}", yes)
-    return StepToSign("RETENTION_SET", {"follow_cluster": True}, project)
+    return ProposalToSign("RETENTION_SET", {"follow_cluster": True}, project)
 
 
-def _check_retention_settable(connection: CommandConnection, project: str | None) -> None:
+def _exit_if_retention_cannot_be_set(connection: CommandConnection, project: str | None) -> None:
     if project == CLUSTER:
         exit_with_error(f"the records of {CLUSTER} always stay; leave out --project to set the period of all projects")
     if "RETENTION_SET" not in connection.run_with_client(fetch_active_chart).project.transitions:

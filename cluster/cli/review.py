@@ -13,49 +13,49 @@ from cluster.agents.actions.base import ActionError, ActionNotAccepted, BoardAct
 from cluster.agents.actions.messages import build_answer_action
 from cluster.agents.actions.tasks import AddFollowUpTask, DropTaskAction, RetryTaskAction
 from cluster.agents.actions.verdicts import AllowPush, ApproveSubmission, RejectSubmission
-from cluster.agents.changes.comparison import TaskCommitReader, list_earlier_reviews
+from cluster.agents.changes.comparison import TaskCommitReader, list_verdicts_on_earlier_submissions
 from cluster.agents.changes.isolated import open_isolated_repository
 from cluster.agents.changes.patch import format_diffstat, format_patch_for_terminal
-from cluster.agents.changes.reply import EditorReview
-from cluster.agents.home import Home
+from cluster.agents.changes.reply import EditableReviewText
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.local.records import build_view_source
-from cluster.agents.policy.reports.report import build_need_entries, format_need_entries
+from cluster.agents.local.records import build_board_view_source
+from cluster.agents.policy.reports.report import build_needs_you_entries, format_needs_you_section
 from cluster.agents.policy.reports.result_text import REVIEW_MERGED_COMMAND
 from cluster.agents.policy.status.result import UntakenWorkSummary, format_submission_evidence, summarize_untaken_work
 from cluster.agents.policy.status.task_status import (
+    AgentAwaitingAnswer,
     ApprovedByCouncil,
     EndedWithQuestion,
     InReview,
     PlanProposed,
-    RunningAgentAsks,
     derive_awaiting_input_status,
     derive_task_status,
 )
 from cluster.agents.policy.status.task_wording import format_diff_command
-from cluster.agents.policy.submissions.unpushed import explain_awaited_push
+from cluster.agents.policy.submissions.unpushed import explain_pending_push
 from cluster.agents.policy.tasks.revert import describe_revert_status
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_count_with_noun, to_one_line
-from cluster.agents.policy.views.needs import BoardNeeds, Need
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.needs import BoardNeedsCollector, NeedForPerson
+from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.agents.revert.request import revert_task
-from cluster.agents.take.outstanding import read_outstanding_work
-from cluster.cli.acting import perform_action
+from cluster.agents.take.outstanding import read_work_missing_from_user_branch
+from cluster.cli.acting import perform_board_action
 from cluster.cli.board import (
-    now_ms,
+    get_unix_time_ms,
     require_user_repository,
-    run_with_cluster,
-    run_with_cluster_and_git,
+    run_with_client_and_report_git_errors,
+    run_with_cluster_client,
     user_key_option,
 )
-from cluster.cli.choices import PromptChoice, is_interactive, prompt_for_choice
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.choices import PromptChoice, is_interactive_terminal, prompt_for_choice
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.council_tasks import (
     NO_TASKS,
     TASKS_PER_PAGE,
+    fetch_council_tasks,
     has_council,
     print_project_status,
-    read_council_tasks,
     review_council_tasks,
 )
 from cluster.cli.errors import run_async_command
@@ -85,7 +85,7 @@ _NO_TERMINAL_ERROR_FOR_MERGED = (
 @click.option("--merged", is_flag=True, help="Go through the merged work that you have not taken yet instead.")
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def review(connection: CommandConnection, project: str, key: Key, merged: bool) -> None:
     """Go through the questions and the work that wait for you.
 
@@ -99,17 +99,19 @@ def review(connection: CommandConnection, project: str, key: Key, merged: bool) 
 
     With --merged, the tasks with the heaviest findings come first. You keep each, revert it, or ask for a follow-up.
     """
-    if not is_interactive():
+    if not is_interactive_terminal():
         exit_with_error(_NO_TERMINAL_ERROR_FOR_MERGED if merged else _NO_TERMINAL_ERROR)
     council = (
         NO_TASKS
         if merged
-        else run_with_cluster(connection, lambda client: read_council_tasks(client, project, limit=TASKS_PER_PAGE))
+        else run_with_cluster_client(
+            connection, lambda client: fetch_council_tasks(client, project, limit=TASKS_PER_PAGE)
+        )
     )
     if council.total or (not merged and has_council(connection, project)):
         review_council_tasks(connection, project, key, council.tasks)
         print_project_status(connection, project)
-        if not run_with_cluster(connection, lambda client: Board(client, project).excerpt(each=1)).board.tasks:
+        if not run_with_cluster_client(connection, lambda client: Board(client, project).excerpt(each=1)).board.tasks:
             return
     session = ReviewSession(connection, project, key, require_user_repository("review"))
     if merged:
@@ -128,15 +130,15 @@ class ReviewSession:
     connection: CommandConnection
     project: str
     key: Key
-    home: Home
+    home: RepositoryHome
 
-    def fetch_snapshot(self) -> FullBoardSnapshot:
+    def fetch_full_board_snapshot(self) -> FullBoardSnapshot:
         """Fetch the board, with the merge queue and the agents that are present."""
-        return run_with_cluster(self.connection, lambda client: Board(client, self.project).snapshot())
+        return run_with_cluster_client(self.connection, lambda client: Board(client, self.project).snapshot())
 
     def fetch_board(self) -> BoardSnapshot:
         """Fetch the current board."""
-        return self.fetch_snapshot().board
+        return self.fetch_full_board_snapshot().board
 
     def review_waiting_tasks(self) -> None:
         """Prompt the user once about each task on which they can decide, such as a question or a submission.
@@ -145,23 +147,25 @@ class ReviewSession:
         """
         offered: set[Hashable] = set()
         while True:
-            source = build_view_source(self.home, self.project, self.fetch_snapshot(), now_ms())
-            tasks, needs = source.board.tasks, BoardNeeds(source)
+            source = build_board_view_source(
+                self.home, self.project, self.fetch_full_board_snapshot(), get_unix_time_ms()
+            )
+            tasks, needs = source.board.tasks, BoardNeedsCollector(source)
             waiting = _list_waiting_tasks(source.board, needs, self.key.principal)
-            new = [name for name in waiting if _build_prompt_key(name, tasks[name]) not in offered]
+            new = [name for name in waiting if _build_prompt_deduplication_key(name, tasks[name]) not in offered]
             if not new:
                 break
-            offered.add(_build_prompt_key(new[0], tasks[new[0]]))
+            offered.add(_build_prompt_deduplication_key(new[0], tasks[new[0]]))
             self._prompt_about_task(new[0], needs.find_task_need(new[0]), source, more=len(new) - 1)
         if waiting:
             print_message(f"You have skipped {', '.join(waiting)}.")
         print_message(
-            "\n".join(["Needs you:", *format_need_entries(build_need_entries(needs, source))])
+            "\n".join(["Needs you:", *format_needs_you_section(build_needs_you_entries(needs, source))])
             if needs
             else "Nothing waits for you."
         )
         has_merges = source.board.count_in_states(TaskState.MERGED) or source.board.totals.removed
-        if has_merges and (merged := self._compute_untaken_result(source.snapshot).tasks):
+        if has_merges and (merged := self._summarize_untaken_work(source.snapshot).tasks):
             print_message(
                 f"To go through the {format_count_with_noun(len(merged), 'merged task')} that your branch lacks: "
                 f"{REVIEW_MERGED_COMMAND}"
@@ -171,7 +175,7 @@ class ReviewSession:
         """Show each merged task that the user's branch lacks, and let the user keep it, revert it or ask for a
         follow-up. Then print the command that takes the work onto the user's branch.
         """
-        result, has_asked = self._compute_untaken_result(self.fetch_snapshot()), False
+        result, has_asked = self._summarize_untaken_work(self.fetch_full_board_snapshot()), False
         for number, name in enumerate(result.tasks, 1):
             rules, tasks = self.fetch_board()
             click.secho(f"\n{name}: {to_one_line(tasks[name].title)} ({number} of {len(result.tasks)})", bold=True)
@@ -192,10 +196,11 @@ class ReviewSession:
             when = "Once `swoosh up` has merged what you have asked for, take" if has_asked else "Take"
             print_message(f"{when} the work with: {result.command}")
 
-    def _compute_untaken_result(self, snapshot: FullBoardSnapshot) -> UntakenWorkSummary:
+    def _summarize_untaken_work(self, snapshot: FullBoardSnapshot) -> UntakenWorkSummary:
         try:
             return summarize_untaken_work(
-                snapshot.board, run_async_command(read_outstanding_work(self.home, snapshot.board, snapshot.queue))
+                snapshot.board,
+                run_async_command(read_work_missing_from_user_branch(self.home, snapshot.board, snapshot.queue)),
             )
         except (RepositoryError, OSError) as error:
             print_message(f"All merged work counts as not taken, since git could not tell: {error}")
@@ -240,9 +245,9 @@ class ReviewSession:
             print_message(reverted.message)
             return True
 
-        return run_with_cluster_and_git(self.connection, go, self.key)
+        return run_with_client_and_report_git_errors(self.connection, go, self.key)
 
-    def _prompt_about_task(self, name: str, need: Need | None, source: BoardViewSource, more: int) -> None:
+    def _prompt_about_task(self, name: str, need: NeedForPerson | None, source: BoardViewInputs, more: int) -> None:
         task, optional = source.board.tasks[name], "" if need else "an agent will review it; "
         click.secho(f"\n{name}: {to_one_line(task.title)} ({optional}{more} more waiting)", bold=True)
         match source.get_task_status(name):
@@ -250,7 +255,7 @@ class ReviewSession:
                 self.review_plan(name, task, PromptChoice.SKIP, PromptChoice.QUIT)
             case InReview():
                 self._review_submission(TaskCommitReader(self.home, source.board.rules, name, task))
-            case RunningAgentAsks() | EndedWithQuestion():
+            case AgentAwaitingAnswer() | EndedWithQuestion():
                 self.prompt_for_answer(name, task)
             case _:
                 assert need, "only work in review is offered without a need"
@@ -272,7 +277,7 @@ class ReviewSession:
                 action = DropTaskAction(name, dependents=dependents)
             else:
                 continue
-            if _build_prompt_key(name, self.fetch_board().tasks[name]) != _build_prompt_key(
+            if _build_prompt_deduplication_key(name, self.fetch_board().tasks[name]) != _build_prompt_deduplication_key(
                 name, task
             ):  # both steps also undo newer work
                 print_message(f"Somebody has dealt with {name} meanwhile, so it is left as it is.")
@@ -294,7 +299,7 @@ class ReviewSession:
         change = _show_submission(work) if task.commit else None
         if change is None:
             click.echo(_format_submission_header(task))
-        reviews = list_earlier_reviews(task, task.commit, self.key.principal) if change else []
+        reviews = list_verdicts_on_earlier_submissions(task, task.commit, self.key.principal) if change else []
         choices = [
             *[PromptChoice.APPROVE] * bool(change or not task.commit),
             *[PromptChoice.ALLOW_PUSH] * task.is_push_withheld,
@@ -325,7 +330,7 @@ class ReviewSession:
 
         Return None if the request was sent. Otherwise return the user's draft, so that they can continue it later.
         """
-        reply = run_async_command(_build_reply_template(work, change)) if change else EditorReview([])
+        reply = run_async_command(_build_editor_review_template(work, change)) if change else EditableReviewText([])
         draft = draft or reply.initial_text
         while True:
             try:
@@ -360,7 +365,7 @@ class ReviewSession:
     def _try_perform_action(self, action: BoardAction) -> bool:
         """Perform ``action`` on the board, tell the user the outcome, and return whether the action succeeded."""
         try:
-            print_message(perform_action(self.connection, self.project, self.key, action).message)
+            print_message(perform_board_action(self.connection, self.project, self.key, action).message)
         except ActionError as error:
             is_unknown = isinstance(error, ActionNotAccepted) and isinstance(error.outcome, Unknown)
             print_message(f"That {'may not have been' if is_unknown else 'was not'} recorded: {error}")
@@ -368,7 +373,7 @@ class ReviewSession:
         return True
 
 
-def _list_waiting_tasks(board: BoardSnapshot, needs: BoardNeeds, user: str) -> list[str]:
+def _list_waiting_tasks(board: BoardSnapshot, needs: BoardNeedsCollector, user: str) -> list[str]:
     """List the ids of the tasks to offer in `swoosh review`: first the tasks that need the user, and then the
     submissions that agents would otherwise review.
 
@@ -381,7 +386,7 @@ def _list_waiting_tasks(board: BoardSnapshot, needs: BoardNeeds, user: str) -> l
     return [name for name in dict.fromkeys([*urgent, *in_review]) if name not in judged]
 
 
-def _build_prompt_key(name: str, task: BoardTask) -> Hashable:
+def _build_prompt_deduplication_key(name: str, task: BoardTask) -> Hashable:
     """Return a key that changes whenever the task has a new question, submission or failure.
 
     `swoosh review` uses the key to prompt the user only once for each such event.
@@ -401,7 +406,7 @@ def _show_submission(work: TaskCommitReader, since: str | None = None) -> TaskDi
         return None
     colour = should_colour_diff()
     head = "\n".join(
-        [_format_submission_header(work.task), *change.notices, "", format_diffstat(change.files, colour=colour)]
+        [_format_submission_header(work.task), *change.reader_notices, "", format_diffstat(change.files, colour=colour)]
     )
     print_paged(f"{head}\n{format_patch_for_terminal(change.patch, colour=colour)}")
     return change
@@ -414,7 +419,7 @@ def _format_submission_header(task: BoardTask) -> str:
         f"Submitted by {to_one_line(task.agent)}: {result}",
         *([f"Its note: {task.note}"] if task.note else []),
         *(f"Needs your approval: {to_one_line(each)}" for each in task.holds or () if task.state == TaskState.DONE),
-        *([f"Not pushed: {unpushed}"] if (unpushed := explain_awaited_push(task)) else []),
+        *([f"Not pushed: {unpushed}"] if (unpushed := explain_pending_push(task)) else []),
         *([f"Acceptance command: {task.acceptance}"] if task.acceptance else []),
         *format_submission_evidence(task),
     ]
@@ -441,6 +446,6 @@ def _format_line_comment(comment: LineComment) -> str:
     return f"  {to_one_line(comment.file)}{line}: {to_one_line(comment.text)}"
 
 
-async def _build_reply_template(work: TaskCommitReader, change: TaskDiff) -> EditorReview:
+async def _build_editor_review_template(work: TaskCommitReader, change: TaskDiff) -> EditableReviewText:
     with open_isolated_repository(work.home, change.comparison.commit) as git:
-        return await EditorReview.from_changed_files(git, change.files)
+        return await EditableReviewText.from_changed_files(git, change.files)

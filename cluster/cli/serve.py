@@ -28,7 +28,7 @@ from cluster.cli import plugins, single_node
 from cluster.cli.messages import print_message
 from cluster.config import Misconfigured, NodeConfig
 from cluster.http.app import build_public_app
-from cluster.http.connections import build_handler_factory
+from cluster.http.connections import build_connection_handler_factory
 from cluster.http.listener import HttpListener
 from cluster.http.members import MemberReportCollector
 from cluster.http.peer_app import build_peer_app
@@ -36,9 +36,9 @@ from cluster.http.request import ListenerLimits
 from cluster.integrity import store_files
 from cluster.integrity.background import check_snapshot_in_background, verify_checkpoint_in_background
 from cluster.network.outbound import PeerHttpClient
-from cluster.network.peer_port import PeerPort
+from cluster.network.peer_port import PeerPortListener
 from cluster.node import integrations_setup, reload
-from cluster.node.address_book import AddressBook
+from cluster.node.address_book import PeerAddressBook
 from cluster.node.identity import read_members
 from cluster.node.node import Node, create_snapshot_installer
 from cluster.node.parts import NodeDependencies
@@ -60,11 +60,11 @@ from cluster.shhh.scanner import Scanner
 from cluster.storage import disk_usage, layout
 from cluster.storage.history import History
 from cluster.storage.kv import ColumnFamily, RocksKeyValue, StoreMissing, measure_free_bytes
-from cluster.storage.purge import DirectoryPurger
+from cluster.storage.purge import DiskErasurePurger
 from cluster.storage.snapshot_install import DiskSnapshotInbox
 from cluster.storage.snapshots import DiskSnapshotStorage
 from cluster.storage.store import Store
-from cluster.storage.sync_marker import FileWitness
+from cluster.storage.sync_marker import FileSyncMarker
 from cluster.storage.syncer import ThreadSyncer
 from cluster.telemetry import logs
 from cluster.telemetry.metrics import Metrics
@@ -126,7 +126,7 @@ def serve(path: Path | None, or_variables: bool, rejoin: bool, yes: bool) -> Non
             else config.load_config(path)
         )
         genesis, chart = settings.load_genesis(), config.packaged_chart()
-        config.arm_failpoints()
+        config.enable_failpoint_from_environment()
     except (Misconfigured, ChartError, single_node.SingleNodeNotCreated) as error:
         exits.exit_fatally(ExitCode.MISCONFIGURED, str(error))
     _configure_redacted_logging(Scanner(settings.policy), settings.node_id, clock)
@@ -144,7 +144,7 @@ def serve(path: Path | None, or_variables: bool, rejoin: bool, yes: bool) -> Non
     try:
         if rejoin:
             check_startup_requirements(settings, clock)
-            replace_store(settings, genesis, chart, confirmed=yes)
+            replace_store_for_rejoin(settings, genesis, chart, confirmed=yes)
         tune_for_low_latency()
         with asyncio.Runner(loop_factory=_choose_event_loop_factory()) as runner:
             runner.run(run_node(settings, genesis, chart, clock, SystemEntropy(), path))
@@ -157,8 +157,8 @@ def serve(path: Path | None, or_variables: bool, rejoin: bool, yes: bool) -> Non
 def _configure_redacted_logging(scanner: Scanner, node_id: str, clock: Clock) -> None:
     """Configure the node's logging to write to standard error, with secrets redacted by ``scanner``."""
     logs.configure_logging(sys.stderr, clock, scanner.redact, node=node_id)
-    exits.set_last_line_redactor(scanner.redact)
-    exits.set_last_line_writer(logs.flush_logs_before_exit)
+    exits.set_exit_log_redactor(scanner.redact)
+    exits.set_exit_log_writer(logs.flush_logs_before_exit)
 
 
 def iter_startup_warnings(settings: NodeConfig, genesis: Genesis) -> Iterator[str]:
@@ -184,7 +184,7 @@ def check_startup_requirements(settings: NodeConfig, clock: Clock) -> None:
         _import_tracing_module()
 
 
-def replace_store(settings: NodeConfig, genesis: Genesis, chart: Chart, *, confirmed: bool) -> None:
+def replace_store_for_rejoin(settings: NodeConfig, genesis: Genesis, chart: Chart, *, confirmed: bool) -> None:
     """Set the node's store aside and create an empty store, for `swoosh serve --rejoin`.
 
     Leave a store alone that is already rejoining the cluster.
@@ -214,7 +214,7 @@ def replace_store(settings: NodeConfig, genesis: Genesis, chart: Chart, *, confi
                 f"The store of {settings.node_id} {state}. A new one cannot vote until an admin has accepted it."
             )
             click.confirm("Replace it?", abort=True, err=True)
-    aside = store_files.set_store_aside(settings)
+    aside = store_files.move_store_aside(settings)
     store_files.create_store(settings, genesis, chart, SystemEntropy(), rejoining=True)
     _log.warning("store replaced", was=found.reason, aside=[str(path) for path in aside])
 
@@ -239,25 +239,25 @@ async def run_node(
         place = DiskSnapshotInbox(settings.data_dir, verify_checkpoint_in_background)
         key = settings.load_node_key()
         traces = stack.enter_context(_open_trace_exporter(settings, key, clock))
-        stack.callback(store_files.chown_store_files_to_owner, settings)
+        stack.callback(store_files.chown_store_to_directory_owner, settings)
         kv, witness = await _open_store_with_retries(settings, place, clock)
         stack.callback(kv.close)
         stack.callback(witness.close)
         syncer = ThreadSyncer()
         stack.callback(syncer.close)
-        addresses = AddressBook(settings)
+        addresses = PeerAddressBook(settings)
         peers = PeerHttpClient(credentials, settings.cluster_id, addresses)
         stack.push_async_callback(peers.close)
         if kv.get(ColumnFamily.META, layout.DIVERGENCE_KEY) is not None:
             journal = Journal.open_read_only(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id)
-            aside = [str(path) for path in store_files.set_snapshots_aside(settings)]
+            aside = [str(path) for path in store_files.move_snapshots_aside(settings)]
             _log.warning("this node's state contradicts the majority's; a peer's snapshot takes its place", aside=aside)
             with suppress(CorruptDataError):
-                addresses.update(read_members(Store(kv)))
-            await create_snapshot_installer(settings, addresses.others, place, peers, clock).recover(
+                addresses.update_from_members(read_members(Store(kv)))
+            await create_snapshot_installer(settings, addresses.others, place, peers, clock).replace_diverged_state(
                 journal.first_index
             )
-        sockets = integrations_setup.open_http_client(settings)
+        sockets = integrations_setup.open_outbound_http_client(settings)
         stack.push_async_callback(sockets.close)
         transport = _build_peer_transport(settings, addresses, credentials, clock, entropy)
         parts = NodeDependencies(
@@ -269,7 +269,7 @@ async def run_node(
             syncer=syncer,
             shelf=DiskSnapshotStorage(settings.snapshots_path),
             place=place,
-            purger=DirectoryPurger(kv, settings.data_dir, settings.snapshots_path, History(settings.history_path)),
+            purger=DiskErasurePurger(kv, settings.data_dir, settings.snapshots_path, History(settings.history_path)),
             transport=transport,
             peers=peers,
             send=sockets.send,
@@ -284,25 +284,27 @@ async def run_node(
             check_snapshot=partial(
                 check_snapshot_in_background, history=settings.history_path, limits=settings.history
             ),
-            history=_open_or_remove_history(settings),
+            history=_open_history_or_delete_if_disabled(settings),
             addresses=addresses,
             certificate=_build_certificate_reloader(settings, credentials, clock),
             caller_certificate=caller_certificate,
         )
         node = Node(settings, genesis, chart, parts)
         _configure_redacted_logging(node.secret_check.scanner, settings.node_id, clock)  # it takes up a changed policy
-        _check_configured_members(settings, node)
+        _exit_if_configured_members_mismatch(settings, node)
         if path is not None:
-            node.watch_files(reload.watch_config(path, lambda: node.config, node.reconfigure, clock))
-        node.watch_files(_build_signing_key_watch(settings, node, clock))
+            node.reload_files_on_change(
+                reload.create_config_file_watch(path, lambda: node.config, node.apply_reloaded_config, clock)
+            )
+        node.reload_files_on_change(_build_signing_key_watch(settings, node, clock))
         if caller_certificate is not None:
-            node.watch_files(caller_certificate.watch)
-            node.health.warnings.append(caller_certificate.describe_problem)
+            node.reload_files_on_change(caller_certificate.watch)
+            node.health.warnings.append(caller_certificate.describe_certificate_problem)
         member_reports = MemberReportCollector(node, peers)
         _ = node.spawn(member_reports.run())
         node.plugins = [each.Plugin(node, member_reports, sockets, peers) for each in plugins.import_plugin_modules()]
         metrics = Metrics(node.machine.build)
-        syncer.on_synced = metrics.on_synced
+        syncer.on_synced = metrics.record_sync_duration
         make_app = partial(build_public_app, node, metrics, member_reports=member_reports, traces=traces)
         listener = await stack.enter_async_context(_open_public_port(settings, clock, make_app, caller_certificate))
         await node.start()
@@ -315,7 +317,7 @@ async def run_node(
         _log.info("stopping")
         await node.begin_shutdown()
         await listener.end_streams()
-        await listener.drain(2 * settings.file.http.forward_wait_ms / 1000)
+        await listener.drain_requests(2 * settings.file.http.forward_wait_ms / 1000)
 
 
 # --- the parts, in the order they are built ---------------------------------------------------------------------------
@@ -349,7 +351,7 @@ def _import_tracing_module() -> ModuleType:
     return traces
 
 
-def _open_or_remove_history(settings: NodeConfig) -> History | None:
+def _open_history_or_delete_if_disabled(settings: NodeConfig) -> History | None:
     """Open the node's on-disk history of old proposals.
 
     If the node is configured to keep no history, delete the history and return None.
@@ -362,7 +364,7 @@ def _open_or_remove_history(settings: NodeConfig) -> History | None:
 
 async def _open_store_with_retries(
     settings: NodeConfig, place: DiskSnapshotInbox, clock: Clock
-) -> tuple[RocksKeyValue, FileWitness]:
+) -> tuple[RocksKeyValue, FileSyncMarker]:
     """Open the node's store and its witness file.
 
     Retry briefly while another process has the store open, since the node's previous process may still be closing it.
@@ -378,7 +380,7 @@ async def _open_store_with_retries(
         await clock.sleep(STORE_PAUSE_SECONDS)
 
 
-def _open_store(settings: NodeConfig, place: DiskSnapshotInbox) -> tuple[RocksKeyValue, FileWitness]:
+def _open_store(settings: NodeConfig, place: DiskSnapshotInbox) -> tuple[RocksKeyValue, FileSyncMarker]:
     """Open the node's store, and the witness file that records how far the store has synced.
 
     If a downloaded snapshot is ready, first install that snapshot as the store.
@@ -386,9 +388,9 @@ def _open_store(settings: NodeConfig, place: DiskSnapshotInbox) -> tuple[RocksKe
     store_files.exit_if_store_is_inaccessible(settings)
     try:
         if place.read_ready_manifest() is not None:
-            with closing(FileWitness.open(settings.witness_path)) as witness:
+            with closing(FileSyncMarker.open(settings.witness_path)) as witness:
                 finish_snapshot_install(place, witness, cluster_id=settings.cluster_id, node=settings.node_id)
-        return RocksKeyValue.open(settings.store_path), FileWitness.open(settings.witness_path)
+        return RocksKeyValue.open(settings.store_path), FileSyncMarker.open(settings.witness_path)
     except StoreMissing as error:
         lost = settings.witness_path.exists()
         exits.exit_fatally(ExitCode.DAMAGED if lost else ExitCode.MISCONFIGURED, str(error), witness=lost)
@@ -401,7 +403,7 @@ def _open_store(settings: NodeConfig, place: DiskSnapshotInbox) -> tuple[RocksKe
 
 
 def _build_peer_transport(
-    settings: NodeConfig, addresses: AddressBook, credentials: NodeTlsCredentials, clock: Clock, entropy: Entropy
+    settings: NodeConfig, addresses: PeerAddressBook, credentials: NodeTlsCredentials, clock: Clock, entropy: Entropy
 ) -> PeerTransport:
     return PeerTransport(
         me=PeerName(settings.node_id, settings.cluster_id),
@@ -431,15 +433,16 @@ def _build_signing_key_watch(settings: NodeConfig, node: Node, clock: Clock) -> 
     )
 
 
-def _check_configured_members(settings: NodeConfig, node: Node) -> None:
-    """Exit if the node's configuration lacks a member's address, or lists a node that the store does not know, as an
-    attempt to resize the cluster would.
+def _exit_if_configured_members_mismatch(settings: NodeConfig, node: Node) -> None:
+    """Exit if the members in the node's configuration do not match those in its store.
 
-    Skip the check for a rejoining node, whose new store knows only the members of the genesis. During and after a
-    change of members, the configuration may list joining or former members.
+    The configuration must have every member's address. It must not list an unknown node, as it would after an attempt
+    to resize the cluster. During and after a change of members, it may list joining or former members.
+
+    Skip the check for a rejoining node, whose new store knows only the members of the genesis.
     """
     members = node.machine.registry.cluster.members
-    if node.raft.rejoining or node.greetings.is_removed:
+    if node.raft.is_rejoining or node.greetings.is_removed:
         return
     known = {*members.nodes, *(members.retired or ()), *(members.change.adding if members.change else ())}
     if settings.members.keys() - known or set(node.raft.peer_ids) - node.addresses.keys():
@@ -479,13 +482,13 @@ async def _open_peer_port(
     """Open the port for members, which carries the consensus stream and forwarded requests."""
     runner = web.AppRunner(build_peer_app(node, member_reports), handle_signals=False)
     await runner.setup()
-    port = PeerPort(
+    port = PeerPortListener(
         context=context,
         cluster_id=settings.cluster_id,
         members=node.addresses.names,
         protocols={
-            tls.RAFT_ALPN_PROTOCOL: transport.accept,
-            tls.HTTP_ALPN_PROTOCOL: build_handler_factory(runner, access_log=None),
+            tls.RAFT_ALPN_PROTOCOL: transport.create_incoming_protocol,
+            tls.HTTP_ALPN_PROTOCOL: build_connection_handler_factory(runner, access_log=None),
         },
     )
     await _bind_or_exit(port.start(*settings.peer), settings.peer)

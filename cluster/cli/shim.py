@@ -8,7 +8,7 @@ import asyncio
 
 import click
 
-from cluster.cli.connection import endpoint_option
+from cluster.cli.connection import add_endpoint_options
 from cluster.cli.messages import exit_with_error, print_message
 
 
@@ -16,7 +16,7 @@ from cluster.cli.messages import exit_with_error, print_message
 @click.option(
     "--listen", default="127.0.0.1:8090", show_default=True, metavar="HOST:PORT", help="Where to listen for callers."
 )
-@endpoint_option
+@add_endpoint_options
 @click.option(
     "--timeout",
     type=click.FloatRange(min=2.0),

@@ -32,8 +32,9 @@ _IGNORED_DIRECTORY_ENTRIES = frozenset({"lost+found"})
 
 
 class SingleNodeNotCreated(Exception):
-    """Signals that the single node of `swoosh serve` does not exist and was not created, because its directories
-    hold other files or cannot be written. The message says what was found.
+    """Signals that `swoosh serve` could not create its single node.
+
+    The node's directories hold other files, or cannot be written. The message says what was found.
     """
 
 
@@ -43,8 +44,8 @@ class _SingleNodePlan(Plan):
     The node's peer port can be any free port, since there are no other members.
     """
 
-    def addresses(self) -> dict[str, tuple[Address, Address]]:
-        return {node: (http, (http[0], 0)) for node, (http, _) in super().addresses().items()}
+    def compute_node_addresses(self) -> dict[str, tuple[Address, Address]]:
+        return {node: (http, (http[0], 0)) for node, (http, _) in super().compute_node_addresses().items()}
 
 
 def load_or_create_single_node_config(clock: Clock, entropy: Entropy) -> NodeConfig:

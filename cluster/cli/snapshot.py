@@ -17,14 +17,14 @@ import aiohttp
 import click
 import msgspec
 
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import exit_on_storage_error, run_async_command
 from cluster.cli.formatting import shorten_hash
-from cluster.cli.inspect import survey_endpoints
+from cluster.cli.inspect import fetch_health_of_endpoints
 from cluster.cli.messages import exit_with_error, print_message, show_transfer_progress
 from cluster.cli.options import EXISTING_FILE, add_unsupported_command
 from cluster.cli.output import output_option, print_json, print_table
-from cluster.cli.project_options import key_option
+from cluster.cli.project_options import create_key_option
 from cluster.runtime.clock import SystemClock
 from cluster.storage import backup
 from cluster.storage.backup import BackupContents
@@ -61,9 +61,9 @@ def snapshot() -> None:
 @click.option(
     "--keep", type=click.IntRange(1), help="With a directory: remove all but this many backups of the cluster."
 )
-@key_option("An admin's key")
+@create_key_option("An admin's key")
 @click.option("--wait/--no-wait", default=True, show_default=True, help="Wait until the snapshot is complete.")
-@connection_options
+@add_connection_options
 def save(connection: CommandConnection, file: str | None, keep: int | None, key: Key, wait: bool) -> None:
     """Take a snapshot, and with FILE, save it as a backup.
 
@@ -86,7 +86,7 @@ def save(connection: CommandConnection, file: str | None, keep: int | None, key:
     if keep and not place.is_dir():
         raise click.UsageError(f"--keep needs a directory, and {file} is none. To create it, write {file}/")
     written = run_async_command(_save_backup(connection, key, place))
-    contents = backup.read_backup_contents(written)
+    contents = backup.read_backup_table_of_contents(written)
     if keep:
         for old in backup.prune_backups(place, contents.cluster_id, keep):
             print_message(f"removed {old}")
@@ -100,7 +100,7 @@ async def _request_snapshot(connection: CommandConnection, client: Client, *, wa
     """
     endpoint, clock = connection.endpoints[0], SystemClock()
     deadline = clock.monotonic() + max(SNAPSHOT_TIMEOUT_SECONDS, connection.timeout)
-    found = await survey_endpoints([endpoint], connection.timeout)
+    found = await fetch_health_of_endpoints([endpoint], connection.timeout)
     if not found.reports:
         exit_with_error("; ".join(found.silent.values()))
     [(node, report)] = found.reports.items()
@@ -177,7 +177,7 @@ def inspect(file: Path, output: str) -> None:
 
 @snapshot.command(name="list", epilog="Example: swoosh snapshot list my-cluster/node-1")
 @click.argument("directory", required=False, type=click.Path(exists=True, path_type=Path))
-@connection_options
+@add_connection_options
 def list_snapshots(connection: CommandConnection, directory: Path | None) -> None:
     """List snapshots or backups.
 
@@ -225,7 +225,7 @@ def _read_local_snapshot_listings(path: Path) -> Iterator[SnapshotListing]:
             elif each.is_file():
                 yield {
                     "node": str(each),
-                    "snapshots": [msgspec.to_builtins(backup.read_backup_contents(each).offer.manifest)],
+                    "snapshots": [msgspec.to_builtins(backup.read_backup_table_of_contents(each).offer.manifest)],
                 }
         except (CorruptDataError, OSError) as error:
             print_message(str(error) if each.is_file() else f"{each}: {error}")
@@ -234,9 +234,10 @@ def _read_local_snapshot_listings(path: Path) -> Iterator[SnapshotListing]:
 
 
 def _print_backup(file: Path, contents: BackupContents) -> None:
-    offer, oldest = contents.offer, contents.oldest_position
+    offer, oldest = contents.offer, contents.oldest_log_position
     rows = {
-        "size": f"{file.stat().st_size:,} bytes, {sum(each.size for _, each in contents.files):,} unpacked",
+        "size": f"{file.stat().st_size:,} bytes, "
+        f"{sum(each.size for _, each in contents.files_with_folders):,} unpacked",
         "cluster": contents.cluster_id,
         "node": offer.donor,
         "index": f"{offer.manifest.last_applied_index}, term {offer.manifest.term}",

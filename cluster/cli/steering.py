@@ -9,14 +9,14 @@ from typing import Any
 
 import click
 
-from cluster.agents.actions.messages import MessageAgent, build_answer_action
+from cluster.agents.actions.messages import SendMessageToAgent, build_answer_action
 from cluster.agents.actions.project import PauseAgents, ResumeAgents
 from cluster.agents.actions.tasks import (
     DEFAULT_DROP_REASON,
     DEFAULT_RELEASE_REASON,
     DEFAULT_RETRY_REASON,
     DEFAULT_STOP_REASON,
-    DependentsHandling,
+    DependentTaskHandling,
     DropTaskAction,
     ModifyTask,
     ReleaseTaskAction,
@@ -25,10 +25,10 @@ from cluster.agents.actions.tasks import (
 )
 from cluster.agents.policy.tasks.dropping import list_all_waiting_dependents
 from cluster.agents.policy.text import format_name_list, to_one_line
-from cluster.cli.acting import find_task_or_exit, perform_action_or_exit
-from cluster.cli.board import run_with_cluster, task_argument, user_key_option
-from cluster.cli.choices import PromptChoice, is_interactive, prompt_for_choice
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.acting import find_task_or_exit, perform_board_action_or_exit
+from cluster.cli.board import run_with_cluster_client, task_argument, user_key_option
+from cluster.cli.choices import PromptChoice, is_interactive_terminal, prompt_for_choice
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import CommandFunction
 from cluster.cli.project_options import project_option
@@ -50,7 +50,7 @@ OMIT_HINT_OPTIONS_ADVICE = "leave out --priority, --label, --file and --acceptan
 )
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def answer(connection: CommandConnection, project: str, key: Key, task: str, text: str, for_all: bool) -> None:
     """Answer an agent's question, or its request for a permission.
 
@@ -60,7 +60,7 @@ def answer(connection: CommandConnection, project: str, key: Key, task: str, tex
     if not text.strip():
         raise click.UsageError(f"the answer is empty; `swoosh task retry {task}` opens the task without one")
     action = build_answer_action(task, find_task_or_exit(connection, project, task), text, for_all=for_all)
-    print_message(perform_action_or_exit(connection, project, key, action).message)
+    print_message(perform_board_action_or_exit(connection, project, key, action).message)
 
 
 @click.command(epilog="Example: swoosh task message parser 'Keep the old file format'")
@@ -68,7 +68,7 @@ def answer(connection: CommandConnection, project: str, key: Key, task: str, tex
 @click.argument("text")
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def message(connection: CommandConnection, project: str, key: Key, task: str, text: str) -> None:
     """Send a message to the agent that works on a task.
 
@@ -78,8 +78,12 @@ def message(connection: CommandConnection, project: str, key: Key, task: str, te
     if not text.strip():
         raise click.UsageError("the message is empty")
     print_message(
-        perform_action_or_exit(
-            connection, project, key, MessageAgent(task, text), until_upgraded="release the task, and edit its text"
+        perform_board_action_or_exit(
+            connection,
+            project,
+            key,
+            SendMessageToAgent(task, text),
+            until_upgraded="release the task, and edit its text",
         ).message
     )
 
@@ -89,7 +93,7 @@ def message(connection: CommandConnection, project: str, key: Key, task: str, te
 @click.argument("reason", default=DEFAULT_STOP_REASON)
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def stop(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
     """Stop the work on a task until you retry it.
 
@@ -97,7 +101,7 @@ def stop(connection: CommandConnection, project: str, key: Key, task: str, reaso
     the next agent take it at once, use `swoosh task release` instead.
     """
     instead = "`swoosh task drop` keeps agents off it, and `swoosh task retry` brings it back"
-    perform_action_or_exit(connection, project, key, StopTaskAction(task, reason), until_upgraded=instead)
+    perform_board_action_or_exit(connection, project, key, StopTaskAction(task, reason), until_upgraded=instead)
     print_message(f"{task} is stopped. `swoosh task retry {task}` lets the agents go on with it.")
 
 
@@ -106,13 +110,13 @@ def stop(connection: CommandConnection, project: str, key: Key, task: str, reaso
 @click.argument("reason", default=DEFAULT_RELEASE_REASON)
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def release(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
     """Take a task away from the agent that works on it.
 
     The task is open again, so any agent may take it at once. To keep agents off it, use `swoosh task stop` instead.
     """
-    print_message(perform_action_or_exit(connection, project, key, ReleaseTaskAction(task, reason)).message)
+    print_message(perform_board_action_or_exit(connection, project, key, ReleaseTaskAction(task, reason)).message)
 
 
 @click.command(epilog="Example: swoosh task retry parser 'Start from the grammar'")
@@ -120,13 +124,13 @@ def release(connection: CommandConnection, project: str, key: Key, task: str, re
 @click.argument("reason", default=DEFAULT_RETRY_REASON)
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def retry(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
     """Open a stuck or finished task again.
 
     Its next attempt gets the reason as a hint. A task that has spent its budget gets a new one.
     """
-    print_message(perform_action_or_exit(connection, project, key, RetryTaskAction(task, reason)).message)
+    print_message(perform_board_action_or_exit(connection, project, key, RetryTaskAction(task, reason)).message)
 
 
 @click.command(epilog="Example: swoosh task drop parser")
@@ -134,46 +138,46 @@ def retry(connection: CommandConnection, project: str, key: Key, task: str, reas
 @click.argument("reason", default=DEFAULT_DROP_REASON)
 @click.option(
     "--dependents",
-    type=click.Choice([each.value for each in DependentsHandling]),
+    type=click.Choice([each.value for each in DependentTaskHandling]),
     help="What happens to the tasks that wait for it: they continue without its work, stop until you retry them, or "
     "are dropped too. Default: ask in a terminal, and otherwise continue.",
 )
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def drop(connection: CommandConnection, project: str, key: Key, task: str, reason: str, dependents: str | None) -> None:
     """Drop a task that is no longer wanted.
 
     If other tasks wait for it, this names them. `swoosh task retry` brings a dropped task back.
     """
-    if dependents is None and is_interactive() and not connection.is_json_output:
-        board = run_with_cluster(connection, lambda client: Board(client, project).read())
+    if dependents is None and is_interactive_terminal() and not connection.is_json_output:
+        board = run_with_cluster_client(connection, lambda client: Board(client, project).read())
         dependents = ask_about_dependents(task, board) or exit_with_error(f"{task} was not dropped")
-    action = DropTaskAction(task, reason, DependentsHandling(dependents or DependentsHandling.CONTINUE))
+    action = DropTaskAction(task, reason, DependentTaskHandling(dependents or DependentTaskHandling.CONTINUE))
     print_message(
-        perform_action_or_exit(
+        perform_board_action_or_exit(
             connection, project, key, action, until_upgraded="drop the tasks after it too, and retry them later"
         ).message
     )
 
 
-def ask_about_dependents(task: str, board: BoardSnapshot) -> DependentsHandling | None:
+def ask_about_dependents(task: str, board: BoardSnapshot) -> DependentTaskHandling | None:
     """Ask the user what should happen to the tasks that depend on ``task``, which the user is about to drop.
 
     Return the user's choice, or None if the user decides not to drop ``task``. Do not ask if no task depends on it.
     """
     if not (waiting := list_all_waiting_dependents(task, board.tasks)):
-        return DependentsHandling.CONTINUE
+        return DependentTaskHandling.CONTINUE
     print_message(f"These tasks come after {task}, and may need its work: {format_name_list(waiting)}.")
     offered = {
-        PromptChoice.STOP_THEM: DependentsHandling.STOP,
-        PromptChoice.DROP_THEM: DependentsHandling.DROP,
-        PromptChoice.GO_ON: DependentsHandling.CONTINUE,
+        PromptChoice.STOP_THEM: DependentTaskHandling.STOP,
+        PromptChoice.DROP_THEM: DependentTaskHandling.DROP,
+        PromptChoice.GO_ON: DependentTaskHandling.CONTINUE,
     }
     return offered.get(prompt_for_choice("What should happen to them?", *offered, PromptChoice.BACK))
 
 
-def task_hint_options(command: CommandFunction) -> CommandFunction:
+def add_task_hint_options(command: CommandFunction) -> CommandFunction:
     """Add the options --priority, --label, --file and --acceptance to ``command``.
 
     They say when a task should begin, which agent should take it, and when it is done.
@@ -207,7 +211,7 @@ def task_hint_options(command: CommandFunction) -> CommandFunction:
     return command
 
 
-def collect_task_hint_fields(
+def convert_hint_options_to_task_fields(
     priority: int | None, labels: tuple[str, ...], files: tuple[str, ...], acceptance: str | None
 ) -> dict[str, Any]:
     """Convert the values of --priority, --label, --file and --acceptance to the fields of a task.
@@ -229,10 +233,10 @@ def collect_task_hint_fields(
 @task_argument
 @click.option("--title", help="The new title.")
 @click.option("--text", help="The new text, in Markdown. With -, it is read from standard input.")
-@task_hint_options
+@add_task_hint_options
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def edit(
     connection: CommandConnection,
     project: str,
@@ -251,7 +255,7 @@ def edit(
     while the task is open or stuck, so stop a task that an agent works on first. Labels and files replace the earlier
     ones.
     """
-    revision = collect_task_hint_fields(priority, labels, files, acceptance)
+    revision = convert_hint_options_to_task_fields(priority, labels, files, acceptance)
     if text == "-":
         text = sys.stdin.read().strip()
     uses_editor = title is None and text is None and not revision
@@ -259,7 +263,7 @@ def edit(
         title, text = _edit_task_in_editor(task, find_task_or_exit(connection, project, task))
     try:
         print_message(
-            perform_action_or_exit(
+            perform_board_action_or_exit(
                 connection,
                 project,
                 key,
@@ -291,7 +295,7 @@ def _edit_task_in_editor(name: str, task: BoardTask) -> tuple[str, str]:
 @click.option("--now", is_flag=True, help="Stop the running attempts too. Their work is saved, and they lose no try.")
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def pause(connection: CommandConnection, project: str, key: Key, now: bool) -> None:
     """Pause all agents: no new attempt begins.
 
@@ -299,7 +303,7 @@ def pause(connection: CommandConnection, project: str, key: Key, now: bool) -> N
     still merged. The step CONTROL_PAUSED of `swoosh propose` is different: it holds the whole project, so that it takes
     no step on any task.
     """
-    done = perform_action_or_exit(
+    done = perform_board_action_or_exit(
         connection, project, key, PauseAgents(now), until_upgraded="`swoosh stop` ends the agents of this repository"
     )
     print_message(done.message + " `swoosh pause --now` stops them." * (not now) + " `swoosh resume` ends the pause.")
@@ -308,8 +312,10 @@ def pause(connection: CommandConnection, project: str, key: Key, now: bool) -> N
 @click.command(epilog="Example: swoosh resume")
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def resume(connection: CommandConnection, project: str, key: Key) -> None:
     """Let the agents go on after `swoosh pause`."""
     instead = "its agents cannot be paused, so there is nothing to resume"
-    print_message(perform_action_or_exit(connection, project, key, ResumeAgents(), until_upgraded=instead).message)
+    print_message(
+        perform_board_action_or_exit(connection, project, key, ResumeAgents(), until_upgraded=instead).message
+    )

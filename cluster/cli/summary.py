@@ -16,19 +16,19 @@ from rich.live import Live
 from rich.rule import Rule
 from rich.text import Text
 
-from cluster.agents.policy.plans.goals import find_planned_goals
+from cluster.agents.policy.plans.goals import map_goals_to_added_tasks
 from cluster.agents.policy.reports.report import (
     RunRecord,
-    build_need_entries,
+    build_needs_you_entries,
     count_tasks_by_state,
-    format_state_counts,
+    format_task_counts_by_state,
     list_council_approved_tasks,
-    list_unchanged_tasks,
+    list_tasks_needing_no_change,
 )
 from cluster.agents.policy.status.task_wording import describe_todays_usage
 from cluster.agents.policy.text import to_one_line
 from cluster.agents.policy.views.council import summarize_council
-from cluster.agents.policy.views.needs import BoardNeeds
+from cluster.agents.policy.views.needs import BoardNeedsCollector
 from cluster.agents.runner.status import AgentActivity, AgentStatus
 from cluster.cli.messages import to_plain_text
 from cluster.runtime.clock import SystemClock
@@ -94,10 +94,10 @@ class TerminalDisplay:
 def render_live_summary(
     record: RunRecord, agents: Sequence[AgentStatus], now: float, height: int, now_ms: int
 ) -> Group:
-    """Render the live summary of `swoosh up`: the agents' activities, the task counts, today's usage, and the items
-    that need the user. Use about half of the terminal's ``height``.
+    """Render the live summary of `swoosh up` in about half of the terminal's ``height``.
 
-    ``now`` is the time on the monotonic clock in seconds, and ``now_ms`` is the Unix time in milliseconds.
+    It shows the agents' activities, the task counts, today's usage, and the items that need the user. ``now`` is the
+    time on the monotonic clock in seconds, and ``now_ms`` is the Unix time in milliseconds.
     """
     busy_first = sorted(agents, key=lambda each: each.activity not in _ACTIVITY_COLORS)
     shown = {each.agent for each in busy_first[: max(2, height // 2 - MAX_NEEDS_SHOWN)]}
@@ -111,10 +111,10 @@ def render_live_summary(
     if others := Counter(each.activity for each in busy_first if each.agent not in shown):
         doing = ", ".join(f"{count} {activity}" for activity, count in others.items())
         lines.append(Text(f"and {others.total()} more agents: {doing}", "dim"))
-    counts = format_state_counts(
+    counts = format_task_counts_by_state(
         count_tasks_by_state(record.tasks),
-        len(find_planned_goals(record.board)),
-        len(list_unchanged_tasks(record.board)),
+        len(map_goals_to_added_tasks(record.board)),
+        len(list_tasks_needing_no_change(record.board)),
         len(list_council_approved_tasks(record.board)),
     )
     if record.council:
@@ -125,9 +125,9 @@ def render_live_summary(
     if not record.rules.check:
         lines.append(Text("Work is merged without a check.", "yellow"))
     source = record.build_view_source(now_ms)
-    needs = BoardNeeds(source)
-    first = needs.list_most_urgent(MAX_NEEDS_SHOWN)
-    lines += [Text(f"Needs you: {next(build_need_entries([need], source))}", "yellow") for need in first]
+    needs = BoardNeedsCollector(source)
+    first = needs.list_most_urgent_needs(MAX_NEEDS_SHOWN)
+    lines += [Text(f"Needs you: {next(build_needs_you_entries([need], source))}", "yellow") for need in first]
     if first:
         more = f"{len(needs) - len(first)} more, and " if len(needs) > len(first) else ""
         lines.append(Text(f"`swoosh report` shows {more}what to type.", "dim"))

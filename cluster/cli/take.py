@@ -9,21 +9,21 @@ from itertools import pairwise
 
 import click
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local.records import load_run_record
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line
 from cluster.agents.receipts.format import ReceiptIdentity
 from cluster.agents.receipts.registry import IdentityCache
 from cluster.agents.receipts.writing import build_certificate_chain
-from cluster.agents.take.destination import CheckoutUnfinished
-from cluster.agents.take.taker import TakeCheckState, TakeOptions, Taker, TakeResult
+from cluster.agents.take.destination import CheckoutUpdateInterrupted
+from cluster.agents.take.taker import MergedWorkTaker, TakeCheckState, TakeOptions, TakeResult
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.sandbox import choose_sandbox_mode
 from cluster.cli.agent import check_timeout_option
-from cluster.cli.board import require_user_repository, run_with_cluster, user_key_option
+from cluster.cli.board import require_user_repository, run_with_cluster_client, user_key_option
 from cluster.cli.completion import complete_task_id
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json
@@ -59,7 +59,7 @@ _CHECK_STATE_MESSAGES = {
 )
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def take(
     connection: CommandConnection,
     project: str,
@@ -90,14 +90,14 @@ def take(
 
     async def read(client: Client) -> tuple[BoardSnapshot, MergeQueue, tuple[ReceiptIdentity, ...]]:
         registry = IdentityCache(client)
-        await registry.refresh()
+        await registry.refresh_if_changed()
         return *await Board(client, project).read_with_queue(), build_certificate_chain(key.principal, registry)
 
     async def go(board: BoardSnapshot, queue: MergeQueue, signer: tuple[ReceiptIdentity, ...]) -> TakeResult:
         mode = await choose_sandbox_mode(
             SandboxMode(sandbox) if sandbox else _read_last_sandbox_mode(home), SandboxMode.PROTECT, print_message
         )
-        return await Taker(
+        return await MergedWorkTaker(
             WorkspaceFactory(home, SystemClock(), mode),
             board,
             queue,
@@ -105,11 +105,11 @@ def take(
             key.sign_statement,
             request,
             print_message,
-        ).take()
+        ).apply_to_user_branch()
 
     try:
-        taken = run_async_command(go(*run_with_cluster(connection, read, key)))
-    except CheckoutUnfinished as error:
+        taken = run_async_command(go(*run_with_cluster_client(connection, read, key)))
+    except CheckoutUpdateInterrupted as error:
         exit_with_error(str(error))
     except (RepositoryError, OSError, ValueError) as error:
         exit_with_error(f"{error}\nNothing was changed.")
@@ -119,7 +119,7 @@ def take(
         click.echo("\n".join(_format_take_result(taken, request)))
 
 
-def _read_last_sandbox_mode(home: Home) -> SandboxMode | None:
+def _read_last_sandbox_mode(home: RepositoryHome) -> SandboxMode | None:
     record = load_run_record(home)
     mode = dict(pairwise(record.options)).get("--sandbox") if record else None
     return SandboxMode(mode) if mode else None

@@ -14,19 +14,19 @@ from cluster.cli.board import (
     OLD_STATECHART_MESSAGE,
     does_chart_record_merges,
     require_user_repository,
-    run_with_cluster_and_git,
+    run_with_client_and_report_git_errors,
 )
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import yes_option
 from cluster.cli.output import print_json
-from cluster.cli.project_options import key_option, project_option
+from cluster.cli.project_options import create_key_option, project_option
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key
 from swoosh.state import MergeWarning, RebuildChoice
 
 if TYPE_CHECKING:
-    from cluster.agents.target_branch.policy.reset import ResetPlan
+    from cluster.agents.target_branch.policy.reset import TargetResetPlan
 
 _REBUILD_CHOICE_LABELS = {
     RebuildChoice.KEEP: "To be carried over",
@@ -46,8 +46,8 @@ def target() -> None:
 @click.option("--drop", is_flag=True, help="Drop the tasks whose work is discarded, instead of having them done again.")
 @yes_option
 @project_option
-@key_option("Your key")
-@connection_options
+@create_key_option("Your key")
+@add_connection_options
 def reset(connection: CommandConnection, project: str, key: Key, revision: str | None, drop: bool, yes: bool) -> None:
     """Move the target branch back, and discard merged work.
 
@@ -61,7 +61,7 @@ def reset(connection: CommandConnection, project: str, key: Key, revision: str |
 
     home = require_user_repository("target reset")
 
-    async def plan(client: Client) -> tuple[TargetResetter, ResetPlan | None]:
+    async def plan(client: Client) -> tuple[TargetResetter, TargetResetPlan | None]:
         board, queue = await Board(client, project).read_with_queue()
         if not await does_chart_record_merges(client, queue):
             exit_with_error(
@@ -69,23 +69,23 @@ def reset(connection: CommandConnection, project: str, key: Key, revision: str |
                 "and use `swoosh task retry` for its tasks"
             )
         resetter = TargetResetter(home, GitMergeRepository(home, SystemClock()), board, queue)
-        planned = await resetter.plan(revision, drop=drop)
+        planned = await resetter.plan_reset(revision, drop=drop)
         for line in describe_reset(planned, board.tasks) if planned else ():
             print_message(line)
         return resetter, planned
 
-    resetter, planned = run_with_cluster_and_git(connection, plan, key)
+    resetter, planned = run_with_client_and_report_git_errors(connection, plan, key)
     if planned is None:
         advice = "" if revision else " To go back, name a commit, such as the newest one of your own branch."
         print_message(f"Nothing was changed, since the target would lose nothing that your own branch lacks.{advice}")
     else:
         _confirm_or_exit("Discard this work?", yes=yes)
-        run_with_cluster_and_git(
+        run_with_client_and_report_git_errors(
             connection, lambda client: resetter.carry_out_reset(planned, Board(client, project)), key
         )
         print_message(f"{planned.branch} is reset to {planned.commit.id[:SHORT_COMMIT_DIGITS]}.")
         take = f"git pull {shlex.quote(home.remote)}" if home.remote else "git merge"
-        for branch in planned.backups:
+        for branch in planned.backup_tips_by_branch:
             print_message(
                 f"The discarded work is on {branch}. To get it back, type this on your own branch: {take} {branch}"
             )
@@ -100,8 +100,8 @@ def reset(connection: CommandConnection, project: str, key: Key, revision: str |
 @click.option("--redo", is_flag=True, help="Leave it out, and have agents do the tasks again.")
 @click.option("--drop", is_flag=True, help="Leave it out, and drop the tasks.")
 @project_option
-@key_option("Your key")
-@connection_options
+@create_key_option("Your key")
+@add_connection_options
 def rebuild(connection: CommandConnection, project: str, key: Key, names: tuple[str, ...], **flags: bool) -> None:
     """Rebuild the target on your branch, and decide about work in doubt.
 
@@ -110,7 +110,7 @@ def rebuild(connection: CommandConnection, project: str, key: Key, names: tuple[
     answer that question for each TASK, or without one for all work in doubt. Your own branch does not change.
     """
     from cluster.agents.following.policy import texts
-    from cluster.agents.following.rebuild_request import RebuildRequestResult, request_rebuild
+    from cluster.agents.following.rebuild_request import RebuildRequestResult, request_target_rebuild
     from cluster.agents.take.untaken import open_repository_for_comparison
 
     choices = [each for each in RebuildChoice if flags[each]]
@@ -120,15 +120,15 @@ def rebuild(connection: CommandConnection, project: str, key: Key, names: tuple[
 
     async def request(client: Client) -> RebuildRequestResult:
         async with open_repository_for_comparison(home) as repository:
-            return await request_rebuild(Board(client, project), repository, choice, names)
+            return await request_target_rebuild(Board(client, project), repository, choice, names)
 
-    seen, answered, in_doubt = run_with_cluster_and_git(connection, request, key)
+    seen, answered, in_doubt = run_with_client_and_report_git_errors(connection, request, key)
     if choice:
         print_message(f"{_REBUILD_CHOICE_LABELS[choice]}: {texts.format_work_names(answered)}.")
     if in_doubt:
-        print_message(format_full_warning(texts.build_work_in_doubt_warning(seen, in_doubt)))
+        print_message(format_full_warning(texts.build_unclear_work_warning(seen, in_doubt)))
     else:
-        when = "once it has passed the check" if home.is_up else "when `swoosh up` or a helper runs"
+        when = "once it has passed the check" if home.is_swoosh_up_running else "when `swoosh up` or a helper runs"
         print_message(f"{seen.branch} is rebuilt on {seen.rules.base} {when}.")
     if connection.is_json_output:
         lists = {"answered": answered, "in_doubt": in_doubt}
@@ -140,8 +140,8 @@ def rebuild(connection: CommandConnection, project: str, key: Key, names: tuple[
 @target.command(epilog="Example: swoosh target prune")
 @yes_option
 @project_option
-@key_option("Your key")
-@connection_options
+@create_key_option("Your key")
+@add_connection_options
 def prune(connection: CommandConnection, project: str, key: Key, yes: bool) -> None:
     """Delete SWOOSH's refs to history that you have removed.
 
@@ -162,24 +162,26 @@ def prune(connection: CommandConnection, project: str, key: Key, yes: bool) -> N
         if not old.unfinished:
             await Board(client, project).clear_warning(MergeWarning(MergerProblem.OLD_HISTORY, ""))
 
-    old = run_with_cluster_and_git(connection, find, key)
-    if old.names:
-        print_message("\n  ".join(["These hold history that is on neither your branch nor the target:", *old.names]))
+    old = run_with_client_and_report_git_errors(connection, find, key)
+    if old.deletable_ref_names:
+        print_message(
+            "\n  ".join(["These hold history that is on neither your branch nor the target:", *old.deletable_ref_names])
+        )
         _confirm_or_exit("Delete them for good?", yes=yes)
-    run_with_cluster_and_git(connection, delete, key)
-    print_message("Deleted." if old.names else "SWOOSH has no refs to delete.")
+    run_with_client_and_report_git_errors(connection, delete, key)
+    print_message("Deleted." if old.deletable_ref_names else "SWOOSH has no refs to delete.")
     if old.unfinished:
         print_message(
             f"The work on {format_name_list(old.unfinished)} may still hold it. "
             "Run this again when that is merged or dropped."
         )
-    elif old.names:
+    elif old.deletable_ref_names:
         print_message(
             "To have git delete the commits now, stop `swoosh up` and type this. It also deletes your stashes:"
         )
         print_message("  git reflog expire --expire=now --all && git gc --prune=now")
     if connection.is_json_output:
-        print_json({"deleted": old.names, "unfinished": old.unfinished})
+        print_json({"deleted": old.deletable_ref_names, "unfinished": old.unfinished})
 
 
 def _confirm_or_exit(question: str, *, yes: bool) -> None:

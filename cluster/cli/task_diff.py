@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import click
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
-from cluster.cli.board import find_current_home, run_with_cluster, task_argument
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.board import find_current_repository, run_with_cluster_client, task_argument
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
-from cluster.cli.forge_options import connect_to_known_forge
+from cluster.cli.forge_options import set_up_saved_forge_token
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json
 from cluster.cli.project_options import project_option
@@ -32,7 +32,7 @@ class TaskDiff(NamedTuple):
     patch: str
 
     @property
-    def notices(self) -> list[str]:
+    def reader_notices(self) -> list[str]:
         """Return the notes that a reader needs to interpret the diff."""
         from cluster.agents.changes.comparison import ShownWorkKind
 
@@ -57,20 +57,20 @@ async def read_task_diff(work: TaskCommitReader, since: str | None = None, *, as
     return await read_comparison_diff(work.home, await work.build_comparison(since=since), as_text=as_text)
 
 
-async def read_comparison_diff(home: Home, comparison: WorkComparison, *, as_text: bool = False) -> TaskDiff:
+async def read_comparison_diff(home: RepositoryHome, comparison: WorkComparison, *, as_text: bool = False) -> TaskDiff:
     """Read the changed files and the patch between the two commits that ``comparison`` names.
 
     Raise ``RepositoryError`` if they cannot be read.
     """
     from cluster.agents.changes.files import read_changed_files
     from cluster.agents.changes.isolated import open_isolated_repository
-    from cluster.agents.changes.patch import read_exact_patch
+    from cluster.agents.changes.patch import read_raw_patch
 
     with open_isolated_repository(home, comparison.commit) as git:
         return TaskDiff(
             comparison,
             await read_changed_files(git, comparison),
-            await read_exact_patch(git, comparison, as_text=as_text),
+            await read_raw_patch(git, comparison, as_text=as_text),
         )
 
 
@@ -85,7 +85,7 @@ async def read_comparison_diff(home: Home, comparison: WorkComparison, *, as_tex
 @click.option("--text", "as_text", is_flag=True, help="Show the lines of binary files too.")
 @click.option("--raw", is_flag=True, help="In a pipe, leave invisible characters as they are, for `git apply`.")
 @project_option
-@connection_options
+@add_connection_options
 def diff(
     connection: CommandConnection, project: str, task: str, since_review: bool, stat: bool, as_text: bool, raw: bool
 ) -> None:
@@ -96,17 +96,19 @@ def diff(
     git's pager and colours, and in a pipe a plain patch. Escape sequences and other invisible characters are spelled
     out. The JSON output lists the files.
     """
-    from cluster.agents.changes.comparison import TaskCommitReader, list_earlier_reviews
+    from cluster.agents.changes.comparison import TaskCommitReader, list_verdicts_on_earlier_submissions
 
-    home = find_current_home()
+    home = find_current_repository()
     if home is None:
         exit_with_error("`swoosh task diff` needs the project's git repository; run it there")
-    run_async_command(connect_to_known_forge(home))
-    board = run_with_cluster(connection, lambda client: Board(client, project).excerpt(task)).board
+    run_async_command(set_up_saved_forge_token(home))
+    board = run_with_cluster_client(connection, lambda client: Board(client, project).excerpt(task)).board
     found = board.tasks.get(task)
     if found is None:
         exit_with_error(f"there is no task {task}; `swoosh tasks --all` lists them")
-    reviews = list_earlier_reviews(found, found.commit, _read_user_principal(home)) if since_review else []
+    reviews = (
+        list_verdicts_on_earlier_submissions(found, found.commit, _read_user_public_key(home)) if since_review else []
+    )
     if since_review and not reviews:
         print_message(f"No earlier submission of {task} was reviewed, so all changes are shown.")
     try:
@@ -119,7 +121,7 @@ def diff(
 
 def print_task_diff(change: TaskDiff, *, as_json: bool, stat: bool = False, raw: bool = False) -> None:
     """Print a diff according to the options of `swoosh task diff`."""
-    for notice in change.notices:
+    for notice in change.reader_notices:
         print_message(notice)
     if as_json:
         _print_files_as_json(change)
@@ -127,12 +129,12 @@ def print_task_diff(change: TaskDiff, *, as_json: bool, stat: bool = False, raw:
         _print_patch_or_stat(change, stat=stat, raw=raw)
 
 
-def _read_user_principal(home: Home) -> str | None:
+def _read_user_public_key(home: RepositoryHome) -> str | None:
     """Return the public key (principal) of the signing key in the repository ``home``, or None if the repository
     has no key.
     """
     try:
-        return home.key().principal
+        return home.load_signing_key().principal
     except (OSError, ValueError):
         return None
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import click
 import msgspec
 
-from cluster.agents.home import Home
-from cluster.cli.board import require_user_repository, run_with_cluster, task_argument
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.agents.home import RepositoryHome
+from cluster.cli.board import require_user_repository, run_with_cluster_client, task_argument
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.project_options import project_option
 from cluster.runtime.clock import SystemClock
@@ -36,7 +36,7 @@ POLL_INTERVAL_SECONDS = 0.2
     "--full", is_flag=True, help="Also show the agent's thinking, the whole prompt, and the whole output of tools."
 )
 @project_option
-@connection_options
+@add_connection_options
 def logs(
     connection: CommandConnection,
     project: str,
@@ -59,24 +59,24 @@ def logs(
             "no task or reviewer can have this name; `swoosh task show TASK` lists the attempts and reviews"
         )
     printer = _TranscriptPrinter(home, task, reviewer, full=full, as_json=connection.is_json_output)
-    if home.cluster_file.exists() and project != home.membership().project:
+    if home.cluster_file.exists() and project != home.read_membership().project:
         exit_with_error(
             f"this repository has no transcripts of the project {project}; run this in that project's repository"
         )
     try:
-        is_down = not follow and connection.is_stopped
+        is_down = not follow and connection.is_local_cluster_stopped
         if not (
             is_down
             and printer.print_new_entries(attempt or files.find_latest_transcript_attempt(printer.logs_folder, task))
         ):
-            run_with_cluster(
+            run_with_cluster_client(
                 connection, lambda client: _print_transcript(client, project, printer, attempt, follow=follow)
             )
     except BrokenPipeError:
         raise  # click ends quietly
     except OSError as error:
         exit_with_error(f"the transcript cannot be read: {error}")
-    printer.end_open_line()
+    printer.finish_incomplete_line()
 
 
 class _TranscriptPrinter:
@@ -84,7 +84,7 @@ class _TranscriptPrinter:
     already printed.
     """
 
-    def __init__(self, home: Home, task: str, reviewer: str | None, *, full: bool, as_json: bool) -> None:
+    def __init__(self, home: RepositoryHome, task: str, reviewer: str | None, *, full: bool, as_json: bool) -> None:
         from cluster.agents.transcripts.text import TranscriptFormatter
 
         self.home, self.task, self.reviewer, self._as_json = home, task, reviewer, as_json
@@ -118,7 +118,7 @@ class _TranscriptPrinter:
                     click.echo("".join(map(self._text.format_entry, entries)), nl=False)
         return True
 
-    def end_open_line(self) -> None:
+    def finish_incomplete_line(self) -> None:
         if self._text.is_line_open:
             click.echo()
 

@@ -12,35 +12,35 @@ import msgspec
 from click.core import ParameterSource
 
 from cluster.agents.actions.tasks import AddFollowUpTask, AddTaskAction
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.policy.plans import goals
 from cluster.agents.policy.reports import task_list
-from cluster.agents.policy.scheduling.routing import PresentWorkers
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.status.queue_status import format_elapsed_time, format_task_checks, get_running_check
+from cluster.agents.policy.status.queue_status import format_elapsed_time, format_task_check_history, get_running_check
 from cluster.agents.policy.tasks.revert import build_first_revert_id
 from cluster.agents.policy.text import to_one_line
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.cli import answers, council_tasks, steering, task_diff, task_logs, verdicts
-from cluster.cli.acting import perform_action_or_exit
+from cluster.cli.acting import perform_board_action_or_exit
 from cluster.cli.board import (
-    find_current_home,
-    now_ms,
+    find_current_repository,
+    get_unix_time_ms,
     require_user_repository,
-    run_with_cluster,
-    run_with_cluster_and_git,
+    run_with_client_and_report_git_errors,
+    run_with_cluster_client,
     task_argument,
     user_key_option,
 )
 from cluster.cli.completion import complete_task_id
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.erased import fetch_erasure_notice
 from cluster.cli.messages import exit_with_error, print_message, to_plain_text
 from cluster.cli.options import EXISTING_PLAN_PATH
 from cluster.cli.output import print_json, print_table
 from cluster.cli.project_options import project_option
 from swoosh.client import Board, Client, Key
-from swoosh.client.task_index import list_open_tasks_by_rank
+from swoosh.client.task_index import list_open_tasks_in_start_order
 from swoosh.client.tasks import BoardExcerpt, FullBoardSnapshot
 from swoosh.state import AttemptRole, BoardTask, TaskState
 
@@ -48,7 +48,7 @@ from swoosh.state import AttemptRole, BoardTask, TaskState
 @click.command(epilog="Example: swoosh tasks --all")
 @project_option
 @click.option("--all", "everything", is_flag=True, help="List every task, including merged and dropped ones.")
-@connection_options
+@add_connection_options
 def tasks(connection: CommandConnection, project: str, everything: bool) -> None:
     """List the tasks, with their state, their agent and what they wait for.
 
@@ -63,14 +63,14 @@ def tasks(connection: CommandConnection, project: str, everything: bool) -> None
         seen, queue, usage, pools = await Board(client, project).snapshot()
         kept = (name for name, task in seen.tasks.items() if not task.removed)
         return BoardExcerpt(
-            seen, list(dict.fromkeys([*list_open_tasks_by_rank(seen.tasks), *kept])), queue, usage, pools
+            seen, list(dict.fromkeys([*list_open_tasks_in_start_order(seen.tasks), *kept])), queue, usage, pools
         )
 
-    seen, names, queue, usage, pools = run_with_cluster(connection, read)
+    seen, names, queue, usage, pools = run_with_cluster_client(connection, read)
     if not seen.tasks and (erased := connection.run_with_client(lambda client: fetch_erasure_notice(client, project))):
         print_message(erased)
     limit = None if everything or connection.is_json_output else council_tasks.DEFAULT_LISTED_TASKS
-    council = connection.run_with_client(lambda client: council_tasks.read_council_tasks(client, project, limit=limit))
+    council = connection.run_with_client(lambda client: council_tasks.fetch_council_tasks(client, project, limit=limit))
     if connection.is_json_output:
         kept = {name: task for name, task in seen.tasks.items() if not task.removed}
         of_council = {"council_tasks": council.tasks} if council.tasks else {}
@@ -86,7 +86,7 @@ def tasks(connection: CommandConnection, project: str, everything: bool) -> None
     elif not seen.tasks and council_tasks.has_council(connection, project):
         council_tasks.print_project_status(connection, project)
         return
-    now, rows = now_ms(), []
+    now, rows = get_unix_time_ms(), []
     shown = (
         task_list.sort_tasks_by_urgency(seen, names) if everything else task_list.select_most_urgent_tasks(seen, names)
     )
@@ -94,7 +94,7 @@ def tasks(connection: CommandConnection, project: str, everything: bool) -> None
         task, what = (
             seen.tasks[name],
             task_wording.format_task_summary(
-                name, seen, get_running_check(queue, now), PresentWorkers.from_announced_pools(pools, now)
+                name, seen, get_running_check(queue, now), PresentWorkerPools.from_announced_pools(pools, now)
             ),
         )
         rows.append((name, task.state, to_one_line(task.agent), format_elapsed_time(now - task.since_ms), what))
@@ -102,30 +102,30 @@ def tasks(connection: CommandConnection, project: str, everything: bool) -> None
     if not everything and (rest := task_list.describe_hidden_tasks(seen, shown)):
         print_message(rest)
     if seen.totals.removed:
-        print_message(task_wording.describe_removed_count(seen.totals.removed))
+        print_message(task_wording.describe_removed_task_count(seen.totals.removed))
     for line in task_list.format_task_list_footer(
-        _build_view_source(connection, project, FullBoardSnapshot(seen, queue, usage, pools), now), shown
+        _build_board_view_source(connection, project, FullBoardSnapshot(seen, queue, usage, pools), now), shown
     ):
         print_message(line)
     if seen.tasks and click.get_current_context().get_parameter_source("project") is ParameterSource.COMMANDLINE:
         print_message(f"Commands about these tasks need --project {project}.")
 
 
-def _build_view_source(
+def _build_board_view_source(
     connection: CommandConnection, project: str, snapshot: FullBoardSnapshot, now: int
-) -> BoardViewSource:
+) -> BoardViewInputs:
     """Build the data from which views of the board are rendered.
 
     If the board belongs to the current repository, combine the board's ``snapshot`` with the local records of `swoosh
     up`.
     """
-    from cluster.agents.local.records import build_view_source
+    from cluster.agents.local.records import build_board_view_source
 
-    home = connection.own_nodes.home if connection.own_nodes else find_current_home()
+    home = connection.own_nodes.home if connection.own_nodes else find_current_repository()
     with suppress(OSError, ValueError):  # the repository belongs to no cluster
-        if home and set(home.membership().endpoints) & set(connection.endpoints):
-            return build_view_source(home, project, snapshot, now)
-    return BoardViewSource(project, snapshot, now)
+        if home and set(home.read_membership().endpoints) & set(connection.endpoints):
+            return build_board_view_source(home, project, snapshot, now)
+    return BoardViewInputs(project, snapshot, now)
 
 
 @click.group()
@@ -136,14 +136,14 @@ def task() -> None:
 @task.command(epilog="Example: swoosh task show parser")
 @task_argument
 @project_option
-@connection_options
+@add_connection_options
 def show(connection: CommandConnection, project: str, task: str) -> None:
     """Show a task, with its attempts and checks.
 
     It also says why the task is waiting, and which commands you can use on it.
     """
     from cluster.agents.checks.output_location import describe_output_location
-    from cluster.agents.policy.plans.proposal_text import format_proposal
+    from cluster.agents.policy.plans.proposal_text import format_proposed_tasks
     from cluster.agents.runner import prompts
 
     async def read(client: Client) -> FullBoardSnapshot:
@@ -153,7 +153,7 @@ def show(connection: CommandConnection, project: str, task: str) -> None:
             return await board.snapshot()
         return FullBoardSnapshot(seen, queue, usage, pools)
 
-    seen, queue, usage, pools = run_with_cluster(connection, read)
+    seen, queue, usage, pools = run_with_cluster_client(connection, read)
     found = seen.tasks.get(task)
     if found is None:
         planned = council_tasks.find_council_task(connection, project, task)
@@ -170,28 +170,28 @@ def show(connection: CommandConnection, project: str, task: str) -> None:
     if found.removed:
         click.echo(to_plain_text("\n".join(task_wording.format_task_details(task, seen))))
         return
-    home = find_current_home() if found.attempts or found.checks or found.state == TaskState.CLAIMED else None
+    home = find_current_repository() if found.attempts or found.checks or found.state == TaskState.CLAIMED else None
     past = [
         *_format_attempts(task, found, home),
-        *format_task_checks(found, lambda check: describe_output_location(home, check)),
+        *format_task_check_history(found, lambda check: describe_output_location(home, check)),
     ]
-    by, now = f" by {to_one_line(found.agent)}" if found.agent else "", now_ms()
+    by, now = f" by {to_one_line(found.agent)}" if found.agent else "", get_unix_time_ms()
     state = f"{found.state}{by} for {format_elapsed_time(now - found.since_ms)}"
     details = list(
         task_wording.format_task_details(
-            task, seen, get_running_check(queue, now), PresentWorkers.from_announced_pools(pools, now)
+            task, seen, get_running_check(queue, now), PresentWorkerPools.from_announced_pools(pools, now)
         )
     )
-    if found.state == TaskState.OPEN and (standstill := task_wording.explain_standstill(seen, usage, now)):
+    if found.state == TaskState.OPEN and (standstill := task_wording.explain_pause_or_spent_budget(seen, usage, now)):
         details.insert(0, f"Cause: {standstill}")
-    names = run_with_cluster(connection, lambda client: Board(client, project).names()) if found.added_by else {}
+    names = run_with_cluster_client(connection, lambda client: Board(client, project).names()) if found.added_by else {}
     about = [prompts.describe_task_with_history(found), *goals.describe_task_origin(found, names)]
     if proposal := goals.get_pending_proposal(found):
-        about.append(format_proposal(proposal))
+        about.append(format_proposed_tasks(proposal))
     click.echo(to_plain_text("\n".join([*about, *[""] * (len(about) > 1), *past, *[""] * bool(past), state, *details])))
 
 
-def _format_attempts(name: str, task: BoardTask, home: Home | None) -> list[str]:
+def _format_attempts(name: str, task: BoardTask, home: RepositoryHome | None) -> list[str]:
     """Return the lines that describe each of the task's recorded attempts and any running attempt, with the paths
     of their transcripts.
     """
@@ -209,7 +209,7 @@ def _format_attempts(name: str, task: BoardTask, home: Home | None) -> list[str]
     return lines
 
 
-def _find_transcript_path(home: Home | None, file_name: str) -> Path | None:
+def _find_transcript_path(home: RepositoryHome | None, file_name: str) -> Path | None:
     """Return the path of the transcript ``file_name`` in the repository ``home``, or None if the repository does
     not have that file.
     """
@@ -235,10 +235,10 @@ def _find_transcript_path(home: Home | None, file_name: str) -> Path | None:
     help="Add the open items of this plan (a file or a folder) instead of one task.",
 )
 @click.option("--tag", metavar="NAME", help="With --from, add only this tag of a Task Master file.")
-@steering.task_hint_options
+@steering.add_task_hint_options
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def add(
     connection: CommandConnection,
     project: str,
@@ -265,7 +265,7 @@ def add(
         raise click.UsageError("--tag chooses a part of a Task Master file; name that with --from, or use --label")
     if acceptance and path:
         raise click.UsageError("an acceptance command is for one task; write it into that task's item in the plan")
-    hints = steering.collect_task_hint_fields(priority, labels, files, acceptance)
+    hints = steering.convert_hint_options_to_task_fields(priority, labels, files, acceptance)
     if path:
         added = _add_tasks_from_plan(connection, project, key, path, tag, hints)
         print_message(
@@ -276,7 +276,7 @@ def add(
     else:
         new = AddTaskAction(title or "", text, after, name or "", **hints)
         print_message(
-            perform_action_or_exit(
+            perform_board_action_or_exit(
                 connection, project, key, new, until_upgraded=steering.OMIT_HINT_OPTIONS_ADVICE
             ).message
         )
@@ -294,13 +294,15 @@ def _add_tasks_from_plan(
     from cluster.agents.policy.plans.summary import describe_parsed_plan
     from cluster.agents.policy.plans.sync import SyncChangeKind
 
-    home, replace = find_current_home(), msgspec.structs.replace
+    home, replace = find_current_repository(), msgspec.structs.replace
     try:
         plan = read_plan(path, home.top if home else Path.cwd(), tag)
         plan = replace(plan, items=tuple(replace(item, **hints) for item in plan.items))
         for line in describe_parsed_plan(plan, all_notes=True):
             print_message(line)
-        sync = run_with_cluster(connection, lambda client: add_missing_plan_items(Board(client, project), [plan]), key)
+        sync = run_with_cluster_client(
+            connection, lambda client: add_missing_plan_items(Board(client, project), [plan]), key
+        )
     except ValueError as error:
         exit_with_error(str(error))
     for remark in sync.remarks:
@@ -315,13 +317,13 @@ def _add_tasks_from_plan(
 @click.argument("text")
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def follow_up(connection: CommandConnection, project: str, key: Key, task: str, text: str) -> None:
     """Ask for more work on a merged task.
 
     The work stays merged. The agent of a new task gets your text, and the merged task's summary and findings.
     """
-    print_message(perform_action_or_exit(connection, project, key, AddFollowUpTask(task, text)).message)
+    print_message(perform_board_action_or_exit(connection, project, key, AddFollowUpTask(task, text)).message)
 
 
 @task.command(epilog="Example: swoosh task revert parser 'It breaks old files'")
@@ -329,7 +331,7 @@ def follow_up(connection: CommandConnection, project: str, key: Key, task: str, 
 @click.argument("reason", default="")
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def revert(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
     """Undo a merged task, through the merge queue.
 
@@ -341,7 +343,7 @@ def revert(connection: CommandConnection, project: str, key: Key, task: str, rea
     from cluster.runtime.clock import SystemClock
 
     home, clock = require_user_repository("task revert"), SystemClock()
-    result = run_with_cluster_and_git(
+    result = run_with_client_and_report_git_errors(
         connection, lambda client: revert_task(home, Board(client, project), clock, task, reason, print_message), key
     )
     print_message(result.message)

@@ -24,7 +24,7 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
 from cluster.cli.formatting import shorten_hash
 from cluster.cli.messages import to_plain_text
@@ -218,14 +218,14 @@ async def refresh_overview(client: Client, news: ClusterOverview) -> None:
     try:
         before, members = news.members, await client.get("/members")
         if before is None or before["index"] != members["index"]:
-            news.projects = [row async for row in _iter_first_projects(client)]
+            news.projects = [row async for row in _iter_projects_up_to_limit(client)]
         news.refusals = (await client.get("/rejections", limit="100", everywhere="true"))["rejections"]
         news.members, news.trouble = members, None
     except ClientError as error:
         news.trouble = str(error)
 
 
-async def _iter_first_projects(client: Client) -> AsyncIterator[JsonDocument]:
+async def _iter_projects_up_to_limit(client: Client) -> AsyncIterator[JsonDocument]:
     count = 0
     async for row in iter_project_rows(client):
         if row["project"] != CLUSTER:
@@ -242,7 +242,7 @@ async def capture_key_presses() -> AsyncIterator[asyncio.Queue[str]]:
     terminal, loop = sys.stdin.fileno(), asyncio.get_running_loop()
     before = termios.tcgetattr(terminal)
     tty.setcbreak(terminal)
-    loop.add_reader(terminal, lambda: _enqueue_keys(os.read(terminal, 1024).decode(errors="ignore"), keys))
+    loop.add_reader(terminal, lambda: _enqueue_key_presses(os.read(terminal, 1024).decode(errors="ignore"), keys))
     try:
         yield keys
     finally:
@@ -250,7 +250,7 @@ async def capture_key_presses() -> AsyncIterator[asyncio.Queue[str]]:
         termios.tcsetattr(terminal, termios.TCSADRAIN, before)
 
 
-def _enqueue_keys(typed: str, keys: asyncio.Queue[str]) -> None:
+def _enqueue_key_presses(typed: str, keys: asyncio.Queue[str]) -> None:
     for key in split_key_presses(typed):
         keys.put_nowait(key)
 
@@ -289,7 +289,7 @@ async def _print_overview_once(connection: CommandConnection) -> None:
 
 
 @click.command(epilog="Example: swoosh top --endpoint http://127.0.0.1:8101")
-@connection_options
+@add_connection_options
 def top(connection: CommandConnection) -> None:
     """Show nodes, projects and refusals in a live view.
 

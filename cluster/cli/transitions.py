@@ -9,7 +9,7 @@ from typing import Any
 import click
 import msgspec
 
-from cluster.cli.completion import complete_transition
+from cluster.cli.completion import complete_transition_name
 from cluster.cli.messages import exit_with_error
 from cluster.cli.output import output_option, print_result
 from cluster.config import packaged_chart
@@ -21,13 +21,13 @@ from swoosh.schema import describe_type_shape
 
 
 @click.command(epilog="Example: swoosh transitions PROJECT_CREATED")
-@click.argument("name", required=False, shell_complete=complete_transition)
+@click.argument("name", required=False, shell_complete=complete_transition_name)
 @output_option
 def transitions(name: str | None, output: str) -> None:
     """List all transitions, or show what NAME needs: inputs, guards and who may sign."""
     chart = packaged_chart()
     if name is None:
-        shown = [build_transition_details(each) for each in chart.transitions()]
+        shown = [build_transition_details(each) for each in chart.iter_transitions()]
         print_result(
             output,
             shown,

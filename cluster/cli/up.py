@@ -20,18 +20,18 @@ from cluster.agents.policy.rules import (
     ATTEMPT_SECONDS,
     NOTIFY_URLS_VARIABLE,
     WORKERS,
-    RuleOptions,
+    BoardRuleOptions,
     is_inside_repository,
 )
 from cluster.cli.agent import check_timeout_option, evidence_option, label_option
 from cluster.cli.agent_options import allow_commands_option, memory_option, run_budget_option
 from cluster.cli.connection import parse_endpoint
-from cluster.cli.council_options import DEFAULT_BRIEF_FILE_NAME, council_options, read_brief_file, read_role_file
+from cluster.cli.council_options import DEFAULT_BRIEF_FILE_NAME, add_council_options, read_brief_file, read_role_file
 from cluster.cli.errors import run_async_command
-from cluster.cli.forge_options import forge_options
+from cluster.cli.forge_options import create_forge_options_decorator
 from cluster.cli.messages import exit_with_error, to_plain_text
 from cluster.cli.options import EXISTING_FILE, EXISTING_FOLDER, EXISTING_PLAN_PATH
-from cluster.cli.project_options import KEY_FILE_META_KEY, key_option
+from cluster.cli.project_options import KEY_FILE_META_KEY, create_key_option
 from cluster.cli.questions import ask_yes_or_no, is_user_present
 from cluster.cli.report import print_report
 from cluster.cli.usage import BudgetType
@@ -98,13 +98,13 @@ def _parse_ip_address(_context: click.Context, _option: click.Parameter, value: 
     help="With --forge: let a task begin on the open pull requests of the tasks before it, and not only after their "
     "merge. It is remembered. Default: on, unless an earlier release has set up --forge.",
 )
-@forge_options("It is remembered. ")
+@create_forge_options_decorator("It is remembered. ")
 @click.option(
     "--goal",
     metavar="TEXT",
     help="Say what you want in plain words. An agent turns it into tasks, which you then accept.",
 )
-@council_options
+@add_council_options
 @click.option("--yes", is_flag=True, help="Accept the plan for --goal or for the brief without asking.")
 @click.option("--plan-only", hidden=True, help="For `swoosh plan`: the id of a goal. Nothing runs but its planning.")
 @click.option(
@@ -235,7 +235,7 @@ def _parse_ip_address(_context: click.Context, _option: click.Parameter, value: 
     metavar="URL",
     help="Use the cluster at this URL instead of running one. Separate several URLs with commas.",
 )
-@key_option(
+@create_key_option(
     "With --join: a key with the roles operator and admin, for councils also proposer:*", required=False, known=False
 )
 @click.option("--token-file", type=EXISTING_FILE, help="A file with the token that reads need, for --join.")
@@ -305,7 +305,7 @@ def up(
     from cluster.agents.evidence.policy.conclusions import EvidenceMode
     from cluster.agents.local.council import CouncilOptions
     from cluster.agents.local.forge_use import ForgeOptions
-    from cluster.agents.local.membership import JoinOptions, LocalClusterOptions
+    from cluster.agents.local.membership import ClusterJoinOptions, LocalClusterOptions
     from cluster.agents.local.teams import AgentOptions
     from cluster.agents.local.up import UpOptions
     from cluster.cli import acting
@@ -340,10 +340,12 @@ def up(
         raise click.UsageError(f"--allow-host takes a name without a port, such as pat.example.org, and not {wrong[0]}")
     if join and key is None:
         raise click.UsageError("--join needs --key: a key that the cluster knows as operator and admin")
-    cluster: LocalClusterOptions | JoinOptions = LocalClusterOptions(int(nodes) if nodes else None, port, hosts, listen)
+    cluster: LocalClusterOptions | ClusterJoinOptions = LocalClusterOptions(
+        int(nodes) if nodes else None, port, hosts, listen
+    )
     try:
         if join and key:
-            cluster = JoinOptions(
+            cluster = ClusterJoinOptions(
                 tuple(map(parse_endpoint, join.replace(",", " ").split())),
                 key,
                 token_file,
@@ -377,9 +379,9 @@ def up(
         exit_with_error(str(error))
     at_forge = ForgeOptions(forge, forge_token_file, forge_api, stack)
     if dry_run:
-        _print_dry_run(repository, lists, tag, base, at_forge)
+        _print_dry_run_preview(repository, lists, tag, base, at_forge)
         return
-    rules = RuleOptions(
+    rules = BoardRuleOptions(
         base, check, approvals, tries, setup, protect or None, cache or None, task_budget, day_budget, follow_ups
     )
     mode = SandboxMode(sandbox) if sandbox else None
@@ -388,10 +390,10 @@ def up(
         on_terminal=sys.stderr.isatty(), notify=notify, goal=new_goal, plan_only=plan_only, forge=at_forge,
         check_seconds=check_timeout, confirm=ask_yes_or_no if is_user_present() else None, council=for_council,
     )  # fmt: skip
-    _run_up_request(request)
+    _run_up_with_options(request)
 
 
-def _print_dry_run(
+def _print_dry_run_preview(
     repository: Path, plans: tuple[Path, ...], tag: str | None, base: str | None, forge: ForgeOptions
 ) -> None:
     from cluster.agents.local.dry_run import preview_forge_changes, preview_plan_changes
@@ -416,7 +418,7 @@ def _print_dry_run(
         exit_with_error(str(error))
 
 
-def _run_up_request(request: UpOptions) -> None:
+def _run_up_with_options(request: UpOptions) -> None:
     from cluster.agents.local import background
     from cluster.agents.local.up import EXPECTED_ERRORS, run_swoosh_up
     from cluster.cli.local_cluster import LocalServer

@@ -11,12 +11,12 @@ from collections.abc import Iterator
 
 import click
 
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
 from cluster.cli.formatting import shorten_hash
-from cluster.cli.inspect import ClusterHealth, ClusterSurvey, HealthReport, survey_cluster
+from cluster.cli.inspect import ClusterHealth, ClusterHealthSurvey, HealthReport, fetch_health_of_members
 from cluster.cli.messages import exit_with_error, print_message
-from cluster.cli.propose import StepToSign, signing_command
+from cluster.cli.propose import ProposalToSign, register_proposal_command
 from cluster.config import packaged_chart
 from cluster.http.health import VERSION
 from cluster.runtime.clock import SystemClock
@@ -34,13 +34,13 @@ def upgrade() -> None:
 
 
 @upgrade.command(epilog="Example: swoosh upgrade check")
-@connection_options
+@add_connection_options
 def check(connection: CommandConnection) -> None:
     """Show the next step of an upgrade.
 
     Exit 0 if that step is safe, and 1 if something must be fixed first.
     """
-    chart, found = packaged_chart(), run_async_command(survey_cluster(connection))
+    chart, found = packaged_chart(), run_async_command(fetch_health_of_members(connection))
     obstacles, step = list(_find_upgrade_obstacles(found, chart)), describe_next_upgrade_step(found, chart)
     having = _list_nodes_with_chart(found, chart)
     rows = (
@@ -55,11 +55,11 @@ def check(connection: CommandConnection) -> None:
         raise click.exceptions.Exit(1)
 
 
-@signing_command(upgrade, "An admin's key", epilog="Example: swoosh upgrade activate --key admin.pem")
+@register_proposal_command(upgrade, "An admin's key", epilog="Example: swoosh upgrade activate --key admin.pem")
 @click.option(
     "--wait", is_flag=True, help="First wait until every node is ready and has this version, however long that takes."
 )
-def activate(connection: CommandConnection, wait: bool) -> StepToSign:
+def activate(connection: CommandConnection, wait: bool) -> ProposalToSign:
     """Switch the cluster to this version's statechart.
 
     The statechart is the set of rules by which the nodes judge steps. Run this after every node has been upgraded.
@@ -67,23 +67,23 @@ def activate(connection: CommandConnection, wait: bool) -> StepToSign:
     """
     chart = packaged_chart()
     found = run_async_command(
-        _wait_until_all_nodes_have_chart(connection, chart) if wait else survey_cluster(connection)
+        _wait_until_all_nodes_have_chart(connection, chart) if wait else fetch_health_of_members(connection)
     )
     obstacles = list(_find_upgrade_obstacles(found, chart))
     if obstacles:
         exit_with_error("; ".join(obstacles))
     inputs = {"chart_hash": chart.hash, "version": chart.version, "supported_by": _list_nodes_with_chart(found, chart)}
-    return StepToSign("CHART_ACTIVATED", inputs)
+    return ProposalToSign("CHART_ACTIVATED", inputs)
 
 
-async def _wait_until_all_nodes_have_chart(connection: CommandConnection, chart: Chart) -> ClusterSurvey:
+async def _wait_until_all_nodes_have_chart(connection: CommandConnection, chart: Chart) -> ClusterHealthSurvey:
     """Poll the nodes until all have the statechart ``chart`` and nothing prevents its activation.
 
     Print each new reason to wait, and return the last survey of the nodes.
     """
     last_reasons, clock = "", SystemClock()
     while True:
-        found = await survey_cluster(connection)
+        found = await fetch_health_of_members(connection)
         lacking = sorted(found.reports.keys() - set(_list_nodes_with_chart(found, chart)))
         reasons = "; ".join(
             [*_find_upgrade_obstacles(found, chart), *(f"{name} lacks chart {chart.version}" for name in lacking)]
@@ -96,7 +96,7 @@ async def _wait_until_all_nodes_have_chart(connection: CommandConnection, chart:
         await clock.sleep(POLL_INTERVAL_SECONDS)
 
 
-def describe_next_upgrade_step(found: ClusterSurvey, chart: Chart) -> str:
+def describe_next_upgrade_step(found: ClusterHealthSurvey, chart: Chart) -> str:
     """Describe what the operator should do next in an upgrade to the statechart ``chart``, assuming that the next
     step is safe.
     """
@@ -111,11 +111,11 @@ def describe_next_upgrade_step(found: ClusterSurvey, chart: Chart) -> str:
     return "nothing: every node has this version, and its statechart is active"
 
 
-def _find_upgrade_obstacles(found: ClusterSurvey, chart: Chart) -> Iterator[str]:
+def _find_upgrade_obstacles(found: ClusterHealthSurvey, chart: Chart) -> Iterator[str]:
     """Yield the reasons why it is unsafe to continue an upgrade now, either by restarting the next node or by
     activating the statechart ``chart``.
     """
-    if found.verdict is ClusterHealth.DIVERGED:
+    if found.overall_health is ClusterHealth.DIVERGED:
         yield "the nodes disagree about the state; see `swoosh status`"
     members = {peer["id"] for said in found.reports.values() for peer in said["consensus"]["peers"]}
     joining = {name for said in found.reports.values() for name in (said.get("member_change") or {}).get("adding", ())}
@@ -136,11 +136,11 @@ def _find_upgrade_obstacles(found: ClusterSurvey, chart: Chart) -> Iterator[str]
             yield f"chart {chart.version} lacks {', '.join(lost)}, and projects may be in those phases"
 
 
-def _list_nodes_with_chart(found: ClusterSurvey, chart: Chart) -> list[str]:
-    return sorted(name for name, said in found.reports.items() if chart.hash in _list_node_charts(said))
+def _list_nodes_with_chart(found: ClusterHealthSurvey, chart: Chart) -> list[str]:
+    return sorted(name for name, report in found.reports.items() if chart.hash in _list_node_chart_hashes(report))
 
 
-def _list_node_charts(said: HealthReport) -> list[str]:
+def _list_node_chart_hashes(said: HealthReport) -> list[str]:
     """List the hashes of the statecharts that a node has, according to its health report ``said``.
 
     A node of the first release reports no such list, and has only the active statechart.

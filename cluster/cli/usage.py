@@ -15,19 +15,19 @@ from cluster.agents.policy.status.usage import (
     UsageSummary,
     format_budget_limit,
     format_budget_setting,
+    format_money_only_budget_warning,
     parse_budget,
-    warn_of_money_only_budget,
 )
 from cluster.agents.policy.text import format_count_with_noun
 from cluster.agents.policy.views.slices import run_without_pauses
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.agents.policy.views.usage import UsageView, build_task_budget_view, build_usage_view, compute_todays_usage
-from cluster.cli.acting import perform_action_or_exit
-from cluster.cli.board import now_ms, run_with_cluster
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.acting import perform_board_action_or_exit
+from cluster.cli.board import get_unix_time_ms, run_with_cluster_client
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.messages import print_message
 from cluster.cli.output import print_json, print_table
-from cluster.cli.project_options import key_option, project_option
+from cluster.cli.project_options import create_key_option, project_option
 from swoosh.client import Board, Key
 from swoosh.state import Budget
 
@@ -38,16 +38,16 @@ _USAGE_COLUMNS = ("TOKENS", "COST", "ATTEMPTS", "TIME")
 @click.command(epilog="Example: swoosh usage --by task")
 @click.option("--by", type=click.Choice(["day", "agent", "task"]), help="Show only this table, with all of its rows.")
 @project_option
-@connection_options
+@add_connection_options
 def usage(connection: CommandConnection, project: str, by: str | None) -> None:
     """Show the tokens, cost and time that the agents have used.
 
     The figures are those that the agents report. A figure that no agent reported is shown as unknown, and a sum with
     unknown parts is marked "at least". Days are in UTC. The JSON output has every task that has used something.
     """
-    snapshot = run_with_cluster(connection, lambda client: Board(client, project).snapshot())
+    snapshot = run_with_cluster_client(connection, lambda client: Board(client, project).snapshot())
     view = run_without_pauses(
-        build_usage_view(BoardViewSource(project, snapshot, now_ms()), limit=len(snapshot.board.tasks))
+        build_usage_view(BoardViewInputs(project, snapshot, get_unix_time_ms()), limit=len(snapshot.board.tasks))
     )
     if connection.is_json_output:
         print_json(view)
@@ -100,8 +100,8 @@ class BudgetType(click.ParamType[Budget]):
 @click.option("--task", type=BudgetType(), help="What each task may use, with all its attempts and reviews.")
 @click.option("--day", type=BudgetType(), help="What all agents together may use on one day, in UTC.")
 @project_option
-@key_option("Your key, to set a budget", required=False)
-@connection_options
+@create_key_option("Your key, to set a budget", required=False)
+@add_connection_options
 def budget(
     connection: CommandConnection, project: str, key: Key | None, task: Budget | None, day: Budget | None
 ) -> None:
@@ -113,14 +113,16 @@ def budget(
     if (task or day) and key is None:
         raise click.UsageError("setting a budget needs your key; give it with --key, or run this in your repository")
     if key and (task or day):
-        perform_action_or_exit(
+        perform_board_action_or_exit(
             connection,
             project,
             key,
             ChangeBudgets(*(None if each is None else format_budget_setting(each) for each in (task, day))),
         )
-    source = BoardViewSource(
-        project, run_with_cluster(connection, lambda client: Board(client, project).snapshot(), key), now_ms()
+    source = BoardViewInputs(
+        project,
+        run_with_cluster_client(connection, lambda client: Board(client, project).snapshot(), key),
+        get_unix_time_ms(),
     )
     rules, (_, day_use) = source.board.rules, compute_todays_usage(source)
     if connection.is_json_output:
@@ -130,7 +132,9 @@ def budget(
         click.echo(
             f"Each day:  {format_budget_limit(rules.day_budget)}" + (f"; used today: {day_use.text}" if day_use else "")
         )
-    if why := task_wording.explain_standstill(source.board, source.snapshot.usage, source.now_ms):
-        print_message(f"{task_wording.capitalize_first_letter(why)}; {task_wording.advise_on_standstill(rules)}.")
-    if warning := warn_of_money_only_budget(task, day) or (day_use and day_use.warning):
+    if why := task_wording.explain_pause_or_spent_budget(source.board, source.snapshot.usage, source.now_ms):
+        print_message(
+            f"{task_wording.capitalize_first_letter(why)}; {task_wording.suggest_command_to_resume_agents(rules)}."
+        )
+    if warning := format_money_only_budget_warning(task, day) or (day_use and day_use.warning):
         print_message(warning)

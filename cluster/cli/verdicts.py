@@ -12,21 +12,21 @@ from cluster.agents.actions.council import CouncilVerdict
 from cluster.agents.actions.verdicts import AllowPush, ApproveSubmission, RejectSubmission
 from cluster.agents.policy.plans.goals import get_pending_proposal
 from cluster.agents.policy.text import to_one_line
-from cluster.cli.acting import find_task_or_exit, perform_action_or_exit
+from cluster.cli.acting import find_task_or_exit, perform_board_action_or_exit
 from cluster.cli.board import (
-    find_current_home,
-    run_with_cluster,
-    run_with_cluster_and_git,
+    find_current_repository,
+    run_with_client_and_report_git_errors,
+    run_with_cluster_client,
     task_argument,
     user_key_option,
 )
-from cluster.cli.connection import CommandConnection, connection_options
-from cluster.cli.council_tasks import read_council_tasks, send_council_verdicts
+from cluster.cli.connection import CommandConnection, add_connection_options
+from cluster.cli.council_tasks import fetch_council_tasks, send_council_verdicts
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.project_options import project_option
 from swoosh.client import Board, Client, Key
-from swoosh.council_tasks import CouncilTask
-from swoosh.hashing import refers_to_result
+from swoosh.council_tasks import CouncilTaskRow
+from swoosh.hashing import refers_to_commit_or_evidence
 from swoosh.state import BoardTask, LineComment
 
 _commit_option = click.option(
@@ -52,7 +52,7 @@ def _parse_line_comments(_: click.Context, __: click.Parameter, texts: tuple[str
 @_commit_option
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def approve(connection: CommandConnection, project: str, key: Key, task: str, reason: str, commit: str) -> None:
     """Approve a task's work, so that it is merged.
 
@@ -62,8 +62,8 @@ def approve(connection: CommandConnection, project: str, key: Key, task: str, re
         send_council_verdicts(connection, project, key, [CouncilVerdict(task, planned.result_id, "approve", reason)])
         return
     found = find_task_or_exit(connection, project, task)
-    work = _resolve_judged_work(task, found, commit)
-    perform_action_or_exit(connection, project, key, ApproveSubmission(task, work, reason))
+    work = _resolve_submission_to_judge(task, found, commit)
+    perform_board_action_or_exit(connection, project, key, ApproveSubmission(task, work, reason))
     added = ", ".join(each.id for each in get_pending_proposal(found))
     print_message(to_one_line(f"approve: {task}, {work}" + f", with the tasks {added}" * bool(added)))
 
@@ -83,7 +83,7 @@ def approve(connection: CommandConnection, project: str, key: Key, task: str, re
 )
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def reject(
     connection: CommandConnection,
     project: str,
@@ -105,19 +105,19 @@ def reject(
         send_council_verdicts(connection, project, key, [CouncilVerdict(task, planned.result_id, "reject", reason)])
         return
     found = find_task_or_exit(connection, project, task)
-    work = _resolve_judged_work(task, found, commit)
+    work = _resolve_submission_to_judge(task, found, commit)
     if comments and work in (found.commit, found.evidence):  # otherwise the statechart refuses, and says why
         from cluster.agents.changes.comments import add_code_quotes
 
-        home = find_current_home() or exit_with_error(
+        home = find_current_repository() or exit_with_error(
             "--comment quotes the code, so run the command in the project's git repository"
         )
-        rules = run_with_cluster(connection, lambda client: Board(client, project).excerpt()).board.rules
-        comments = run_with_cluster_and_git(
+        rules = run_with_cluster_client(connection, lambda client: Board(client, project).excerpt()).board.rules
+        comments = run_with_client_and_report_git_errors(
             connection, lambda _: add_code_quotes(home, rules, task, found, comments), key
         )
     action = RejectSubmission.from_line_comments(task, work, reason, comments)
-    perform_action_or_exit(connection, project, key, action, until_upgraded="put your comments into the reason")
+    perform_board_action_or_exit(connection, project, key, action, until_upgraded="put your comments into the reason")
     print_message(to_one_line(f"reject: {task}, {work}"))
 
 
@@ -126,7 +126,7 @@ def reject(
 @_commit_option
 @project_option
 @user_key_option
-@connection_options
+@add_connection_options
 def allow_push(connection: CommandConnection, project: str, key: Key, task: str, commit: str) -> None:
     """Let withheld work be pushed to the shared remote.
 
@@ -134,34 +134,34 @@ def allow_push(connection: CommandConnection, project: str, key: Key, task: str,
     After this command, that machine pushes it, and everybody who can read the remote can see it. It still needs your
     approval.
     """
-    work = _resolve_judged_work(task, find_task_or_exit(connection, project, task), commit)
-    perform_action_or_exit(connection, project, key, AllowPush(task, work))
+    work = _resolve_submission_to_judge(task, find_task_or_exit(connection, project, task), commit)
+    perform_board_action_or_exit(connection, project, key, AllowPush(task, work))
     print_message(to_one_line(f"allow-push: {task}, {work}"))
 
 
 def _find_council_task_to_judge(
     connection: CommandConnection, project: str, name: str, evidence: str
-) -> CouncilTask | None:
+) -> CouncilTaskRow | None:
     """Return the council's task with the id ``name``, or None if the council has no such task or the board has a task
     with that id.
 
     If ``evidence`` is given, end the command unless it names the council task's current result.
     """
 
-    async def read(client: Client) -> CouncilTask | None:
-        planned = next(iter((await read_council_tasks(client, project, task=name)).tasks), None)
+    async def read(client: Client) -> CouncilTaskRow | None:
+        planned = next(iter((await fetch_council_tasks(client, project, task=name)).tasks), None)
         return None if planned is None or await ActionSender(Board(client, project)).find_task(name) else planned
 
-    planned = run_with_cluster(connection, read)
-    if planned and evidence and not refers_to_result(evidence, planned.evidence):
+    planned = run_with_cluster_client(connection, read)
+    if planned and evidence and not refers_to_commit_or_evidence(evidence, planned.evidence):
         exit_with_error(f"the result of task {name} is now {planned.evidence or 'missing'}; read it, and judge again")
     return planned
 
 
-def _resolve_judged_work(name: str, task: BoardTask, commit: str) -> str:
+def _resolve_submission_to_judge(name: str, task: BoardTask, commit: str) -> str:
     """Return the commit or result to which the user's verdict on ``task`` applies.
 
     This is the task's current submission, unless the user's ``commit`` names different work.
     """
     work = task.commit or task.evidence or exit_with_error(f"task {name} is {task.state}, and has no work to judge")
-    return work if not commit or refers_to_result(commit, work) else commit
+    return work if not commit or refers_to_commit_or_evidence(commit, work) else commit

@@ -60,7 +60,11 @@ def verify(path: Path, replay: bool, base: Path | None, archive: Path | None, ou
         reports, checked, archived = [verify_store(kv, packaged_chart())], "state, chains, signatures", ""
         is_sound, is_replayed = not reports[0].findings, False
         if replay or base is not None:
-            reports.append(_replay_log(stack, kv, base or _find_replay_base(path, kv), is_quiet=output == "json"))
+            reports.append(
+                _verify_store_by_replaying_log(
+                    stack, kv, base or _find_snapshot_to_replay_from(path, kv), is_quiet=output == "json"
+                )
+            )
             is_replayed = not reports[-1].unchecked
         if is_sound and archive is not None:
             check = _check_archive(kv, archive)
@@ -69,7 +73,7 @@ def verify(path: Path, replay: bool, base: Path | None, archive: Path | None, ou
             )
             archived = f"; the archive has the {check.records} records and {check.tasks} tasks before those"
         elif is_sound:
-            reports[0] = _note_removed_records(reports[0], kv)
+            reports[0] = _add_removed_records_note(reports[0], kv)
         is_verified = not any(report.findings for report in reports)
         if is_verified:
             checked += f"{', replay' if is_replayed else ''} of {_describe_store_contents(kv)}{archived}"
@@ -83,7 +87,9 @@ def verify(path: Path, replay: bool, base: Path | None, archive: Path | None, ou
         exit_with_error(f"nothing was replayed from {base}")
 
 
-def _replay_log(stack: ExitStack, kv: KeyValue, base: Path | None, *, is_quiet: bool) -> IntegrityReport:
+def _verify_store_by_replaying_log(
+    stack: ExitStack, kv: KeyValue, base: Path | None, *, is_quiet: bool
+) -> IntegrityReport:
     """Verify the store ``kv`` by applying its log again, and return the report.
 
     Start from the state in the snapshot or backup ``base``, or from the log's beginning if ``base`` is None.
@@ -105,14 +111,14 @@ def _check_archive(kv: KeyValue, folder: Path) -> ArchiveCheck:
     return check
 
 
-def _note_removed_records(report: IntegrityReport, kv: KeyValue) -> IntegrityReport:
+def _add_removed_records_note(report: IntegrityReport, kv: KeyValue) -> IntegrityReport:
     if not (removed := _count_removed_records(kv)):
         return report
     note = f"{removed} records that have left the nodes; if they were archived, name the folder with --archive"
     return replace(report, unchecked=(*report.unchecked, note))
 
 
-def _find_replay_base(path: Path, kv: KeyValue) -> Path | None:
+def _find_snapshot_to_replay_from(path: Path, kv: KeyValue) -> Path | None:
     """Return the oldest snapshot in the node's directory ``path`` from which the node's remaining log can be replayed.
 
     Return None if the log still has all its entries, or if there is no such snapshot.
@@ -131,7 +137,7 @@ def _describe_replay_start(after: int, base: Path | None, erased_at: int) -> str
 def _describe_store_contents(kv: KeyValue) -> str:
     """Describe how many projects, records and log entries an intact store contains."""
     store = Store(kv)
-    heads = [store.head(name) for name, _ in store.projects()]
+    heads = [store.read_project_head(name) for name, _ in store.projects()]
     records = sum(head.seq for head in heads if head) - _count_removed_records(kv)
     entries = store.position().index - max(read_first_log_index(kv), 1) + 1
     return f"{len(heads)} projects with {records} records, and of {entries} log entries"

@@ -13,10 +13,10 @@ from pathlib import Path
 import click
 import msgspec
 
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FILE, read_json_object, read_user_file
-from cluster.cli.project_options import key_option, project_option
+from cluster.cli.project_options import create_key_option, project_option
 from cluster.worker.common import StepDecider, WorkerDone, WorkerGaveUp, run_worker_loop
 from swoosh.client import Client, Key
 from swoosh.regions.environment import Allocation
@@ -52,8 +52,8 @@ def worker() -> None:
     show_default=True,
     help="Seconds to wait for one step before everything is reverted.",
 )
-@key_option("A key with the role proposer:environment; to tear down what is healthy, an operator's")
-@connection_options
+@create_key_option("A key with the role proposer:environment; to tear down what is healthy, an operator's")
+@add_connection_options
 def provision(
     connection: CommandConnection,
     project: str,
@@ -71,7 +71,7 @@ def provision(
     else 1.
     """
     from cluster.runtime.clock import SystemClock
-    from cluster.worker.provision import NoAssetsWorker, ProvisioningWorker, TeardownWorker
+    from cluster.worker.provision import EmptyEnvironmentWorker, ProvisioningWorker, TeardownWorker
 
     if no_assets and (wanted or assets or teardown):
         raise click.UsageError("--no-assets cannot be combined with --asset, --assets or --teardown")
@@ -79,7 +79,7 @@ def provision(
         raise click.UsageError("--follow needs --no-assets: the leader itself keeps assets ready for later versions")
     decider: StepDecider
     if no_assets:
-        decider = NoAssetsWorker(project, follow=follow)
+        decider = EmptyEnvironmentWorker(project, follow=follow)
     elif teardown:
         decider = TeardownWorker()
     else:
@@ -133,7 +133,7 @@ def receive(listen: str, root: Path, units: int, token: Path | None) -> None:
     host, _, port = listen.rpartition(":")
     if not host or not port.isdecimal():
         raise click.BadParameter(f"--listen {listen}: expected HOST:PORT")
-    config.arm_failpoints()
+    config.enable_failpoint_from_environment()
     bearer = read_user_file(token).strip() if token else ""
     try:
         asyncio.run(serve_receiver(root, host.strip("[]"), int(port), units=units, token=bearer, say=print_message))
@@ -150,8 +150,8 @@ def receive(listen: str, root: Path, units: int, token: Path | None) -> None:
 @click.option("--follow", is_flag=True, help="Keep running, and build a new version each time the ref moves.")
 @click.option("--policy", type=EXISTING_FILE, help="The policy for the content. Default: the built-in one.")
 @work_directory_option
-@key_option("A key with the role proposer:ingestion")
-@connection_options
+@create_key_option("A key with the role proposer:ingestion")
+@add_connection_options
 def ingest(
     connection: CommandConnection,
     project: str,
@@ -167,7 +167,7 @@ def ingest(
     It fetches, validates and indexes the repository, and pins the result as the version that the project works on.
     """
     from cluster.cli.policy import load_policy_or_exit
-    from cluster.config import copy_env_variables
+    from cluster.config import select_environment_variables
     from cluster.network.repositories import parse_repository_address
     from cluster.runtime.clock import SystemClock
     from cluster.shhh.scanner import Scanner
@@ -179,7 +179,7 @@ def ingest(
         named = parse_repository_address(repository) if repository else None
     except ValueError as error:
         raise click.BadParameter(f"--repository: {error}") from None
-    git = GitRepositoryReader(SystemClock(), copy_env_variables(*INHERITED_GIT_VARIABLES))
+    git = GitRepositoryReader(SystemClock(), select_environment_variables(*INHERITED_GIT_VARIABLES))
     scanner = Scanner(load_policy_or_exit(policy))
     ingestion = IngestionWorker(git, Corpus(directory), repository=named, ref=ref, follow=follow, scanner=scanner)
     _run_worker_or_exit(connection, key, project, lambda _: ingestion)
@@ -200,8 +200,8 @@ def ingest(
 )
 @click.option("--follow", is_flag=True, help="Keep running, and start the next plan after a delivery.")
 @work_directory_option
-@key_option("A key with the roles proposer:council, proposer:lifecycle and proposer:execution")
-@connection_options
+@create_key_option("A key with the roles proposer:council, proposer:lifecycle and proposer:execution")
+@add_connection_options
 def run_project(
     connection: CommandConnection,
     project: str,

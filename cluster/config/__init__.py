@@ -10,14 +10,21 @@ from cluster.config.keys import ConfigKey, ConfigTable, list_config_tables
 from cluster.config.node import TLS_KEY_FILE_NAME, NodeConfig, build_config, load_config, policy
 from cluster.config.process import (
     SingleNodeOptions,
-    arm_failpoints,
-    copy_env_variables,
     create_system_clock,
+    enable_failpoint_from_environment,
     load_single_node_config,
     read_single_node_options,
+    select_environment_variables,
 )
 from cluster.config.template import render_config_file
-from cluster.config.values import Address, Misconfigured, format_address, is_address, is_listen_address, parse_address
+from cluster.config.values import (
+    Address,
+    Misconfigured,
+    format_address,
+    is_host_and_port,
+    is_listen_address,
+    parse_address,
+)
 from cluster.storage.charts import packaged_chart
 
 __all__ = [
@@ -30,12 +37,11 @@ __all__ = [
     "NodeConfig",
     "OutboundSection",
     "SingleNodeOptions",
-    "arm_failpoints",
     "build_config",
-    "copy_env_variables",
     "create_system_clock",
+    "enable_failpoint_from_environment",
     "format_address",
-    "is_address",
+    "is_host_and_port",
     "is_listen_address",
     "list_config_tables",
     "load_config",
@@ -45,4 +51,5 @@ __all__ = [
     "policy",
     "read_single_node_options",
     "render_config_file",
+    "select_environment_variables",
 ]

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from ipaddress import ip_network
 from typing import Literal
 
-from cluster.config.values import is_address, is_host_name, is_listen_address
+from cluster.config.values import is_host_and_port, is_host_name, is_listen_address
 from cluster.providers.archive import ArchiveSettings
 from cluster.providers.backbeat import BackbeatSettings as Backbeat
 from cluster.providers.bubble import BubbleSettings
@@ -24,7 +24,7 @@ from cluster.providers.kaching import KachingSettings
 from cluster.providers.mcp import McpSettings
 from cluster.providers.slurp import SlurpSettings
 from cluster.providers.system import is_http_url
-from cluster.providers.whoosh_settings import WhooshTable
+from cluster.providers.whoosh_settings import WhooshConfigTable
 from cluster.raft.replica import RaftTiming
 from cluster.raft.retention import DEFAULT_LOG_LIMITS
 from cluster.runtime.section import ConfigSection, Live, NonNegativeInt, PositiveInt
@@ -180,7 +180,7 @@ class OutboundSection(ConfigSection, frozen=True):
 
     def faults(self) -> Iterator[str]:
         for text in self.allow:
-            if not is_address(text.rpartition("/")[2]):  # releases took URLs with a port, too
+            if not is_host_and_port(text.rpartition("/")[2]):  # releases took URLs with a port, too
                 yield f"outbound.allow: expected host:port, got {text[:80]!r}"
 
 
@@ -242,13 +242,13 @@ class ConfigFile(ConfigSection, frozen=True, kw_only=True):
     slurp: Live[SlurpSettings] = SlurpSettings()
     archive: Live[ArchiveSettings] = ArchiveSettings()
     issues: Live[IssueSettings] = IssueSettings()
-    whoosh: WhooshTable = WhooshTable()
+    whoosh: WhooshConfigTable = WhooshConfigTable()
 
     def faults(self) -> Iterator[str]:
         if self.node not in self.members:
             yield f"members: {self.node}, this node, is missing"
         for name, text in self.members.items():
-            if not is_address(text):
+            if not is_host_and_port(text):
                 yield f"members.{name}: expected host:port, got {text[:80]!r}"
         for name in self.__struct_fields__:
             section = getattr(self, name)

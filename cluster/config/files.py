@@ -27,7 +27,7 @@ class ReferencedFiles(NamedTuple):
         """Return the path of the named file, or None if the name is empty."""
         return self.folder / name if name else None
 
-    def read_secret(self, key: str, name: str) -> SecretString:
+    def decrypt_secret_file(self, key: str, name: str) -> SecretString:
         """Decrypt and return the secret in the sealed file ``name``, which the configuration key ``key`` refers to.
 
         Return an empty secret if ``name`` is empty.

@@ -74,13 +74,13 @@ def list_config_tables(
         elif get_origin(kind) is dict and is_config_section(get_args(kind)[1]):
             inner.append(list_config_tables(get_args(kind)[1], f"{prefix}{field.name}.*", is_live=lives))
         else:
-            keys.append(_describe_key(prefix + field.name, field, kind, metas, lives))
+            keys.append(_build_config_key(prefix + field.name, field, kind, metas, lives))
     yield ConfigTable(name, section, tuple(keys))
     for each in inner:
         yield from each
 
 
-def _describe_key(
+def _build_config_key(
     name: str, field: msgspec.structs.FieldInfo, kind: Any, metas: tuple[Meta, ...], is_live: bool
 ) -> ConfigKey:
     default = field.default_factory() if field.default is msgspec.NODEFAULT and not field.required else field.default

@@ -18,10 +18,10 @@ from cluster.config.files import ReferencedFiles
 from cluster.config.reader import read_config_file, read_toml
 from cluster.config.values import Address, Misconfigured, parse_address
 from cluster.providers.issue_settings import IssueSettings
-from cluster.providers.system import SystemSettings
+from cluster.providers.system import OutsideSystemSettings
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.raft.replica import RaftTiming
-from cluster.raft.retention import LogLimits
+from cluster.raft.retention import LogRetentionLimits
 from cluster.runtime.clock import Clock
 from cluster.runtime.section import resolve_file_references
 from cluster.security import certificates
@@ -41,7 +41,7 @@ TLS_KEY_FILE_NAME = "node.key.age"
 """Names the file in a node's certificate directory that holds the sealed private key of the node's certificate."""
 
 UNMATCHABLE_READ_TOKENS = (SecretString("\n"),)
-"""Is the list of read tokens that a node uses if its token file is empty.
+"""Holds the read tokens that a node uses if its token file is empty.
 
 No request can carry the one token in this list. So an empty file keeps reads closed, whereas an empty list would make
 them public.
@@ -90,13 +90,13 @@ class NodeConfig:
     secret_keys: Set[str]
     timing: RaftTiming
     trusted_proxies: tuple[IpNetwork, ...]
-    keep: LogLimits
+    keep: LogRetentionLimits
     history: HistoryLimits
     read_tokens: tuple[SecretString, ...]
     hosts: frozenset[str]
     policy: SecretPolicy
     outbound: OutboundSection
-    systems: tuple[SystemSettings, ...]
+    systems: tuple[OutsideSystemSettings, ...]
     issues: IssueSettings
     whoosh: WhooshSettings
     notices: tuple[str, ...]
@@ -204,7 +204,7 @@ def build_config(file: ConfigFile, folder: Path, notices: tuple[str, ...] = (), 
     """
     data, identity = folder / file.data, folder / file.identity
     tables = ((name, getattr(file, name)) for name in file.__struct_fields__)
-    systems = {name: table for name, table in tables if isinstance(table, SystemSettings)}
+    systems = {name: table for name, table in tables if isinstance(table, OutsideSystemSettings)}
     is_handed_over = bool(credentials) and identity.parent == Path(credentials)
     files = ReferencedFiles(
         folder,
@@ -241,29 +241,30 @@ def build_config(file: ConfigFile, folder: Path, notices: tuple[str, ...] = (), 
                 ahead_max_us=file.raft.ahead_max_ms * 1000,
             ),
             trusted_proxies=tuple(map(ip_network, file.http.trusted_proxies)),
-            keep=LogLimits(entries=file.log.keep_entries, size=file.log.keep_mib * BYTES_PER_MIB),
+            keep=LogRetentionLimits(entries=file.log.keep_entries, size=file.log.keep_mib * BYTES_PER_MIB),
             history=HistoryLimits(size=file.history.keep_mib * BYTES_PER_MIB, age_us=file.history.keep_days * DAY_US),
             read_tokens=read_tokens or (UNMATCHABLE_READ_TOKENS if file.http.readers == "keys" else ()),
             hosts=frozenset(file.http.parse_host_names()),
             policy=policy(files.resolve_and_mark_used(file.policy.file)) if file.policy.file else BUILT_IN,
             outbound=replace(file.outbound, authorities=str(files.resolve_path(file.outbound.authorities) or "")),
             systems=tuple(
-                resolve_file_references(system, name, folder, files.read_secret) for name, system in systems.items()
+                resolve_file_references(system, name, folder, files.decrypt_secret_file)
+                for name, system in systems.items()
             ),
             issues=file.issues.load(files),
             whoosh=file.whoosh.load(files),
-            notices=(*notices, *(notice for system in systems.values() for notice in system.startup_warnings())),
+            notices=(*notices, *(notice for system in systems.values() for notice in system.list_startup_warnings())),
         )
     except Malformed as error:
         raise Misconfigured(error.reason) from None
 
 
 def _load_read_tokens(files: ReferencedFiles, name: str) -> tuple[SecretString, ...]:
-    """Load the tokens that authorize reads from the sealed file ``name``, skipping lines that begin with ``#``.
+    """Load the tokens for read requests from the encrypted file ``name``. Skip lines that begin with ``#``.
 
     If ``name`` is empty, return no tokens, which means that reads need no token.
     """
-    lines = files.read_secret("http.read_tokens", name).splitlines()
+    lines = files.decrypt_secret_file("http.read_tokens", name).splitlines()
     found = (word for line in lines if not line.lstrip().startswith("#") for word in line.split())
     return tuple(map(SecretString, found)) or (UNMATCHABLE_READ_TOKENS if name else ())
 

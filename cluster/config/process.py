@@ -69,7 +69,7 @@ def load_single_node_config(
     return load_config(path, others | {"SWOOSH_WAL_DIR": str(path.parent), "SWOOSH_SNAPSHOT_DIR": str(asked.snapshots)})
 
 
-def arm_failpoints(variables: Mapping[str, str] = os.environ) -> None:
+def enable_failpoint_from_environment(variables: Mapping[str, str] = os.environ) -> None:
     """Arm the failpoint that the variable SWOOSH_FAILPOINT names, for crash tests.
 
     The value ``name:nth`` kills the process when it reaches the failpoint ``name`` for the nth time.
@@ -103,6 +103,6 @@ def _read_clock_offset_us(path: Path) -> int:
         return 0
 
 
-def copy_env_variables(*names: str) -> dict[str, str]:
+def select_environment_variables(*names: str) -> dict[str, str]:
     """Return the value of each environment variable in ``names`` that is set, for passing to a child process."""
     return {name: os.environ[name] for name in names if name in os.environ}

@@ -74,7 +74,7 @@ def read_config_file(
     if faults := list(file.faults()):
         raise Misconfigured("\n".join(faults))
     return ParsedConfigFile(
-        file if held is None else _merge_live_keys(held, file),
+        file if held is None else _merge_reloadable_keys(held, file),
         notices,
         variables.get(_CREDENTIALS_DIRECTORY_VARIABLE, ""),
     )
@@ -151,9 +151,10 @@ def _find_key_errors(table: Mapping[str, Any], section: type[msgspec.Struct], pr
                 yield f"{key}: {error}"
 
 
-def _merge_live_keys(held: StructT, found: StructT) -> StructT:
-    """Return a copy of the running node's configuration ``held``, in which the reloadable (``Live``) keys and
-    tables have the values from the newly read configuration ``found``.
+def _merge_reloadable_keys(held: StructT, found: StructT) -> StructT:
+    """Return a copy of the running node's configuration ``held`` with its reloadable keys updated.
+
+    The keys and tables that are marked ``Live`` get their values from the newly read configuration ``found``.
     """
     changes = {}
     for field in msgspec.structs.fields(held):
@@ -162,5 +163,5 @@ def _merge_live_keys(held: StructT, found: StructT) -> StructT:
         if is_marked_live_reloadable(metas):
             changes[field.name] = new
         elif is_config_section(kind):
-            changes[field.name] = _merge_live_keys(old, new)
+            changes[field.name] = _merge_reloadable_keys(old, new)
     return msgspec.structs.replace(held, **changes)

@@ -17,13 +17,13 @@ Address = tuple[str, int]
 def parse_address(text: str) -> Address:
     """Split ``text`` of the form ``host:port`` into the host and the port.
 
-    The text must already have passed ``is_address`` or ``is_listen_address``.
+    The text must already have passed ``is_host_and_port`` or ``is_listen_address``.
     """
     host, _, port = text.rpartition(":")
     return host.strip("[]"), int(port)
 
 
-def is_address(text: str) -> bool:
+def is_host_and_port(text: str) -> bool:
     """Return whether the text has the form ``host:port``."""
     host, _, port = text.rpartition(":")
     return (
@@ -53,7 +53,7 @@ def is_host_name(text: str) -> bool:
 
 def is_listen_address(text: str) -> bool:
     """Return whether the text is ``host:port``, or ``:port`` for every interface."""
-    return is_address(text) or (text.startswith(":") and is_address(f"*{text}"))
+    return is_host_and_port(text) or (text.startswith(":") and is_host_and_port(f"*{text}"))
 
 
 def format_address(address: Address) -> str:

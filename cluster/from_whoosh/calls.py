@@ -46,7 +46,7 @@ class WhooshCallStats(msgspec.Struct, frozen=True):
             left_to_whoosh=self.left_to_whoosh + other.left_to_whoosh,
         )
 
-    def subtract_earlier(self, before: WhooshCallStats) -> WhooshCallStats:
+    def compute_calls_since(self, before: WhooshCallStats) -> WhooshCallStats:
         """Return the failure and latency counts of the calls since the earlier counts ``before``.
 
         Both counts must come from the same node, with no restart in between.
@@ -61,7 +61,7 @@ class WhooshCallStats(msgspec.Struct, frozen=True):
         return -(-100 * self.failed // max(1, self.call_count))
 
     @property
-    def p99_ms(self) -> int:
+    def p99_latency_ms(self) -> int:
         """Return the 99th percentile of latency, rounded up to the next of `LATENCY_BUCKETS_MS`."""
         rest = self.call_count
         for count, bound in zip(self.took, (*LATENCY_BUCKETS_MS, 10 * LATENCY_BUCKETS_MS[-1]), strict=True):

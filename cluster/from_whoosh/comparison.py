@@ -6,7 +6,7 @@ cannot be explained within `patience_ms` is a difference. The shadow project the
 difference counts once.
 
 The projects that WHOOSH has when the comparison starts, or resumes after a gap, are adopted as they are. So a new
-leader can take over the comparison at any time, with the previous leader's record.
+leader can take over the comparison at any time, with the previous leader's results.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from cluster.from_whoosh import legacy
 from cluster.from_whoosh.event import MirroredEvent, ShadowEventResult, apply_shadow_event, replace_board_tasks
 from cluster.from_whoosh.fields import find_differences
 from cluster.from_whoosh.legacy import DocumentReader, WhooshReadError, read_all_pages
-from cluster.from_whoosh.record import ComparisonRecord
+from cluster.from_whoosh.record import WhooshComparisonResults
 from cluster.providers import lenient
 from cluster.runtime.clock import Clock
 from swoosh.chart import Chart
@@ -78,36 +78,44 @@ class EventReplayResult(NamedTuple):
     is_overdue: bool
 
 
-class WhooshListing(NamedTuple):
+class WhooshProjectsAndTasks(NamedTuple):
     """Holds the projects and tasks that WHOOSH lists."""
 
     projects: JsonDocuments
     tasks: JsonDocuments
 
-    def find_event_project(self, event: MirroredEvent) -> str:
+    def find_project_id_for_event(self, event: MirroredEvent) -> str:
         """Return the id of the WHOOSH project that ``event`` concerns, or an empty string if WHOOSH lists no
         matching project.
         """
         if event.task:
-            return next((self._find_task_project(task) for task in self.tasks if str(task.get("id")) == event.task), "")
+            return next(
+                (self._find_project_id_for_task(task) for task in self.tasks if str(task.get("id")) == event.task), ""
+            )
         for document in self.projects:
             name = legacy.get_project_id(document)
-            if event.project in (name, lenient.get_text(document, "name", "project_name")) and event.project:
+            if (
+                event.project in (name, lenient.get_first_text_field(document, "name", "project_name"))
+                and event.project
+            ):
                 return name
-            if not event.project and lenient.get_text(document, "repository") in event.repositories:
+            if not event.project and lenient.get_first_text_field(document, "repository") in event.repositories:
                 return name
         return ""
 
     def list_project_tasks(self, name: str) -> JsonDocuments:
         """Return the tasks of one project."""
-        return [task for task in self.tasks if self._find_task_project(task) == name]
+        return [task for task in self.tasks if self._find_project_id_for_task(task) == name]
 
-    def _find_task_project(self, task: Mapping[str, Any]) -> str:
+    def _find_project_id_for_task(self, task: Mapping[str, Any]) -> str:
         """Return the id of the project to which WHOOSH's ``task`` belongs.
 
         If the task names no project, find the project with the task's repository.
         """
-        named, where = lenient.get_text(task, "project_id", "council_id"), lenient.get_text(task, "repository")
+        named, where = (
+            lenient.get_first_text_field(task, "project_id", "council_id"),
+            lenient.get_first_text_field(task, "repository"),
+        )
         there = (legacy.get_project_id(each) for each in self.projects if where and each.get("repository") == where)
         return named or next(there, "")
 
@@ -123,7 +131,7 @@ class ShadowComparison:
     def __init__(
         self,
         chart: Chart,
-        record: ComparisonRecord,
+        record: WhooshComparisonResults,
         clock: Clock,
         *,
         patience_ms: int = GRACE_PERIOD_MS,
@@ -137,30 +145,30 @@ class ShadowComparison:
         self._turn = 0
         self._read_ms = clock.wall_us() // 1000 - IDLE_POLL_INTERVAL_MS
 
-    def add_events(self, events: Iterable[MirroredEvent]) -> None:
+    def enqueue_events(self, events: Iterable[MirroredEvent]) -> None:
         """Queue mirrored events for the next round of comparison."""
         for event in events:
             self._arrived.append(event)
-            self.record = self.record.with_event_arrival(event.part, event.at_ms)
+            self.record = self.record.with_event_arrival_time(event.part, event.at_ms)
 
-    async def run_round(self, read: DocumentReader, now_ms: int) -> None:
+    async def run_comparison_round(self, read: DocumentReader, now_ms: int) -> None:
         """Run one round of the comparison with WHOOSH.
 
         Compare each project that has new events, and one other project in turn.
 
         A short outage of WHOOSH leaves no gap in the comparison, because the events wait for a later round.
         """
-        if self.is_settled and now_ms - self._read_ms < IDLE_POLL_INTERVAL_MS:
+        if self.has_nothing_left_to_compare and now_ms - self._read_ms < IDLE_POLL_INTERVAL_MS:
             return
         try:
             await self._compare_due_projects(read, now_ms)
         except WhooshReadError as error:
             if now_ms - self._read_ms >= OUTAGE_THRESHOLD_MS:
-                self.record = self.record.with_gap(now_ms, str(error))
+                self.record = self.record.with_comparison_gap_recorded(now_ms, str(error))
                 self._shadows, self._arrived, self._first_regions = {}, [], None  # begin anew when WHOOSH is back
         else:
             self._read_ms = now_ms
-            self.record = self.record.with_completed_round(now_ms)
+            self.record = self.record.with_completed_round_recorded(now_ms)
 
     async def _compare_due_projects(self, read: DocumentReader, now_ms: int) -> None:
         listed, tasks = await read_all_pages(read, "projects"), await read_all_pages(read, "tasks")
@@ -169,15 +177,19 @@ class ShadowComparison:
         for name in names:
             self._shadows.setdefault(name, ShadowProject(self._first_regions))
         self._assign_events_to_projects(
-            WhooshListing(listed, tasks), {lenient.get_text(each, "repository"): each for each in new}, now_ms
+            WhooshProjectsAndTasks(listed, tasks),
+            {lenient.get_first_text_field(each, "repository"): each for each in new},
+            now_ms,
         )
         self._first_regions = ProjectRegions()
-        for name in self._select_due_projects(names):
-            there = await self._read_whoosh_project(read, name, WhooshListing(listed, tasks).list_project_tasks(name))
+        for name in self._select_projects_to_compare(names):
+            there = await self._read_whoosh_project(
+                read, name, WhooshProjectsAndTasks(listed, tasks).list_project_tasks(name)
+            )
             await self._compare_project(name, there, now_ms)
 
     @property
-    def is_settled(self) -> bool:
+    def has_nothing_left_to_compare(self) -> bool:
         """Return whether the comparison is idle: no event, new project or unconfirmed difference is waiting to be
         compared.
         """
@@ -186,7 +198,9 @@ class ShadowComparison:
 
     # --- which project ------------------------------------------------------------------------------------------------
 
-    def _assign_events_to_projects(self, listed: WhooshListing, new: Mapping[str, dict[str, Any]], now_ms: int) -> None:
+    def _assign_events_to_projects(
+        self, listed: WhooshProjectsAndTasks, new: Mapping[str, dict[str, Any]], now_ms: int
+    ) -> None:
         """Add each newly arrived event to the waiting events of its shadow project.
 
         If WHOOSH does not list the event's task or project yet, keep the event for a later round.
@@ -196,7 +210,7 @@ class ShadowComparison:
         """
         arrived, self._arrived = self._arrived, []
         for event in arrived:
-            name = listed.find_event_project(event)
+            name = listed.find_project_id_for_event(event)
             if not name and event.may_create_project:
                 name = next((legacy.get_project_id(new[each]) for each in event.repositories if each in new), "")
             if not name and now_ms - event.at_ms < self._patience_ms:
@@ -207,11 +221,11 @@ class ShadowComparison:
                 self._shadows[name] = shadow._replace(waiting=(*shadow.waiting, event))
             else:
                 wanted = "task" if event.task else "repository"
-                self.record = self.record.with_unmapped_request(
+                self.record = self.record.with_untranslatable_request_added(
                     event.request, event.at_ms, f"WHOOSH lists no such {wanted}"
                 )
 
-    def _select_due_projects(self, names: Sequence[str]) -> list[str]:
+    def _select_projects_to_compare(self, names: Sequence[str]) -> list[str]:
         self._turn += 1
         turn = names[self._turn % len(names)] if names else ""
         shadows = self._shadows.items()
@@ -224,25 +238,28 @@ class ShadowComparison:
         if council is None:
             return ProjectRegions()
         artifacts = await read(f"/api/v1/councils/{quote(name, safe='')}/artifacts")
-        return legacy.build_project_regions(council, tasks, lenient.get_object_list(artifacts or {}, "artifacts"))
+        return legacy.build_project_regions(council, tasks, lenient.get_object_list_field(artifacts or {}, "artifacts"))
 
     # --- one project --------------------------------------------------------------------------------------------------
 
     async def _compare_project(self, name: str, there: ProjectRegions, now_ms: int) -> None:
         shadow = self._shadows[name]
-        here = there if shadow.regions is None else _add_tasks_without_issue(shadow.regions, there)
-        here, events = here if shadow.seen else _clear_issue_details(here), _assign_task_names(shadow.waiting, there)
-        explained = await self._apply_in_arrival_order(name, here, events)
+        here = there if shadow.regions is None else _adopt_whoosh_tasks_without_issue(shadow.regions, there)
+        here, events = (
+            here if shadow.seen else _clear_issue_labels_and_priorities(here),
+            _add_whoosh_task_names_to_events(shadow.waiting, there),
+        )
+        explained = await self._apply_events_in_arrival_order(name, here, events)
         if find_differences(name, explained.regions, there):
-            explained = await self._apply_in_best_order(name, here, events, there, now_ms)
-        self.record = self.record.with_compared_events(event.part for event in explained.included)
+            explained = await self._apply_events_in_best_matching_order(name, here, events, there, now_ms)
+        self.record = self.record.with_compared_events_counted(event.part for event in explained.included)
         changing = {event.task_name for event in explained.waiting if event.task}  # these are compared afterwards
         found = [each for each in find_differences(name, explained.regions, there) if each.item not in changing]
         waiting = (*explained.waiting, *self._shadows[name].waiting[len(shadow.waiting) :])
         refusals = (*shadow.refusals, *explained.refusals)[-REFUSALS_KEPT_MAX:]
         seen = {(each.field, each.item): shadow.seen.get((each.field, each.item), now_ms) for each in found}
         if found and (explained.is_overdue or now_ms - min(seen.values()) >= self._patience_ms):
-            self.record = self.record.with_differences(
+            self.record = self.record.with_differences_added(
                 replace(each, at_ms=now_ms, cause="; ".join(refusals)) for each in found
             )
             self._shadows[name] = ShadowProject(there, waiting)
@@ -251,7 +268,7 @@ class ShadowComparison:
         else:
             self._shadows[name] = ShadowProject(explained.regions, waiting, seen, refusals if found else ())
 
-    async def _apply_in_arrival_order(
+    async def _apply_events_in_arrival_order(
         self, name: str, here: ProjectRegions, events: Sequence[MirroredEvent]
     ) -> EventReplayResult:
         """Apply all ``events`` to the shadow project's state ``here``, in the order of their arrival.
@@ -263,7 +280,7 @@ class ShadowComparison:
             here = apply_shadow_event(self._chart, name, here, event).regions
         return EventReplayResult(here, tuple(events), (), (), is_overdue=False)
 
-    async def _apply_in_best_order(
+    async def _apply_events_in_best_matching_order(
         self, name: str, here: ProjectRegions, events: Sequence[MirroredEvent], there: ProjectRegions, now_ms: int
     ) -> EventReplayResult:
         """Apply ``events`` to the shadow project's state ``here``, in the order that leads closest to WHOOSH's
@@ -273,7 +290,7 @@ class ShadowComparison:
         while waiting:
             await self._clock.sleep(0)
             together = [event for event in waiting if event.at_ms <= waiting[0].at_ms + CONCURRENT_WINDOW_MS]
-            chosen, after = next(self._find_converging_events(name, here, together, there), (0, None))
+            chosen, after = next(self._find_events_that_reduce_difference(name, here, together, there), (0, None))
             if after is None:
                 after = apply_shadow_event(self._chart, name, here, waiting[0])
                 is_young = now_ms - waiting[0].at_ms < self._patience_ms
@@ -290,7 +307,7 @@ class ShadowComparison:
             refusals += [f"SWOOSH refuses {included[-1].request}: {after.refusal}"] if after.refusal else []
         return EventReplayResult(here, tuple(included), tuple(waiting), tuple(refusals), is_overdue)
 
-    def _find_converging_events(
+    def _find_events_that_reduce_difference(
         self, name: str, here: ProjectRegions, events: Sequence[MirroredEvent], there: ProjectRegions
     ) -> Iterator[tuple[int, ShadowEventResult]]:
         """Yield the position and the result of each of ``events`` that brings the shadow project's state ``here``
@@ -320,11 +337,11 @@ def _measure_state_distance(
     return here.meta.phase != there.meta.phase, ours.keys() != theirs.keys(), len(found)
 
 
-def _add_tasks_without_issue(here: ProjectRegions, there: ProjectRegions) -> ProjectRegions:
-    """Return the shadow project ``here`` with an open task for each new task in WHOOSH's state ``there`` that has no
-    issue address.
+def _adopt_whoosh_tasks_without_issue(here: ProjectRegions, there: ProjectRegions) -> ProjectRegions:
+    """Copy WHOOSH's new tasks that have no issue address into the shadow project, as open tasks.
 
-    Such tasks must be adopted, because no mirrored request can be matched with them.
+    ``here`` is the shadow project's state, and ``there`` is WHOOSH's state. Return the updated state. Such tasks must
+    be adopted, because no mirrored request can be matched with them.
     """
     listed, held = there.tasks.entries.entries(), here.tasks.entries
     return _update_board_tasks(
@@ -332,7 +349,7 @@ def _add_tasks_without_issue(here: ProjectRegions, there: ProjectRegions) -> Pro
     )
 
 
-def _clear_issue_details(here: ProjectRegions) -> ProjectRegions:
+def _clear_issue_labels_and_priorities(here: ProjectRegions) -> ProjectRegions:
     """Return the shadow project ``here`` without the labels and priorities of its tasks' issues.
 
     These values are compared only once, because people may change them later at the forge.
@@ -345,9 +362,11 @@ def _update_board_tasks(here: ProjectRegions, tasks: Iterable[tuple[str, BoardTa
     return replace_board_tasks(here, here.tasks.entries.update(tasks))
 
 
-def _assign_task_names(events: Sequence[MirroredEvent], there: ProjectRegions) -> list[MirroredEvent]:
-    """Return ``events``, with each event about an issue carrying the name of the task that WHOOSH created for that
-    issue. Agents will later claim the task under that name.
+def _add_whoosh_task_names_to_events(events: Sequence[MirroredEvent], there: ProjectRegions) -> list[MirroredEvent]:
+    """Give each event about an issue the name of the task that WHOOSH created for that issue, and return all
+    ``events``.
+
+    Agents will later claim the task under that name.
     """
     names = {task.source: name for name, task in there.tasks.entries.entries() if task.source}
     return [replace(event, task=names.get(event.issue_address, event.task)) for event in events]

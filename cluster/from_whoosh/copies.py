@@ -43,7 +43,7 @@ class MirroredRequest(NamedTuple):
         return self.method not in responses.READ_METHODS and not self.path.startswith("/api/v1/agents/")
 
 
-def translate_request(mirrored: MirroredRequest, whoosh: WhooshSettings) -> MirroredEvent | None:
+def translate_request_to_event(mirrored: MirroredRequest, whoosh: WhooshSettings) -> MirroredEvent | None:
     """Translate the copy of a request to WHOOSH into an event for a shadow project.
 
     Return None if SWOOSH would ignore such a request.
@@ -60,13 +60,13 @@ def translate_request(mirrored: MirroredRequest, whoosh: WhooshSettings) -> Mirr
                 whoosh, mirrored.at_ms, unquote(path_match["id"]) if "id" in path_match.groupdict() else "", fields
             )
             return event and replace(
-                event, at_ms=mirrored.at_ms, request=f"POST {path[:200]}", part=_find_event_part(event)
+                event, at_ms=mirrored.at_ms, request=f"POST {path[:200]}", part=_find_api_part_for_event(event)
             )
     reason, _ = UNSERVED_ROUTES.get((mirrored.method, path), (f"there is no route {mirrored.method} {path[:80]}", ""))
     raise Malformed(reason)
 
 
-def _find_event_part(event: MirroredEvent) -> WhooshPartName:
+def _find_api_part_for_event(event: MirroredEvent) -> WhooshPartName:
     """Return the part of WHOOSH's API (council, ingestion or execution) to which the transition of ``event``
     belongs.
     """
@@ -79,11 +79,14 @@ _BodyFields = Mapping[str, Any]
 
 def _build_council_event(whoosh: WhooshSettings, now_ms: int, _: str, said: _BodyFields) -> MirroredEvent:
     wanted = councils.parse_council_request(whoosh, now_ms, said)
-    given = lenient.get_text(said, "council_id", "project_id", "id")
-    name = given or lenient.get_text(said, "project_name", "name")
+    given = lenient.get_first_text_field(said, "council_id", "project_id", "id")
+    name = given or lenient.get_first_text_field(said, "project_name", "name")
     where = (wanted.repository,) if wanted.repository and not given else ()
     return MirroredEvent(
-        "COUNCIL_PROFILES_LOADED", councils.build_creation_intent(name, wanted).inputs, project=name, repositories=where
+        "COUNCIL_PROFILES_LOADED",
+        councils.build_project_creation_intent(name, wanted).inputs,
+        project=name,
+        repositories=where,
     )
 
 
@@ -92,7 +95,10 @@ def _build_project_event(whoosh: WhooshSettings, now_ms: int, named: str, said: 
 
 
 def _build_role_claim_event(_: WhooshSettings, __: int, council: str, said: _BodyFields) -> MirroredEvent:
-    role, agent = lenient.get_text(said, "role_name", "role", max_chars=limits.NAME_CHARS_MAX), _read_agent_id(said)
+    role, agent = (
+        lenient.get_first_text_field(said, "role_name", "role", max_chars=limits.NAME_CHARS_MAX),
+        _read_agent_id(said),
+    )
     return MirroredEvent(
         "COUNCIL_ROLE_CLAIMED", {"role": role, "agent": agent}, WHOOSH_PRINCIPAL_PREFIX + agent, council
     )
@@ -118,8 +124,8 @@ def _build_completion_event(_: WhooshSettings, __: int, task: str, said: _BodyFi
             "EXECUTION_TASK_RELEASED", inputs, principal, task=task, failed=ending is ReportedTaskOutcome.FAILED
         )
     inputs["evidence"], result = (
-        results.choose_evidence_reference(said),
-        legacy.hash_result_text(lenient.get_text(said, "result")),
+        results.choose_result_reference(said),
+        legacy.hash_result_text(lenient.get_first_text_field(said, "result")),
     )
     return MirroredEvent("EXECUTION_TASK_COMPLETED", inputs, principal, task=task, result=result)
 
@@ -138,16 +144,16 @@ def _build_ingestion_event(_: WhooshSettings, __: int, ___: str, said: _BodyFiel
     return MirroredEvent(
         "INGESTION_SOURCES_RESOLVED",
         {"sources": [issue.address] if issue and issue.address else []},
-        project=lenient.get_text(said, "project_id", "council_id", "project"),
+        project=lenient.get_first_text_field(said, "project_id", "council_id", "project"),
         repositories=issues.list_repository_urls(said),
         issue=legacy.build_issue_details(issue.labels, issue.priority) if issue else None,
     )
 
 
 def _build_webhook_event(whoosh: WhooshSettings, now_ms: int, _: str, said: _BodyFields) -> MirroredEvent | None:
-    event = WEBHOOK_READERS["gitea"].read_event(LenientJson(said))
+    event = WEBHOOK_READERS["gitea"].parse_issue_event(LenientJson(said))
     if briefs.is_design_brief(event):
-        inputs = councils.build_creation_intent(
+        inputs = councils.build_project_creation_intent(
             briefs.derive_brief_project_id(event), briefs.build_council_request_from_brief(whoosh, now_ms, event)
         ).inputs
         where = issues.list_repository_urls(said)
@@ -162,7 +168,7 @@ def _build_webhook_event(whoosh: WhooshSettings, now_ms: int, _: str, said: _Bod
 
 
 def _read_agent_id(said: _BodyFields) -> str:
-    agent = lenient.get_text(said, "agent_id", "agent", "id", "agent_name", max_chars=limits.NAME_CHARS_MAX)
+    agent = lenient.get_first_text_field(said, "agent_id", "agent", "id", "agent_name", max_chars=limits.NAME_CHARS_MAX)
     if not agent:
         raise Malformed("the request names no agent")
     return agent

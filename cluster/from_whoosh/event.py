@@ -21,7 +21,7 @@ from swoosh import state
 from swoosh.catalog import SharedRegistry
 from swoosh.chart import Chart
 from swoosh.errors import InvariantBroken
-from swoosh.facts import FactBoard
+from swoosh.facts import NewestFacts
 from swoosh.hashing import digest
 from swoosh.hlc import HLC
 from swoosh.idempotency import LedgerEntry
@@ -55,7 +55,7 @@ task ids are not valid on a SWOOSH board.
 """
 _SHADOW_REGISTRY = SharedRegistry(
     "shadow",
-    FactBoard(),
+    NewestFacts(),
     ClusterRegions(
         identities=IdentitiesRegion(entries=MerkleMap({_NODE: Identity(_NODE, ("node", "elector"))})),
         settings=SettingsRegion(values={"window_source": "always_open"}),
@@ -136,7 +136,7 @@ def apply_shadow_event(chart: Chart, name: str, regions: ProjectRegions, event: 
     elif transition == "INGESTION_SOURCES_RESOLVED":
         if not event.issue_address or event.task_name in regions.tasks.entries:
             return ShadowEventResult(regions, "")
-        transition, inputs = "TASKS_ADDED", {"tasks": [_build_task_addition(event)]}
+        transition, inputs = "TASKS_ADDED", {"tasks": [_build_tasks_added_entry(event)]}
     elif transition.startswith("EXECUTION_TASK_"):
         transition, inputs = _map_to_board_transition(regions, event)
     project = state.build_new_project(
@@ -169,7 +169,7 @@ def apply_shadow_event(chart: Chart, name: str, regions: ProjectRegions, event: 
 
 def _rename_task(regions: ProjectRegions, old: str, new: str) -> ProjectRegions:
     entries = regions.tasks.entries
-    return replace_board_tasks(regions, entries.without(old).set(new, entries[old])) if old in entries else regions
+    return replace_board_tasks(regions, entries.without_key(old).set(new, entries[old])) if old in entries else regions
 
 
 def replace_board_tasks(regions: ProjectRegions, entries: MerkleMap[BoardTask]) -> ProjectRegions:
@@ -177,7 +177,7 @@ def replace_board_tasks(regions: ProjectRegions, entries: MerkleMap[BoardTask]) 
     return replace(regions, tasks=replace(regions.tasks, entries=entries))
 
 
-def _build_task_addition(event: MirroredEvent) -> dict[str, Any]:
+def _build_tasks_added_entry(event: MirroredEvent) -> dict[str, Any]:
     """Build the `TASKS_ADDED` entry for the event's issue."""
     details = event.issue or IssueDetails(0)
     issue = {"labels": list(details.labels), "priority": details.priority}

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 import msgspec
 
 from cluster.from_whoosh.parts import WHOOSH_PARTS, WhooshPartName
-from cluster.from_whoosh.record import ComparisonSummary, PartComparison
+from cluster.from_whoosh.record import ApiPartComparisonSummary, ComparisonSummary
 from cluster.proposals.chart_support import LeaderObjection
 from swoosh.entry import Item, ProposalItem, SignedBatchItem
 from swoosh.hlc import duration_text
@@ -29,9 +29,10 @@ def get_active_rollout_plan(held: RolloutRegion) -> RolloutPlan | None:
     return msgspec.convert(held.plan, RolloutPlan) if held.plan else None
 
 
-def list_switch_obstacles(held: RolloutRegion, seen: PartComparison, now_ms: int) -> Iterator[str]:
-    """Yield the reasons why a part of WHOOSH's API cannot be switched to SWOOSH now, given that part's comparison
-    results ``seen``. Yield nothing if the part can be switched.
+def list_obstacles_to_switching_part(held: RolloutRegion, seen: ApiPartComparisonSummary, now_ms: int) -> Iterator[str]:
+    """Yield the reasons why a part of WHOOSH's API cannot be switched to SWOOSH now.
+
+    ``seen`` holds the results of comparing the two systems for that part. Yield nothing if the part can be switched.
     """
     plan = get_active_rollout_plan(held)
     if plan is None or not held.planned_ms:
@@ -53,21 +54,21 @@ def list_switch_obstacles(held: RolloutRegion, seen: PartComparison, now_ms: int
         yield f"no event from WHOOSH's callers for {duration_text(2 * plan.period_seconds * 1000)}"
 
 
-def find_switch_objection(
+def find_objection_to_premature_switch(
     item: Item, machine: Machine, summary: ComparisonSummary, now_ms: int
 ) -> LeaderObjection | None:
     """Return an objection if the log ``item`` would switch a part of WHOOSH's API to SWOOSH too early.
 
     Return None if the item may enter the log.
     """
-    for part in _find_switched_parts(item):
-        reasons = list(list_switch_obstacles(machine.registry.cluster.rollout, summary[part], now_ms))
+    for part in _find_parts_switched_to_swoosh(item):
+        reasons = list(list_obstacles_to_switching_part(machine.registry.cluster.rollout, summary[part], now_ms))
         if reasons:
             return LeaderObjection(SWITCH_GUARD_NAME, f"{part} cannot be switched yet: {'; '.join(reasons)}")
     return None
 
 
-def _find_switched_parts(item: Item) -> Iterator[WhooshPartName]:
+def _find_parts_switched_to_swoosh(item: Item) -> Iterator[WhooshPartName]:
     """Yield the parts of WHOOSH's API that the proposals in the log ``item`` would switch to SWOOSH."""
     match item:
         case ProposalItem(sent=sent) if CLUSTER.encode() in sent and b"route." in sent:
@@ -76,6 +77,6 @@ def _find_switched_parts(item: Item) -> Iterator[WhooshPartName]:
             yield from (part for part in WHOOSH_PARTS if asked == (f"route.{part}", "swoosh"))
         case SignedBatchItem(proposals=proposals):
             for member in proposals:
-                yield from _find_switched_parts(member)
+                yield from _find_parts_switched_to_swoosh(member)
         case _:
             pass

@@ -116,7 +116,7 @@ def _parse_entry_ids(answer: str, kind: str) -> list[str]:
     return [str(row["id"]) for row in rows if isinstance(row, dict) and "id" in row]
 
 
-async def compare_responses(
+async def resend_and_compare_responses(
     captured: Iterable[HttpExchange], ask: RequestSender, mask: FieldMask
 ) -> list[ResponseMismatch]:
     """Send each ``captured`` request again with ``ask``, and return a mismatch for every response that differs from the
@@ -158,12 +158,12 @@ def remove_masked_fields(answer: str, mask: FieldMask) -> str:
         Malformed: A pattern of the mask matches a field that the mask does not list.
     """
     try:
-        return _mask_json_value(answer, _skip_whitespace(answer, 0), "", mask)[0]
+        return _remove_masked_fields_from_value(answer, _skip_whitespace(answer, 0), "", mask)[0]
     except (ValueError, IndexError):
         return answer  # not JSON: compared as it is
 
 
-def _is_masked(field: str, mask: FieldMask) -> bool:
+def _is_field_masked(field: str, mask: FieldMask) -> bool:
     hidden = False
     for pattern, listed in mask.items():
         if fnmatchcase(field, pattern):
@@ -173,7 +173,7 @@ def _is_masked(field: str, mask: FieldMask) -> bool:
     return hidden
 
 
-def _mask_json_value(text: str, at: int, name: str, mask: FieldMask) -> tuple[str, int]:
+def _remove_masked_fields_from_value(text: str, at: int, name: str, mask: FieldMask) -> tuple[str, int]:
     """Return the JSON value at position ``at`` without its masked fields, and the position where the value ends.
 
     An object or list that becomes empty is removed too.
@@ -183,7 +183,7 @@ def _mask_json_value(text: str, at: int, name: str, mask: FieldMask) -> tuple[st
     """
     _, end = _decode_json_value(text, at)
     if text[at] not in "{[" or not text[at + 1 : end - 1].strip():
-        return "" if _is_masked(name, mask) else text[at:end], end
+        return "" if _is_field_masked(name, mask) else text[at:end], end
     is_object, left, place = text[at] == "{", list[str](), at + 1
     while place < end:
         begins, below, place = place, name, _skip_whitespace(text, place)
@@ -191,7 +191,7 @@ def _mask_json_value(text: str, at: int, name: str, mask: FieldMask) -> tuple[st
             key, place = _decode_json_value(text, place)
             place, below = _skip_whitespace(text, _skip_whitespace(text, place) + 1), f"{name}.{key}" if name else key
         before = text[begins:place]
-        value, ends = _mask_json_value(text, place, below, mask)
+        value, ends = _remove_masked_fields_from_value(text, place, below, mask)
         place = _skip_whitespace(text, ends) + 1
         left += [before + value + text[ends : place - 1]] if value else []
     return f"{text[at]}{','.join(left)}{text[end - 1]}" if left else "", end

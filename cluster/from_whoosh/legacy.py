@@ -58,7 +58,7 @@ def build_whoosh_reader(node: Node, sockets: OutboundHttpTransport) -> DocumentR
 
     async def read(path: str) -> Any:
         try:
-            reply = await outside.request(OutboundCall("legacy", "GET", whoosh.legacy_url + path, headers=headers))
+            reply = await outside.send_request(OutboundCall("legacy", "GET", whoosh.legacy_url + path, headers=headers))
         except (OutboundBlocked, UnreachableError) as error:
             raise WhooshReadError(f"WHOOSH cannot be read: {error}") from None
         return parse_whoosh_response(path, reply.status, reply.body)
@@ -89,7 +89,7 @@ async def read_all_pages(read: DocumentReader, name: str) -> list[dict[str, Any]
     found: list[dict[str, Any]] = []
     while True:
         document = await read(f"/api/v1/{name}?limit={ROWS_PER_PAGE}&offset={len(found)}") or {}
-        rows = lenient.get_object_list(document, name)
+        rows = lenient.get_object_list_field(document, name)
         found += rows
         total = document.get("total")
         if not rows or not isinstance(total, int) or len(found) >= total:
@@ -112,10 +112,10 @@ PROJECT_ID_FIELDS = ("id", "project_id", "council_id")
 
 def get_project_id(document: Mapping[str, Any]) -> str:
     """Return the id of the project or council that WHOOSH's ``document`` describes."""
-    return lenient.get_text(document, *PROJECT_ID_FIELDS)
+    return lenient.get_first_text_field(document, *PROJECT_ID_FIELDS)
 
 
-def get_verbatim_id(document: Mapping[str, Any], *names: str) -> str:
+def get_unmodified_id_field(document: Mapping[str, Any], *names: str) -> str:
     """Return the value of the first of the fields ``names`` that holds an id in ``document``.
 
     Keep the id exactly as WHOOSH writes it, because WHOOSH accepts no other spelling.
@@ -129,18 +129,23 @@ def build_project_regions(
 ) -> ProjectRegions:
     """Build a project as SWOOSH would store it, from WHOOSH's responses about its council, tasks and artifacts."""
     core, optional = _list_role_names(council, "core_roles"), _list_role_names(council, "optional_roles")
-    brief = lenient.get_text(council, "project_brief", "brief")
+    brief = lenient.get_first_text_field(council, "project_brief", "brief")
     board = {
-        derive_task_name(lenient.get_text(task, "id")): _convert_to_board_task(parse_task_row(task)) for task in tasks
+        derive_task_name(lenient.get_first_text_field(task, "id")): _convert_to_board_task(parse_task_row(task))
+        for task in tasks
     }
-    submitted = [lenient.get_text(made, "reference", "hash") for made in artifacts if made.get("kind") == "submission"]
+    submitted = [
+        lenient.get_first_text_field(made, "reference", "hash")
+        for made in artifacts
+        if made.get("kind") == "submission"
+    ]
     return ProjectRegions(
         meta=MetaRegion(
             phase="CREATED",
             brief=brief or get_project_id(council),
-            repository=lenient.get_text(council, "repository"),
+            repository=lenient.get_first_text_field(council, "repository"),
             planned_roles=core,
-            formation=Formation(tuple(sorted(optional)), lenient.get_time_ms(council, "formation_deadline")),
+            formation=Formation(tuple(sorted(optional)), lenient.parse_time_field_ms(council, "formation_deadline")),
         ),
         council=Council(
             claims={role: Claim(agent, WHOOSH_PRINCIPAL_PREFIX + agent) for role, agent in _list_role_holders(council)}
@@ -165,15 +170,20 @@ def derive_task_name(theirs: str) -> str:
 
 
 def _list_role_names(council: Mapping[str, Any], kind: str) -> tuple[str, ...]:
-    named = (lenient.get_text(role, "role_name", "name") for role in lenient.get_object_list(council, kind))
+    named = (
+        lenient.get_first_text_field(role, "role_name", "name") for role in lenient.get_object_list_field(council, kind)
+    )
     return tuple(filter(None, named))
 
 
 def _list_role_holders(council: Mapping[str, Any]) -> list[tuple[str, str]]:
     pairs = [
-        (lenient.get_text(each, "role_name", "role"), lenient.get_text(each, "agent_id", "agent"))
+        (
+            lenient.get_first_text_field(each, "role_name", "role"),
+            lenient.get_first_text_field(each, "agent_id", "agent"),
+        )
         for kind in ("core_roles", "optional_roles", "members")
-        for each in lenient.get_object_list(council, kind)
+        for each in lenient.get_object_list_field(council, kind)
     ]
     return [(role, agent) for role, agent in pairs if role and agent]
 
@@ -181,7 +191,7 @@ def _list_role_holders(council: Mapping[str, Any]) -> list[tuple[str, str]]:
 # --- tasks ------------------------------------------------------------------------------------------------------------
 
 
-class ListedTask(NamedTuple):
+class WhooshListedTask(NamedTuple):
     """Holds one task as WHOOSH's route `GET /api/v1/tasks` lists it.
 
     ``name`` is the task's id without the project's id, and ``address`` is the URL of the task's issue.
@@ -225,52 +235,57 @@ def normalize_issue_address(address: str) -> str:
     return address.replace("/api/v1/repos/", "/", 1).rstrip("/")
 
 
-def parse_task_row(row: Mapping[str, Any], project: str = "") -> ListedTask:
+def parse_task_row(row: Mapping[str, Any], project: str = "") -> WhooshListedTask:
     """Parse a row of WHOOSH's task list that belongs to the given project."""
-    named = (lenient.get_text(label, "name") for label in lenient.get_object_list(row, "labels"))
-    title, text = lenient.get_text(row, "title", "description") or "task", lenient.get_text(row, "description")
+    named = (lenient.get_first_text_field(label, "name") for label in lenient.get_object_list_field(row, "labels"))
+    title, text = (
+        lenient.get_first_text_field(row, "title", "description") or "task",
+        lenient.get_first_text_field(row, "description"),
+    )
     result = row.get("result")
-    return ListedTask(
-        id=get_verbatim_id(row, "id"),
-        name=get_verbatim_id(row, "id").removeprefix(f"{project}."),
+    return WhooshListedTask(
+        id=get_unmodified_id_field(row, "id"),
+        name=get_unmodified_id_field(row, "id").removeprefix(f"{project}."),
         title=title,
-        address=lenient.get_text(row, "issue_url"),
+        address=lenient.get_first_text_field(row, "issue_url"),
         text="" if text == title else text,
-        repository=lenient.get_text(row, "repository"),
-        labels=tuple(filter(None, (*lenient.get_text_list(row, "labels"), *named))),
-        priority=lenient.get_text(row, "priority"),
-        status=lenient.get_text(row, "status").lower(),
-        agent=lenient.get_text(row, "claimed_by"),
-        evidence=lenient.get_text(row, "evidence"),
+        repository=lenient.get_first_text_field(row, "repository"),
+        labels=tuple(filter(None, (*lenient.get_text_list_field(row, "labels"), *named))),
+        priority=lenient.get_first_text_field(row, "priority"),
+        status=lenient.get_first_text_field(row, "status").lower(),
+        agent=lenient.get_first_text_field(row, "claimed_by"),
+        evidence=lenient.get_first_text_field(row, "evidence"),
         result=msgspec.json.encode(result).decode()
         if isinstance(result, dict | list)
-        else lenient.get_text(row, "result"),
+        else lenient.get_first_text_field(row, "result"),
     )
 
 
 def group_tasks_by_project(
     projects: Sequence[Mapping[str, Any]], tasks: Sequence[dict[str, Any]]
-) -> dict[str, list[ListedTask]]:
+) -> dict[str, list[WhooshListedTask]]:
     """Group WHOOSH's ``tasks`` by the id of their project, exactly as WHOOSH writes that id.
 
     A task that names no project belongs to the project that has the task's repository.
     """
     owners = {
-        lenient.get_text(each, "repository"): get_verbatim_id(each, *PROJECT_ID_FIELDS) for each in reversed(projects)
+        lenient.get_first_text_field(each, "repository"): get_unmodified_id_field(each, *PROJECT_ID_FIELDS)
+        for each in reversed(projects)
     }
     owners.pop("", None)
-    found: dict[str, list[ListedTask]] = {}
+    found: dict[str, list[WhooshListedTask]] = {}
     for row in tasks:
-        project = get_verbatim_id(row, "project_id", "council_id") or owners.get(
-            lenient.get_text(row, "repository"), ""
+        project = get_unmodified_id_field(row, "project_id", "council_id") or owners.get(
+            lenient.get_first_text_field(row, "repository"), ""
         )
         found.setdefault(project, []).append(parse_task_row(row, project))
     return found
 
 
 def build_issue_details(labels: Sequence[str], priority: str) -> IssueDetails:
-    """Return an issue's ``labels`` and ``priority`` as ``IssueDetails``, reduced to the number and length that a
-    task on a board allows.
+    """Return an issue's ``labels`` and ``priority`` as ``IssueDetails``.
+
+    Cut them to the number and length that a task on a board allows.
     """
     fitting = sorted({each for each in labels if len(each) <= limits.NAME_CHARS_MAX})
     return IssueDetails(0, tuple(fitting[: limits.ISSUE_LABELS_MAX]), priority[: limits.NAME_CHARS_MAX] or None)
@@ -284,7 +299,7 @@ def hash_result_text(text: str) -> str:
     return text and digest("legacy-result", text)
 
 
-def _convert_to_board_task(task: ListedTask) -> BoardTask:
+def _convert_to_board_task(task: WhooshListedTask) -> BoardTask:
     agent = "" if task.state == "OPEN" else task.agent
     return BoardTask(
         title=task.title,

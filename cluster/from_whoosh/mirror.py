@@ -1,9 +1,9 @@
 """Receives copies of WHOOSH's requests on any node, and runs the comparison with WHOOSH on the leader (comparison.py).
 
 The sender of a copy must never wait. So a copy is acknowledged before it is processed, and a full queue drops copies
-and reports the loss. Once a second, a follower sends its copies to the leader, and gets the record of the comparison
-back. So the next leader can continue with that record. When all nodes stop, the comparison starts over, since requests
-were missed.
+and reports the loss. Once a second, a follower sends its copies to the leader, and gets the results of the comparison
+back. So the next leader can continue with those results. When all nodes stop, the comparison starts over, since
+requests were missed.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ from aiohttp import web
 from msgspec.msgpack import Decoder
 
 from cluster.from_whoosh.comparison import ShadowComparison
-from cluster.from_whoosh.copies import MirroredRequest, translate_request
+from cluster.from_whoosh.copies import MirroredRequest, translate_request_to_event
 from cluster.from_whoosh.event import MirroredEvent
 from cluster.from_whoosh.legacy import DocumentReader
-from cluster.from_whoosh.record import ComparisonRecord, ComparisonSummary
+from cluster.from_whoosh.record import ComparisonSummary, WhooshComparisonResults
 from cluster.http import responses
 from cluster.http.rate import is_from_trusted_proxy
 from cluster.http.request import LIMITS_APP_KEY, read_limited_body
@@ -39,7 +39,7 @@ QUEUE_MAX, QUEUE_BYTES_MAX = 5_000, 16 << 20
 _log = structlog.get_logger(__name__)
 
 
-class UnmappedRequest(msgspec.Struct, frozen=True):
+class UntranslatableRequest(msgspec.Struct, frozen=True):
     """Describes a mirrored request to WHOOSH that corresponds to no SWOOSH transition, and gives the reason in
     ``cause``.
     """
@@ -49,21 +49,21 @@ class UnmappedRequest(msgspec.Struct, frozen=True):
     cause: str
 
 
-class MirroredBatch(msgspec.Struct, frozen=True):
-    """Holds the mirrored WHOOSH requests that a node has received since the last round of the comparison.
+class MirroredRequestBatch(msgspec.Struct, frozen=True):
+    """Holds the copies of WHOOSH's requests that a node has received since the last round of the comparison.
 
-    ``lost`` counts the copies that did not fit into the node's queue. ``record`` is the node's own comparison record.
-    It is sent only if the leader's record has fewer compared events, as after the leader has restarted.
+    ``lost`` counts the copies that did not fit into the node's queue. ``record`` holds the comparison's results as this
+    node knows them. They are sent only if the leader's results cover fewer events, as after the leader has restarted.
     """
 
     events: tuple[MirroredEvent, ...] = ()
-    unmapped: tuple[UnmappedRequest, ...] = ()
+    unmapped: tuple[UntranslatableRequest, ...] = ()
     lost: int = 0
-    record: ComparisonRecord | None = None
+    record: WhooshComparisonResults | None = None
 
 
-MIRRORED_BATCH_CALL = PeerCall[MirroredBatch, ComparisonRecord](
-    "/peer/shadow", Decoder(MirroredBatch), Decoder(ComparisonRecord), 2 * QUEUE_BYTES_MAX
+MIRRORED_BATCH_CALL = PeerCall[MirroredRequestBatch, WhooshComparisonResults](
+    "/peer/shadow", Decoder(MirroredRequestBatch), Decoder(WhooshComparisonResults), 2 * QUEUE_BYTES_MAX
 )
 
 
@@ -79,9 +79,9 @@ class RequestMirror:
         self._node, self._peers, self._read = node, peers, read
         self._queue: deque[MirroredRequest] = deque()
         self._bytes = self._lost = 0
-        self._unsent = MirroredBatch()
+        self._unsent = MirroredRequestBatch()
         self._comparison: ShadowComparison | None = None
-        self.record = ComparisonRecord()
+        self.record = WhooshComparisonResults()
 
     @property
     def is_enabled(self) -> bool:
@@ -95,18 +95,18 @@ class RequestMirror:
         """
         return self.record.summary
 
-    def enqueue_copy(self, method: str, path: str, body: bytes) -> None:
+    def enqueue_request_copy(self, method: str, path: str, body: bytes) -> None:
         """Queue a copy of a request to WHOOSH, without waiting or raising. Count a copy that does not fit as lost."""
         copy = MirroredRequest(self._node.signer.now_ms, method, path, body)
         if not self.is_enabled or not copy.may_change_projects:
             return
         if len(self._queue) >= QUEUE_MAX or self._bytes + len(body) > QUEUE_BYTES_MAX:
-            self.count_lost_copy()
+            self.count_lost_request_copy()
             return
         self._queue.append(copy)
         self._bytes += len(body)
 
-    def count_lost_copy(self) -> None:
+    def count_lost_request_copy(self) -> None:
         """Count a mirrored request that could not be queued, so that the comparison reports a gap."""
         self._lost += 1
 
@@ -118,22 +118,24 @@ class RequestMirror:
         while self.is_enabled:
             await self._node.clock.sleep(ROUND_INTERVAL_SECONDS)
             try:
-                await self.run_round()
+                await self.compare_or_forward_to_leader()
             except Exception:
                 _log.exception("comparison with WHOOSH failed")
                 self._comparison = None
-                self.record = self.record.with_gap(self._node.signer.now_ms, "the comparison failed; see the log")
+                self.record = self.record.with_comparison_gap_recorded(
+                    self._node.signer.now_ms, "the comparison failed; see the log"
+                )
 
-    async def run_round(self) -> None:
+    async def compare_or_forward_to_leader(self) -> None:
         """If this node is the leader, run one round of the comparison with WHOOSH.
 
-        Otherwise, send the newly mirrored requests to the leader, and receive the leader's comparison record.
+        Otherwise, send the new copies of WHOOSH's requests to the leader, and receive the comparison's results so far.
         """
-        node, batch = self._node, await self.drain_queue()
-        if node.raft.leader == node.config.node_id and node.health.caught_up:
-            self.add_batch(batch)
+        node, batch = self._node, await self.drain_queue_into_batch()
+        if node.raft.leader == node.config.node_id and node.health.has_caught_up:
+            self.add_batch_to_comparison(batch)
             assert self._comparison is not None
-            await self._comparison.run_round(self._read, node.signer.now_ms)
+            await self._comparison.run_comparison_round(self._read, node.signer.now_ms)
             self.record = self._comparison.record
             return
         self._comparison = None
@@ -141,24 +143,27 @@ class RequestMirror:
         if node.raft.leader and self._peers is not None:
             await self._send_to_leader(node.raft.leader, batch)
 
-    def add_batch(self, heard: MirroredBatch) -> None:
-        """Add the batch ``heard`` of mirrored requests, which this node or another node has received, to the
-        comparison with WHOOSH.
+    def add_batch_to_comparison(self, heard: MirroredRequestBatch) -> None:
+        """Add the mirrored requests in the batch ``heard`` to the comparison with WHOOSH.
+
+        The batch may come from this node or from another node.
         """
         if self._comparison is None:
             self._comparison = ShadowComparison(self._node.machine.build, self.record, self._node.clock)
         comparison = self._comparison
-        if heard.record is not None and heard.record.compared_count > comparison.record.compared_count:
+        if heard.record is not None and heard.record.compared_event_count > comparison.record.compared_event_count:
             comparison.record = heard.record
-        comparison.add_events(heard.events)
+        comparison.enqueue_events(heard.events)
         for each in heard.unmapped:
-            comparison.record = comparison.record.with_unmapped_request(each.request, each.at_ms, each.cause)
+            comparison.record = comparison.record.with_untranslatable_request_added(
+                each.request, each.at_ms, each.cause
+            )
         if heard.lost:
             why = f"{heard.lost} requests came faster than they could be taken"
-            comparison.record = comparison.record.with_gap(self._node.signer.now_ms, why)
+            comparison.record = comparison.record.with_comparison_gap_recorded(self._node.signer.now_ms, why)
         self.record = comparison.record
 
-    async def drain_queue(self) -> MirroredBatch:
+    async def drain_queue_into_batch(self) -> MirroredRequestBatch:
         """Translate the queued copies of WHOOSH's requests into a batch of events.
 
         Include the events that could not be sent to the leader earlier.
@@ -170,21 +175,23 @@ class RequestMirror:
             self._bytes -= len(copy.body)
             await self._node.clock.sleep(0)
             try:
-                event = translate_request(copy, self._node.config.whoosh)
+                event = translate_request_to_event(copy, self._node.config.whoosh)
                 events += [] if event is None else [event]
             except Malformed as error:
-                unmapped.append(UnmappedRequest(copy.at_ms, f"{copy.method} {copy.path[:200]}", error.reason[:200]))
-        self._unsent = MirroredBatch()
-        return MirroredBatch(tuple(events), tuple(unmapped[-QUEUE_MAX:]), lost, record)
+                unmapped.append(
+                    UntranslatableRequest(copy.at_ms, f"{copy.method} {copy.path[:200]}", error.reason[:200])
+                )
+        self._unsent = MirroredRequestBatch()
+        return MirroredRequestBatch(tuple(events), tuple(unmapped[-QUEUE_MAX:]), lost, record)
 
-    async def _send_to_leader(self, leader: str, heard: MirroredBatch) -> None:
+    async def _send_to_leader(self, leader: str, heard: MirroredRequestBatch) -> None:
         assert self._peers is not None
         try:
             leaders = await run_with_timeout(
                 self._node.clock, LEADER_TIMEOUT_SECONDS, MIRRORED_BATCH_CALL.send_to_peer(self._peers, leader, heard)
             )
-            is_shorter = leaders.compared_count < self.record.compared_count
-            self._unsent = MirroredBatch(record=self.record if is_shorter else None)
+            is_shorter = leaders.compared_event_count < self.record.compared_event_count
+            self._unsent = MirroredRequestBatch(record=self.record if is_shorter else None)
             self.record = self.record if is_shorter else leaders
         except (UnreachableError, TimeoutError) as error:
             _log.debug("the leader did not take mirrored requests", reason=str(error))
@@ -221,9 +228,9 @@ class RequestMirror:
                 request, limits.BODY_BYTES_MAX, self._node.clock, request.app[LIMITS_APP_KEY].body
             )
         except Malformed:
-            self.count_lost_copy()
+            self.count_lost_request_copy()
         else:
-            self.enqueue_copy(request.method, path, body)
+            self.enqueue_request_copy(request.method, path, body)
         return responses.build_no_content_response()
 
     async def get_shadow_summary(self, _: web.Request) -> web.Response:
@@ -234,18 +241,23 @@ class RequestMirror:
         return responses.build_ok_response(msgspec.to_builtins(self.summary))
 
     async def get_shadow_report(self, _: web.Request) -> web.Response:
-        """Respond with the full record of the comparison with WHOOSH: the summary, the counts of differences by
-        field, examples, and the requests that could not be compared.
+        """Respond with the full results of the comparison with WHOOSH.
+
+        They include the summary, the counts of differences by field, examples, and the requests that could not be
+        compared.
         """
         return responses.build_ok_response(msgspec.to_builtins(self.record))
 
-    async def handle_peer_batch(self, _: web.Request, peer: str, heard: MirroredBatch) -> ComparisonRecord:
-        """Add the mirrored requests that another member has sent to the comparison with WHOOSH, and return the
-        comparison's record.
+    async def handle_peer_batch(
+        self, _: web.Request, peer: str, heard: MirroredRequestBatch
+    ) -> WhooshComparisonResults:
+        """Add the mirrored requests that another member has sent to the comparison with WHOOSH.
+
+        Return the comparison's results so far.
 
         Refuse the batch unless this node is the leader.
         """
         if self._node.raft.leader != self._node.config.node_id:
             raise Malformed("only the leader takes mirrored requests", Code.NOT_AUTHORISED)
-        self.add_batch(heard)
+        self.add_batch_to_comparison(heard)
         return self.record

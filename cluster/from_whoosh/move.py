@@ -20,8 +20,8 @@ from urllib.parse import quote
 
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.golden import HttpExchange, RequestSender
-from cluster.from_whoosh.legacy import DocumentReader, ListedTask, read_all_pages
-from cluster.from_whoosh.task_matching import format_brief_item, format_markdown_line, match_tasks
+from cluster.from_whoosh.legacy import DocumentReader, WhooshListedTask, read_all_pages
+from cluster.from_whoosh.task_matching import collapse_to_markdown_line, format_brief_item, match_tasks_across_systems
 from cluster.network.repositories import normalize_repository_address
 from cluster.providers import lenient
 from swoosh.errors import Malformed
@@ -50,13 +50,15 @@ class TaskDestination(Enum):
 
 
 class MigrationProjectData(NamedTuple):
-    """Holds the data that WHOOSH or a cluster has about one project: the response about the project's council, the
-    regions derived from that response, and the project's tasks.
+    """Holds the data that WHOOSH or a cluster has about one project.
+
+    ``council`` is the system's response about the project's council. ``regions`` is the project state that is derived
+    from that response. ``tasks`` lists the project's tasks.
     """
 
     council: Mapping[str, Any]
     regions: ProjectRegions
-    tasks: Sequence[ListedTask]
+    tasks: Sequence[WhooshListedTask]
 
 
 class MigrationSystemData(NamedTuple):
@@ -73,24 +75,24 @@ class MigrationSystemData(NamedTuple):
 
 
 class MigrationStep(NamedTuple):
-    """Describes one item that a migration's target system lacks, what the item becomes there, and the request that
-    creates it.
+    """Describes how to copy one missing item to the target system of a migration.
 
-    If ``request`` is None, an operator has to add the item. ``adds`` is the task that the step adds, if any.
+    ``what`` names the item, and ``becomes`` says what it becomes there. ``request`` creates the item. If it is None, an
+    operator has to add the item. ``adds`` is the task that the step adds, if any.
     """
 
     project: str
     what: str
     becomes: str
     request: HttpExchange | None = None
-    adds: ListedTask | None = None
+    adds: WhooshListedTask | None = None
 
 
 StepResults = dict[MigrationStep, str]
 """Maps each step of a migration to the text of its result, such as "done" or the reason for a refusal."""
 
 
-async def read_system_data(
+async def read_data_for_migration(
     read: DocumentReader, *, like: MigrationSystemData | None = None, of_cluster: bool = False
 ) -> MigrationSystemData:
     """Read the projects, councils, tasks and agents of WHOOSH or of a cluster.
@@ -101,11 +103,13 @@ async def read_system_data(
     are then returned as tasks.
     """
     wanted = None if like is None else set(map(lenient.derive_project_id, like.projects))
-    agents = {lenient.get_text(each, "agent_id", "id"): each for each in await read_all_pages(read, "agents")}
+    agents = {
+        lenient.get_first_text_field(each, "agent_id", "id"): each for each in await read_all_pages(read, "agents")
+    }
     rows, projects = await read_all_pages(read, "tasks"), await read_all_pages(read, "projects")
     tasks, found = legacy.group_tasks_by_project(projects, rows), {}
     for document in projects:
-        name = legacy.get_verbatim_id(document, *legacy.PROJECT_ID_FIELDS)
+        name = legacy.get_unmodified_id_field(document, *legacy.PROJECT_ID_FIELDS)
         if not name.strip() or (wanted is not None and lenient.derive_project_id(name) not in wanted):
             continue
         council = await read(f"/api/v1/councils/{quote(name, safe='')}") or {}
@@ -120,9 +124,10 @@ async def _read_ingested_sources(read: DocumentReader, name: str) -> tuple[str, 
     return tuple(state.get("projection", {}).get("Ingestion", {}).get("SourceSet", ()))
 
 
-def _find_issues_without_task(sources: Sequence[str], held: MigrationProjectData) -> Iterator[ListedTask]:
-    """Yield a task for each of a project's ingested ``sources`` that looks like the URL of an issue, and that has
-    no task in the project ``held`` yet.
+def _find_issues_without_task(sources: Sequence[str], held: MigrationProjectData) -> Iterator[WhooshListedTask]:
+    """Yield a task for each issue that the project has ingested, but has no task for yet.
+
+    ``held`` is the project's data. Only the ``sources`` that look like the URL of an issue count.
     """
     known = {task.normalized_issue_address for task in held.tasks}
     for key, source in {legacy.normalize_issue_address(each): each for each in sources}.items():
@@ -134,20 +139,19 @@ def _find_issues_without_task(sources: Sequence[str], held: MigrationProjectData
         if not has_issues and normalize_repository_address(source) != normalize_repository_address(
             held.regions.meta.repository
         ):
-            yield ListedTask(id=source, name=lenient.derive_project_id(source), title=source, address=source)
+            yield WhooshListedTask(id=source, name=lenient.derive_project_id(source), title=source, address=source)
 
 
 async def copy_missing_items(
     held: MigrationSystemData, target: DocumentReader, ask: RequestSender, results: StepResults, to: TaskDestination
 ) -> None:
-    """Create in the ``target`` system the items that only the source system's data ``held`` has.
+    """Copy the missing items from the source system to the ``target`` system. ``held`` is the source system's data.
 
-    Repeat that in rounds until no further item can be created.
-
-    Record each step's result in ``results`` at once, so that the caller knows which steps were done if the copy fails.
+    Repeat that in rounds until no further item can be created. Record each step's result in ``results`` at once, so
+    that the caller knows which steps were done if the copy fails.
     """
     for _ in range(COPY_ROUNDS_MAX):
-        due = list(plan_migration_steps(held, await read_system_data(target, like=held), to))
+        due = list(plan_migration_steps(held, await read_data_for_migration(target, like=held), to))
         new = [step for step in due if step.request is not None and results.get(step) != "done"]
         for step in due:
             results.setdefault(step, "for an operator" if step.request is None else "not done")
@@ -177,13 +181,13 @@ async def _execute_migration_step(step: MigrationStep, ask: RequestSender, resul
     ):  # the cluster has had the task, and has removed it after the retention period
         return
     if step.adds is not None and results[step] == "done" and (added := _read_response_field(answer, "task_id")):
-        for later in _plan_progress_steps(step.project, step.adds, step.adds._replace(id=added, status="open")):
+        for later in _plan_claim_and_result_steps(step.project, step.adds, step.adds._replace(id=added, status="open")):
             await _execute_migration_step(later, ask, results)
 
 
 def _read_response_field(answer: HttpExchange, name: str) -> str:
     try:
-        return legacy.get_verbatim_id(lenient.parse_json_object(answer.answer.encode(errors="replace")), name)
+        return legacy.get_unmodified_id_field(lenient.parse_json_object(answer.answer.encode(errors="replace")), name)
     except Malformed:
         return ""
 
@@ -191,7 +195,7 @@ def _read_response_field(answer: HttpExchange, name: str) -> str:
 # --- what is missing --------------------------------------------------------------------------------------------------
 
 
-class _ProjectPair(NamedTuple):
+class _ProjectInBothSystems(NamedTuple):
     """Holds one project's data in both systems of a migration.
 
     ``name`` and ``held`` are the project's id and data in the source system. ``known`` and ``there`` are its id and
@@ -210,12 +214,14 @@ def plan_migration_steps(
     """Yield a migration step for each item of the ``source`` system that the ``target`` system lacks, in an order
     in which the items can be created.
     """
-    yield from _plan_agent_steps(source, target)
-    ids = {lenient.derive_project_id(name): name for name in sorted(target.projects, key=_needs_derived_id)}
+    yield from _plan_agent_registration_steps(source, target)
+    ids = {
+        lenient.derive_project_id(name): name for name in sorted(target.projects, key=_is_invalid_cluster_project_id)
+    }
     for name, held in sorted(source.projects.items()):
         own = lenient.derive_project_id(name)
         there = target.projects[ids[own]] if own in ids else MigrationProjectData({}, ProjectRegions(), ())
-        pair = _ProjectPair(name, held, ids.get(own, own), there)
+        pair = _ProjectInBothSystems(name, held, ids.get(own, own), there)
         if own not in ids:
             council = "with its council" if to is TaskDestination.WHOOSH else "whose council the cluster forms"
             yield MigrationStep(
@@ -228,7 +234,7 @@ def plan_migration_steps(
         yield from _plan_task_steps(pair, to)
 
 
-def _needs_derived_id(name: str) -> bool:
+def _is_invalid_cluster_project_id(name: str) -> bool:
     """Return whether the project id ``name`` is not valid in a cluster, so that the cluster uses an id derived from it.
 
     If WHOOSH has projects under both ``name`` and the derived id, the project with ``name`` is the original.
@@ -236,11 +242,11 @@ def _needs_derived_id(name: str) -> bool:
     return lenient.derive_project_id(name) != name
 
 
-def _plan_agent_steps(source: MigrationSystemData, target: MigrationSystemData) -> Iterator[MigrationStep]:
-    """Yield a step that registers each agent which the ``target`` system lacks, and which has registered or claimed a
-    role in the ``source`` system.
+def _plan_agent_registration_steps(source: MigrationSystemData, target: MigrationSystemData) -> Iterator[MigrationStep]:
+    """Yield a step that registers each agent which the ``target`` system lacks.
 
-    Both systems must know the agents, since either system may ask agents to join councils.
+    An agent counts if it has registered or claimed a role in the ``source`` system. Both systems must know the agents,
+    since either system may ask agents to join councils.
     """
     claiming = {claim.agent for held in source.projects.values() for claim in held.regions.council.claims.values()}
     for agent in sorted((claiming | source.agents.keys()) - target.agents.keys()):
@@ -250,7 +256,7 @@ def _plan_agent_steps(source: MigrationSystemData, target: MigrationSystemData) 
         )
 
 
-def _plan_role_claim_steps(pair: _ProjectPair) -> Iterator[MigrationStep]:
+def _plan_role_claim_steps(pair: _ProjectInBothSystems) -> Iterator[MigrationStep]:
     for role, claim in sorted(pair.held.regions.council.claims.items()):
         if role in pair.there.regions.council.claims:
             continue  # whoever has it there keeps it
@@ -259,9 +265,9 @@ def _plan_role_claim_steps(pair: _ProjectPair) -> Iterator[MigrationStep]:
         yield MigrationStep(pair.name, f"role {role}", f"a claim of {claim.agent}", _build_post_request(path, asked))
 
 
-def _plan_task_steps(pair: _ProjectPair, to: TaskDestination) -> Iterator[MigrationStep]:
+def _plan_task_steps(pair: _ProjectInBothSystems, to: TaskDestination) -> Iterator[MigrationStep]:
     matches, own = (
-        match_tasks(pair.held.tasks, pair.there.tasks),
+        match_tasks_across_systems(pair.held.tasks, pair.there.tasks),
         normalize_repository_address(pair.held.regions.meta.repository),
     )
     numbers = {derive_task_id(each.name.removeprefix("issue-")) for each in pair.there.tasks}
@@ -272,7 +278,7 @@ def _plan_task_steps(pair: _ProjectPair, to: TaskDestination) -> Iterator[Migrat
     ):
         what = f"issue {task.address}" if task.id == task.address else f"task {task.id}"
         if task.id in matches:
-            yield from _plan_progress_steps(pair.name, task, matches[task.id])
+            yield from _plan_claim_and_result_steps(pair.name, task, matches[task.id])
         elif task.status == "cancelled":
             continue
         elif to is not TaskDestination.BRIEF:
@@ -282,7 +288,7 @@ def _plan_task_steps(pair: _ProjectPair, to: TaskDestination) -> Iterator[Migrat
             yield MigrationStep(pair.name, what, "an open item of the Design Brief for `swoosh worker run`", adds=task)
 
 
-def _build_ingest_body(task: ListedTask, own: str, numbers: set[str]) -> dict[str, Any]:
+def _build_ingest_body(task: WhooshListedTask, own: str, numbers: set[str]) -> dict[str, Any]:
     """Build the body of the request that adds ``task`` to the target system.
 
     ``own`` is the normalized address of the project's repository. ``numbers`` holds the issue numbers that are already
@@ -305,9 +311,12 @@ def _build_ingest_body(task: ListedTask, own: str, numbers: set[str]) -> dict[st
     return {"issue": {**issue, "number": number}}
 
 
-def _plan_progress_steps(project: str, task: ListedTask, there: ListedTask) -> Iterator[MigrationStep]:
-    """Yield the migration steps that copy the claim and the result of ``task`` to ``there``, which is the same task
-    in the target system, if ``there`` lacks them.
+def _plan_claim_and_result_steps(
+    project: str, task: WhooshListedTask, there: WhooshListedTask
+) -> Iterator[MigrationStep]:
+    """Yield the migration steps that copy the claim and the result of ``task`` to the target system.
+
+    ``there`` is the same task in the target system. Skip a claim or result that it already has.
     """
     agent = task.agent or (UNKNOWN_AGENT if task.state == "DONE" else "")
     if not agent or task.state == "OPEN" or there.state == "DONE" or there.status == "cancelled":
@@ -328,14 +337,14 @@ def _build_project_body(name: str, held: MigrationProjectData) -> dict[str, Any]
         described = ("agent_name", "description", "required_skills")
         return [
             {"role_name": role, **{field: each[field] for field in described if each.get(field)}}
-            for each in lenient.get_object_list(held.council, kind)
-            if (role := lenient.get_text(each, "role_name", "name"))
+            for each in lenient.get_object_list_field(held.council, kind)
+            if (role := lenient.get_first_text_field(each, "role_name", "name"))
         ]
 
     meta, formation = held.regions.meta, held.regions.meta.formation
     asked = {
         "project_id": name,
-        "project_name": lenient.get_text(held.council, "project_name") or name,
+        "project_name": lenient.get_first_text_field(held.council, "project_name") or name,
         "project_brief": meta.brief,
         "repository": meta.repository,
         "core_roles": roles("core_roles"),
@@ -362,7 +371,7 @@ def build_design_briefs(results: StepResults) -> dict[str, str]:
     for step in results:
         if step.adds is not None and step.request is None:
             lines = found.setdefault(
-                lenient.derive_project_id(step.project), [f"# {format_markdown_line(step.project)}\n\n"]
+                lenient.derive_project_id(step.project), [f"# {collapse_to_markdown_line(step.project)}\n\n"]
             )
             lines.append(format_brief_item(step.adds))
     return {project_id: "".join(dict.fromkeys(lines)) for project_id, lines in found.items()}

@@ -17,8 +17,8 @@ from typing import Any
 from urllib.parse import quote, unquote
 
 from cluster.from_whoosh import legacy
-from cluster.from_whoosh.legacy import DocumentReader, ListedTask, WhooshReadError, read_all_pages
-from cluster.from_whoosh.task_matching import match_tasks
+from cluster.from_whoosh.legacy import DocumentReader, WhooshListedTask, WhooshReadError, read_all_pages
+from cluster.from_whoosh.task_matching import match_tasks_across_systems
 from cluster.http.whoosh import tasks
 from cluster.node.node import Node
 from cluster.providers import lenient
@@ -71,7 +71,7 @@ class ProjectIdTranslator:
             return  # the call goes on as it is, and a change that WHOOSH does not take is counted
         for document in listed:
             for ours in _derive_candidate_ids(document):
-                self._theirs.setdefault(ours, legacy.get_verbatim_id(document, *legacy.PROJECT_ID_FIELDS))
+                self._theirs.setdefault(ours, legacy.get_unmodified_id_field(document, *legacy.PROJECT_ID_FIELDS))
 
 
 class TaskIdTranslator:
@@ -109,20 +109,20 @@ class TaskIdTranslator:
             rows = [
                 row
                 for row in await read_all_pages(self._read, "tasks")
-                if legacy.get_verbatim_id(row, "id") not in known
+                if legacy.get_unmodified_id_field(row, "id") not in known
             ]
             listed = legacy.group_tasks_by_project(projects, rows)
             ids = (
-                legacy.get_verbatim_id(each, *legacy.PROJECT_ID_FIELDS)
+                legacy.get_unmodified_id_field(each, *legacy.PROJECT_ID_FIELDS)
                 for each in projects
                 if found.project in _derive_candidate_ids(each)
             )
             new = [
-                ListedTask(task_id, name, task.title, task.source)
+                WhooshListedTask(task_id, name, task.title, task.source)
                 for name, task in found.regions.tasks.entries.entries()
                 if not task.removed and (task_id := f"{found.project}.{name}") not in self._theirs
             ]
-            matched = match_tasks(new, [task for project in ids for task in listed.get(project, ())])
+            matched = match_tasks_across_systems(new, [task for project in ids for task in listed.get(project, ())])
             self._theirs |= {task_id: task.id for task_id, task in matched.items()}
 
 
@@ -131,8 +131,8 @@ def _derive_candidate_ids(project: Mapping[str, Any]) -> Iterator[str]:
     derived from its name.
     """
     for name in (
-        legacy.get_verbatim_id(project, *legacy.PROJECT_ID_FIELDS),
-        lenient.get_text(project, "name", "project_name"),
+        legacy.get_unmodified_id_field(project, *legacy.PROJECT_ID_FIELDS),
+        lenient.get_first_text_field(project, "name", "project_name"),
     ):
         with suppress(Malformed):
             yield lenient.derive_project_id(name)

@@ -37,7 +37,7 @@ wins.
 """
 
 
-def find_part_for_path(path: str) -> WhooshPartName | None:
+def find_api_part_for_path(path: str) -> WhooshPartName | None:
     """Return the part of WHOOSH's API (council, ingestion or execution) to which ``path`` belongs.
 
     Return None for paths that SWOOSH does not replace, such as logins.

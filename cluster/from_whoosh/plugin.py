@@ -17,7 +17,7 @@ from cluster.from_whoosh.calls import WhooshCallStats
 from cluster.from_whoosh.mirror import MIRRORED_BATCH_CALL, RequestMirror
 from cluster.from_whoosh.parts import WHOOSH_PARTS
 from cluster.from_whoosh.record import ComparisonSummary, build_empty_summary
-from cluster.from_whoosh.stop_signs import StopSignMonitor
+from cluster.from_whoosh.stop_signs import RolloutLimitMonitor
 from cluster.from_whoosh.to_whoosh import WhooshProxy
 from cluster.http import responses
 from cluster.http.members import MemberReportCollector
@@ -50,10 +50,12 @@ class Plugin:
         self.url = node.config.whoosh.legacy_url
         read = legacy.build_whoosh_reader(node, sockets)
         self.mirror = RequestMirror(node, read, peers)
-        self.to_whoosh = WhooshProxy(node, sockets, self.mirror.enqueue_copy, read)
+        self.to_whoosh = WhooshProxy(node, sockets, self.mirror.enqueue_request_copy, read)
         self.run, self.peer_calls = self.mirror.run, ((MIRRORED_BATCH_CALL, self.mirror.handle_peer_batch),)
         self.providers = (
-            (StopSignMonitor(lambda: self.mirror.summary, self._fetch_calls_by_node_start),) if self.url else ()
+            (RolloutLimitMonitor(lambda: self.mirror.summary, self._fetch_call_stats_by_node_start),)
+            if self.url
+            else ()
         )
         member_reports.plugin_data = lambda: msgspec.msgpack.encode(self.to_whoosh.calls)
 
@@ -64,12 +66,16 @@ class Plugin:
         This implements `cluster.node.plugin.NodePlugin.find_objection`.
         """
         now_ms = self._node.signer.now_ms
-        return gate.find_switch_objection(item, self._node.machine, self.mirror.summary, now_ms) if self.url else None
+        return (
+            gate.find_objection_to_premature_switch(item, self._node.machine, self.mirror.summary, now_ms)
+            if self.url
+            else None
+        )
 
-    def add_to_app(self, app: web.Application) -> None:
+    def add_to_web_app(self, app: web.Application) -> None:
         """Add the migration's routes, metrics and middleware to the app.
 
-        This implements `cluster.node.plugin.NodePlugin.add_to_app`.
+        This implements `cluster.node.plugin.NodePlugin.add_to_web_app`.
         """
         app[METRICS_APP_KEY].register_collector(self._collect_metrics)
         app[UNCHECKED_PATH_PREFIXES] += (mirror.MIRROR_PATH_PREFIX,)
@@ -77,14 +83,14 @@ class Plugin:
         if self.url:
             self.to_whoosh.add_middleware(app)
 
-    async def _fetch_calls_by_node_start(self) -> dict[str, WhooshCallStats]:
+    async def _fetch_call_stats_by_node_start(self) -> dict[str, WhooshCallStats]:
         """Fetch the counts of calls to WHOOSH's routes from all responding members that are configured with a WHOOSH.
 
         Each key identifies a node together with the time at which that node started.
         """
-        return {calls.start: calls for calls in (await self._fetch_calls_by_member()).values() if calls.start}
+        return {calls.start: calls for calls in (await self._fetch_call_stats_by_member()).values() if calls.start}
 
-    async def _fetch_calls_by_member(self) -> dict[str, WhooshCallStats]:
+    async def _fetch_call_stats_by_member(self) -> dict[str, WhooshCallStats]:
         reports = await self._member_reports.fetch_reports()
         return {
             member: msgspec.msgpack.decode(each.plugin_data, type=WhooshCallStats) for member, each in reports.items()
@@ -99,7 +105,7 @@ class Plugin:
         """
         node, machine, now_ms = self._node, self._node.machine, self._node.signer.now_ms
         rollout, summary, local_calls = machine.registry.cluster.rollout, self.mirror.summary, self.to_whoosh.calls
-        calls = await self._fetch_calls_by_member() | {node.config.node_id: local_calls}
+        calls = await self._fetch_call_stats_by_member() | {node.config.node_id: local_calls}
         total_calls = sum(calls.values(), WhooshCallStats())
         return responses.build_ok_response(
             {
@@ -111,19 +117,20 @@ class Plugin:
                 else None,
                 "plan": rollout.plan or None,
                 "lacks": {
-                    part: list(gate.list_switch_obstacles(rollout, summary[part], now_ms)) for part in WHOOSH_PARTS
+                    part: list(gate.list_obstacles_to_switching_part(rollout, summary[part], now_ms))
+                    for part in WHOOSH_PARTS
                 },
                 "comparison": msgspec.to_builtins(summary),
                 "calls": {
                     "answered": local_calls.call_count,
                     "failed": local_calls.failed,
-                    "p99_ms": local_calls.p99_ms,
+                    "p99_ms": local_calls.p99_latency_ms,
                     "nodes": sorted(member for member, each in calls.items() if each.start),
-                    "missing": sorted(peer.id for peer in node.raft.peers() if peer.id not in calls),
+                    "missing": sorted(peer.id for peer in node.raft.list_peer_statuses() if peer.id not in calls),
                 },
                 "untold": total_calls.untold,
                 "left_to_whoosh": total_calls.left_to_whoosh,
-                "age_s": round(node.health.compute_staleness_seconds(), 1) if node.health.caught_up else None,
+                "age_s": round(node.health.compute_staleness_seconds(), 1) if node.health.has_caught_up else None,
             }
         )
 

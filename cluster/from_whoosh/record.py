@@ -1,6 +1,6 @@
-"""Defines the record that holds the results of comparing SWOOSH with WHOOSH.
+"""Defines the structs that hold the results of comparing SWOOSH with WHOOSH.
 
-The leader writes the record. The other members keep a copy, so that a new leader can continue the comparison.
+The leader writes the results. The other members keep a copy, so that a new leader can continue the comparison.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ that polls only occasionally notices the gap.
 """
 
 
-class PartComparison(msgspec.Struct, frozen=True):
+class ApiPartComparisonSummary(msgspec.Struct, frozen=True):
     """Summarizes the comparison of one part. Times are in milliseconds since 1970, and 0 means never.
 
     Attributes:
@@ -41,17 +41,18 @@ class PartComparison(msgspec.Struct, frozen=True):
     incomplete: bool = False
 
 
-ComparisonSummary = dict[WhooshPartName, PartComparison]
+ComparisonSummary = dict[WhooshPartName, ApiPartComparisonSummary]
 
 
 def build_empty_summary() -> ComparisonSummary:
     """Return the summary of a comparison that has not begun yet."""
-    return dict.fromkeys(WHOOSH_PARTS, PartComparison())
+    return dict.fromkeys(WHOOSH_PARTS, ApiPartComparisonSummary())
 
 
-class UnmappedRequestCount(msgspec.Struct, frozen=True):
-    """Counts the mirrored WHOOSH requests that could not be translated into a transition for the same reason, and
-    names the newest such request.
+class UntranslatableRequestCount(msgspec.Struct, frozen=True):
+    """Counts the mirrored WHOOSH requests that could not be translated into a transition for one reason.
+
+    It also names the newest such request.
     """
 
     count: int
@@ -59,7 +60,7 @@ class UnmappedRequestCount(msgspec.Struct, frozen=True):
     at_ms: int
 
 
-class ComparisonRecord(msgspec.Struct, frozen=True):
+class WhooshComparisonResults(msgspec.Struct, frozen=True):
     """Holds all results that a comparison report shows. Times are in milliseconds since 1970.
 
     Attributes:
@@ -72,26 +73,30 @@ class ComparisonRecord(msgspec.Struct, frozen=True):
     summary: ComparisonSummary = msgspec.field(default_factory=build_empty_summary)
     counts: dict[str, dict[str, int]] = {}
     examples: tuple[FieldDifference, ...] = ()
-    unmapped: dict[str, UnmappedRequestCount] = {}
+    unmapped: dict[str, UntranslatableRequestCount] = {}
     gap: str = ""
     gap_ms: int = 0
 
-    def with_event_arrival(self, part: WhooshPartName, at_ms: int) -> ComparisonRecord:
-        """Return a copy of the record which notes that an event for ``part`` of WHOOSH's API arrived at ``at_ms``."""
+    def with_event_arrival_time(self, part: WhooshPartName, at_ms: int) -> WhooshComparisonResults:
+        """Return a copy of these results with the time ``at_ms`` at which an event for ``part`` of WHOOSH's API
+        arrived.
+        """
         return self._replace_part_fields(part, last_event_ms=max(at_ms, self.summary[part].last_event_ms))
 
-    def with_compared_events(self, parts: Iterable[WhooshPartName]) -> ComparisonRecord:
-        """Return a copy of the record that counts one more compared event for each item of ``parts``, which names
-        the part of WHOOSH's API of each event.
+    def with_compared_events_counted(self, parts: Iterable[WhooshPartName]) -> WhooshComparisonResults:
+        """Return a copy of these results in which more events count as compared.
+
+        ``parts`` has one item for each event, which names the event's part of WHOOSH's API.
         """
         record = self
         for part in parts:
             record = record._replace_part_fields(part, compared=record.summary[part].compared + 1)
         return record
 
-    def with_differences(self, found: Iterable[FieldDifference]) -> ComparisonRecord:
-        """Return a copy of the record that counts the differences ``found`` between SWOOSH and WHOOSH, and keeps
-        them as examples.
+    def with_differences_added(self, found: Iterable[FieldDifference]) -> WhooshComparisonResults:
+        """Return a copy of these results with the differences ``found`` between SWOOSH and WHOOSH added.
+
+        They are counted, and kept as examples.
         """
         record = self
         for each in found:
@@ -106,26 +111,29 @@ class ComparisonRecord(msgspec.Struct, frozen=True):
             )
         return record
 
-    def with_unmapped_request(self, request: str, at_ms: int, cause: str) -> ComparisonRecord:
-        """Return a copy of the record that counts a mirrored ``request`` which could not be translated into a
-        transition because of ``cause``.
+    def with_untranslatable_request_added(self, request: str, at_ms: int, cause: str) -> WhooshComparisonResults:
+        """Return a copy of these results that counts one more ``request`` which could not be translated into a
+        transition. ``cause`` gives the reason.
         """
         if cause not in self.unmapped and len(self.unmapped) >= UNMAPPED_CAUSES_MAX:
             cause = "other causes"
         count = self.unmapped[cause].count + 1 if cause in self.unmapped else 1
-        return replace(self, unmapped={**self.unmapped, cause: UnmappedRequestCount(count, request, at_ms)})
+        return replace(self, unmapped={**self.unmapped, cause: UntranslatableRequestCount(count, request, at_ms)})
 
-    def with_gap(self, now_ms: int, why: str) -> ComparisonRecord:
-        """Return a copy of the record which notes that the comparison has a gap at ``now_ms``, for the reason ``why``.
+    def with_comparison_gap_recorded(self, now_ms: int, why: str) -> WhooshComparisonResults:
+        """Return a copy of these results with a gap in the comparison at ``now_ms``, for the reason ``why``.
 
-        A gap means that some events were not compared, so the time without differences starts over for every part.
+        A gap means that some events were not compared. So the time without differences starts over for every part of
+        WHOOSH's API.
         """
         parts = {name: replace(part, incomplete=True, clean_since_ms=0) for name, part in self.summary.items()}
         return replace(self, summary=parts, gap=why, gap_ms=now_ms)
 
-    def with_completed_round(self, now_ms: int) -> ComparisonRecord:
-        """Return a copy of the record which notes that a round of the comparison could read all of WHOOSH's data at
-        ``now_ms``. After a gap, this restarts the time without differences.
+    def with_completed_round_recorded(self, now_ms: int) -> WhooshComparisonResults:
+        """Return a copy of these results with a round of the comparison recorded as complete at ``now_ms``.
+
+        A round is complete if it could read all of WHOOSH's data. After a gap, this restarts the time without
+        differences.
         """
         is_shown = now_ms - self.gap_ms < GAP_VISIBLE_MS
         parts = {
@@ -135,9 +143,9 @@ class ComparisonRecord(msgspec.Struct, frozen=True):
         return replace(self, summary=parts)
 
     @property
-    def compared_count(self) -> int:
+    def compared_event_count(self) -> int:
         """Return the number of compared events in all parts."""
         return sum(part.compared for part in self.summary.values())
 
-    def _replace_part_fields(self, name: WhooshPartName, **changes: int) -> ComparisonRecord:
+    def _replace_part_fields(self, name: WhooshPartName, **changes: int) -> WhooshComparisonResults:
         return replace(self, summary={**self.summary, name: replace(self.summary[name], **changes)})

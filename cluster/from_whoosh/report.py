@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from html import escape
 
 from cluster.from_whoosh.fields import COMPARED_FIELDS
-from cluster.from_whoosh.record import ComparisonRecord, PartComparison
+from cluster.from_whoosh.record import ApiPartComparisonSummary, WhooshComparisonResults
 from swoosh.hlc import duration_text, format_timestamp
 
 EXAMPLES_SHOWN_MAX = 20
@@ -26,7 +26,7 @@ UNMAPPED_COLUMNS = ("NOT COMPARED BECAUSE", "COUNT", "NEWEST REQUEST")
 TableRows = list[tuple[str, ...]]
 
 
-def format_comparison_verdict(record: ComparisonRecord, now_ms: int) -> str:
+def format_comparison_verdict(record: WhooshComparisonResults, now_ms: int) -> str:
     """Return one line that says whether SWOOSH and WHOOSH agree, and for how long they have agreed."""
     parts = record.summary.values()
     if not any(part.clean_since_ms for part in parts):
@@ -34,15 +34,15 @@ def format_comparison_verdict(record: ComparisonRecord, now_ms: int) -> str:
     since = max(part.clean_since_ms for part in parts)
     if any(part.incomplete for part in parts):
         return f"The comparison is incomplete: {record.gap}."
-    if not record.compared_count:
+    if not record.compared_event_count:
         return "Nothing can be said yet: no request was compared."
     return (
         f"SWOOSH and WHOOSH have agreed for {duration_text(now_ms - since)}. "
-        f"{record.compared_count} events were compared."
+        f"{record.compared_event_count} events were compared."
     )
 
 
-def build_report_tables(record: ComparisonRecord) -> Iterator[tuple[tuple[str, ...], TableRows]]:
+def build_report_tables(record: WhooshComparisonResults) -> Iterator[tuple[tuple[str, ...], TableRows]]:
     """Yield the columns and rows of each table in the report on the comparison with WHOOSH. Leave out empty tables."""
     yield PART_COLUMNS, [_format_part_row(name, part) for name, part in record.summary.items()]
     counted: TableRows = [
@@ -78,12 +78,12 @@ def _get_field_label(field: str) -> str:
     return COMPARED_FIELDS[field].words if field in COMPARED_FIELDS else {"Meta": "project"}.get(field, field)
 
 
-def _format_part_row(name: str, part: PartComparison) -> tuple[str, ...]:
+def _format_part_row(name: str, part: ApiPartComparisonSummary) -> tuple[str, ...]:
     since, last = (_format_utc_time(ms) if ms else "never" for ms in (part.clean_since_ms, part.last_event_ms))
     return name, str(part.compared), str(part.differences), since, last, "no" if part.incomplete else "yes"
 
 
-def render_html_report(record: ComparisonRecord, now_ms: int) -> str:
+def render_html_report(record: WhooshComparisonResults, now_ms: int) -> str:
     """Render the report as one HTML page."""
     shown = "".join(_render_html_table(columns, rows) for columns, rows in build_report_tables(record))
     return f"""<!doctype html>

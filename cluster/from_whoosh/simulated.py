@@ -66,7 +66,7 @@ class SimulatedWhoosh:
         self.watchers: set[asyncio.Queue[WhooshWriteRequest]] = set()
         self._held_back: list[WhooshWriteRequest] = []
 
-    def apply_with_next_fault(self, event: WhooshWriteRequest) -> WhooshJsonResponse:
+    def apply_request_with_next_fault(self, event: WhooshWriteRequest) -> WhooshJsonResponse:
         """Apply the write request ``event`` to the simulated WHOOSH's database, distorted by the next injected
         fault if any is pending. Return the response that the request would get without the fault.
         """
@@ -74,11 +74,11 @@ class SimulatedWhoosh:
         answer = self._apply_event(event, keep=fault not in ("lost", "changed", "late", "reordered"))
         if answer.status >= 300 or event.kind in ("register", "report"):
             return answer
-        if fault == "extra" and self._apply_event(build_extra_event(event, self.records)).status >= 300:
+        if fault == "extra" and self._apply_event(build_unrequested_write(event, self.records)).status >= 300:
             rest = [fault, *rest]  # nothing like it is possible now, so the next change meets this fault
         self.behaviour = msgspec.structs.replace(self.behaviour, plant=tuple(rest))
         if fault == "changed":
-            self._apply_event(alter_event_value(event))
+            self._apply_event(alter_one_request_value(event))
         elif fault == "late":
             self._clock.call_later(self.behaviour.late_seconds, lambda: self._apply_late_event(event))
         elif fault == "reordered":
@@ -97,7 +97,7 @@ class SimulatedWhoosh:
         return self.records.apply_request(event, self._clock.wall_us() // 1000, keep=keep)
 
 
-def alter_event_value(event: WhooshWriteRequest) -> WhooshWriteRequest:
+def alter_one_request_value(event: WhooshWriteRequest) -> WhooshWriteRequest:
     """Return the write request ``event`` with one value altered, for the injected fault `changed`.
 
     The altered value is the result, the agent, the brief or the issue, depending on the request.
@@ -115,7 +115,7 @@ def alter_event_value(event: WhooshWriteRequest) -> WhooshWriteRequest:
     return event._replace(said=said)
 
 
-def build_extra_event(event: WhooshWriteRequest, records: WhooshDatabase) -> WhooshWriteRequest:
+def build_unrequested_write(event: WhooshWriteRequest, records: WhooshDatabase) -> WhooshWriteRequest:
     """Return an additional write request that resembles ``event`` but that nobody sent, for the injected fault
     `extra`.
     """
@@ -155,11 +155,11 @@ def build_whoosh_app(whoosh: SimulatedWhoosh, clock: Clock) -> web.Application:
     While the application runs, it offers open council roles to registered agents.
     """
     records = whoosh.records
-    app = web.Application(middlewares=[_build_counting_middleware(whoosh)])
+    app = web.Application(middlewares=[_build_request_counting_middleware(whoosh)])
     for path, kind in EVENT_KIND_BY_PATH.items():
-        app.router.add_post(path, _build_change_handler(whoosh, kind))
+        app.router.add_post(path, _build_write_request_handler(whoosh, kind))
     app.router.add_post("/webhooks/gitea", _build_webhook_handler(whoosh))
-    app.router.add_get("/api/v1/teams/{id}/activity", _build_activity_handler(whoosh))
+    app.router.add_get("/api/v1/teams/{id}/activity", _build_activity_websocket_handler(whoosh))
 
     def get(path: str, read: Callable[[web.Request], WhooshJsonResponse]) -> None:
         async def handler(request: web.Request) -> web.Response:
@@ -191,7 +191,7 @@ def build_whoosh_app(whoosh: SimulatedWhoosh, clock: Clock) -> web.Application:
     add_control_routes(app, whoosh)
 
     async def offering(_: web.Application) -> AsyncIterator[None]:
-        offers = asyncio.ensure_future(_offer_roles(records, clock))
+        offers = asyncio.ensure_future(_offer_open_roles_forever(records, clock))
         yield
         offers.cancel()
 
@@ -199,7 +199,7 @@ def build_whoosh_app(whoosh: SimulatedWhoosh, clock: Clock) -> web.Application:
     return app
 
 
-def _build_counting_middleware(whoosh: SimulatedWhoosh) -> Any:
+def _build_request_counting_middleware(whoosh: SimulatedWhoosh) -> Any:
     @web.middleware
     async def count(request: web.Request, handler: Callable[..., Awaitable[web.StreamResponse]]) -> web.StreamResponse:
         whoosh.asked += request.path != "/control"
@@ -221,10 +221,12 @@ def _build_json_response(answer: WhooshJsonResponse) -> web.Response:
     )
 
 
-def _build_change_handler(whoosh: SimulatedWhoosh, kind: str) -> Callable[[web.Request], Awaitable[web.Response]]:
+def _build_write_request_handler(
+    whoosh: SimulatedWhoosh, kind: str
+) -> Callable[[web.Request], Awaitable[web.Response]]:
     async def post(request: web.Request) -> web.Response:
         return _build_json_response(
-            whoosh.apply_with_next_fault(
+            whoosh.apply_request_with_next_fault(
                 WhooshWriteRequest(kind, request.match_info.get("id", ""), await _read_json_body(request))
             )
         )
@@ -243,15 +245,19 @@ def _build_webhook_handler(whoosh: SimulatedWhoosh) -> Callable[[web.Request], A
             name = f"{prefix}-{get_first_text_field(issue, 'number')}"
             brief = f"{get_first_text_field(issue, 'title')}\n\n{get_first_text_field(issue, 'body')}".strip()
             created = {"project_brief": brief, "repository": get_first_text_field(where, "clone_url", "html_url")}
-            return _build_json_response(whoosh.apply_with_next_fault(WhooshWriteRequest("project", name, created)))
+            return _build_json_response(
+                whoosh.apply_request_with_next_fault(WhooshWriteRequest("project", name, created))
+            )
         if "bzzz-task" in labels:
-            return _build_json_response(whoosh.apply_with_next_fault(WhooshWriteRequest("ingest", "", body)))
+            return _build_json_response(whoosh.apply_request_with_next_fault(WhooshWriteRequest("ingest", "", body)))
         return _build_json_response(WhooshJsonResponse(200, {"success": True, "ignored": True}))
 
     return post
 
 
-def _build_activity_handler(whoosh: SimulatedWhoosh) -> Callable[[web.Request], Awaitable[web.StreamResponse]]:
+def _build_activity_websocket_handler(
+    whoosh: SimulatedWhoosh,
+) -> Callable[[web.Request], Awaitable[web.StreamResponse]]:
     async def get(request: web.Request) -> web.StreamResponse:
         """A WebSocket with a message for each change, until the reader closes it."""
         stream = web.WebSocketResponse(heartbeat=15.0)
@@ -276,9 +282,10 @@ def _build_activity_handler(whoosh: SimulatedWhoosh) -> Callable[[web.Request], 
     return get
 
 
-async def _offer_roles(records: WhooshDatabase, clock: Clock) -> None:
-    """Periodically offer every council with unclaimed core roles to all agents that have registered an endpoint,
-    until cancelled.
+async def _offer_open_roles_forever(records: WhooshDatabase, clock: Clock) -> None:
+    """Offer councils with unclaimed core roles to the agents, periodically and until cancelled.
+
+    Every agent that has registered an endpoint gets the offers.
     """
     async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=ROLE_OFFER_INTERVAL_SECONDS)) as session:
         while True:

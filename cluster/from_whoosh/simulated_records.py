@@ -106,8 +106,10 @@ class WhooshDatabase:
         wanted = {
             "brief": get_first_text_field(said, "project_brief", "brief", "description", "project_name", "name"),
             "repository": get_first_text_field(said, "repository", "repository_url", "repo_url"),
-            "core_roles": json.dumps(extract_names(said.get("core_roles") or said.get("roles")) or self._roles),
-            "optional_roles": json.dumps(extract_names(said.get("optional_roles"))),
+            "core_roles": json.dumps(
+                extract_role_or_label_names(said.get("core_roles") or said.get("roles")) or self._roles
+            ),
+            "optional_roles": json.dumps(extract_role_or_label_names(said.get("optional_roles"))),
         }
         existing = self._query_first_row("SELECT * FROM projects WHERE id = ?", name)
         if existing is not None and any(existing[key] != value for key, value in wanted.items()):
@@ -182,7 +184,7 @@ class WhooshDatabase:
                 "tasks", id=name, project=project["id"], title=title, issue_url=url, status="open", agent=""
             )
             labels, body = (
-                json.dumps(extract_names(issue.get("labels"))),
+                json.dumps(extract_role_or_label_names(issue.get("labels"))),
                 get_first_text_field(issue, "body", "description"),
             )
             self._upsert_row(
@@ -356,8 +358,9 @@ def _format_task_row(held: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def get_first_text_field(said: Mapping[str, Any], *names: str) -> str:
-    """Return, as a string, the value of the first of the fields ``names`` that holds a text or a number in the
-    request body ``said``. Return an empty string if there is no such field.
+    """Return the first text or number among the fields ``names`` of the request body ``said``, as a string.
+
+    Return an empty string if there is no such field.
     """
     return next((str(said[name]) for name in names if isinstance(said.get(name), str | int) and said[name] != ""), "")
 
@@ -367,7 +370,7 @@ def get_agent_id(said: Mapping[str, Any]) -> str:
     return get_first_text_field(said, "agent_id", "agent", "id", "agent_name")
 
 
-def extract_names(listed: Any) -> tuple[str, ...]:
+def extract_role_or_label_names(listed: Any) -> tuple[str, ...]:
     """Return the names in a list of roles or labels, whose items may be strings or objects."""
     found = listed if isinstance(listed, list) else []
     return tuple(

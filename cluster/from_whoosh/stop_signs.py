@@ -16,7 +16,7 @@ import structlog
 from cluster.from_whoosh.calls import WhooshCallStats
 from cluster.from_whoosh.gate import get_active_rollout_plan
 from cluster.from_whoosh.record import ComparisonSummary
-from cluster.providers.provider import Leadership
+from cluster.providers.provider import LeaderTermContext
 from swoosh.machine import Applied
 from swoosh.outcome import Accepted
 from swoosh.proposal import CLUSTER, STEWARD_KEY
@@ -54,7 +54,7 @@ class RolloutHaltInputs(NamedTuple):
     source: str
 
 
-class PeriodCallCounter:
+class CallCounterPerPeriod:
     """Counts the calls to WHOOSH's routes in consecutive measuring periods of a rollout, separately for each node.
 
     A plain sum over all nodes would fall when a node restarts or does not respond, and would rise by old calls when
@@ -78,7 +78,8 @@ class PeriodCallCounter:
             self._newest[start] = newest
         if now_ms - self._began_ms >= length_ms:
             self.last = sum(
-                (each.subtract_earlier(self._first[start]) for start, each in self._newest.items()), WhooshCallStats()
+                (each.compute_calls_since(self._first[start]) for start, each in self._newest.items()),
+                WhooshCallStats(),
             )
             self._begin_period(calls, now_ms)
 
@@ -86,14 +87,15 @@ class PeriodCallCounter:
         self._began_ms, self._first, self._newest = now_ms, dict(calls), dict(calls)
 
 
-class StopSignEvaluator:
-    """Checks whether the measurements that the current leader has collected exceed a limit (a stop sign) in a
-    rollout plan.
+class RolloutLimitEvaluator:
+    """Checks whether a measurement exceeds its limit in the rollout plan.
+
+    The plan calls such a limit a stop sign. The current leader collects the measurements.
     """
 
     def __init__(self, plan: RolloutPlan, planned_ms: int, now_ms: int, calls: CallsByNodeStart) -> None:
         self.plan, self._planned_ms, self._began_ms = plan, planned_ms, now_ms
-        self._period, self._compared_ms = PeriodCallCounter(calls, now_ms), now_ms
+        self._period, self._compared_ms = CallCounterPerPeriod(calls, now_ms), now_ms
         self.quarantined: set[str] = set()
 
     def find_halt_reason(
@@ -108,7 +110,7 @@ class StopSignEvaluator:
         if all(part.clean_since_ms for part in summary.values()):  # 0 from a gap until the next complete round
             self._compared_ms = now_ms
         for sign, stop in sorted(self.plan.stop.items()):
-            seen = self._measure_source(stop.source, summary, now_ms)
+            seen = self._measure_stop_sign_value(stop.source, summary, now_ms)
             if seen is None:
                 return RolloutHaltInputs(sign, "unknown", stop.source)
             value, at_ms = seen
@@ -118,7 +120,7 @@ class StopSignEvaluator:
                 return RolloutHaltInputs("missing data", f"none for {2 * self.plan.period_seconds} s", stop.source)
         return None
 
-    def _measure_source(self, source: str, summary: ComparisonSummary, now_ms: int) -> tuple[int, int] | None:
+    def _measure_stop_sign_value(self, source: str, summary: ComparisonSummary, now_ms: int) -> tuple[int, int] | None:
         """Return the current value of the measurement ``source`` that a stop sign watches, and the time of its newest
         data in milliseconds since 1970.
 
@@ -129,13 +131,13 @@ class StopSignEvaluator:
         shown = (
             (differing, self._compared_ms),
             (last.failed_percent, called_ms),
-            (last.p99_ms, called_ms),
+            (last.p99_latency_ms, called_ms),
             (len(self.quarantined), now_ms),
         )
         return dict(zip(STOP_SIGN_SOURCES, shown, strict=True)).get(source)
 
 
-class StopSignMonitor:
+class RolloutLimitMonitor:
     """Checks the stop signs of the rollout plan once a second on the leader, and halts the rollout if a limit is
     exceeded. ``calls`` is a function that fetches the call counts of all nodes.
     """
@@ -148,9 +150,9 @@ class StopSignMonitor:
     ) -> None:
         self._summary, self.calls = summary, calls
 
-    async def run(self, leadership: Leadership) -> None:
+    async def run(self, leadership: LeaderTermContext) -> None:
         """Check the stop signs of the active plan until cancelled."""
-        watch: StopSignEvaluator | None = None
+        watch: RolloutLimitEvaluator | None = None
 
         def note_quarantine(applied: Applied) -> None:
             for outcome in applied.outcomes:
@@ -162,17 +164,17 @@ class StopSignMonitor:
             await leadership.clock.sleep(CHECK_INTERVAL_SECONDS)
             rollout = leadership.registry.cluster.rollout
             plan = get_active_rollout_plan(rollout)
-            if plan is None or rollout.sign or not leadership.caught_up:
+            if plan is None or rollout.sign or not leadership.has_caught_up:
                 watch = None
                 continue
             calls = await self.calls()
             if watch is None or watch.plan != plan:
-                watch = StopSignEvaluator(plan, rollout.planned_ms or 0, leadership.now_ms, calls)
+                watch = RolloutLimitEvaluator(plan, rollout.planned_ms or 0, leadership.now_ms, calls)
             halt = watch.find_halt_reason(self._summary(), calls, leadership.now_ms)
             if halt is not None:
                 await self._propose_halt(leadership, halt)
 
-    async def _propose_halt(self, leadership: Leadership, halt: RolloutHaltInputs) -> None:
+    async def _propose_halt(self, leadership: LeaderTermContext, halt: RolloutHaltInputs) -> None:
         cluster = leadership.machine.project(CLUSTER)
         assert cluster is not None
         key = f"{STEWARD_KEY}ROLLOUT_HALTED:{cluster.regions.epoch.get('Rollout', 0)}"

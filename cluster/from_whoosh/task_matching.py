@@ -10,13 +10,15 @@ import re
 from collections.abc import Callable, Hashable, Iterator, Sequence
 
 from cluster.agents.plans.brief import parse_brief_plan
-from cluster.from_whoosh.legacy import ListedTask
+from cluster.from_whoosh.legacy import WhooshListedTask
 from swoosh.task_ids import derive_task_id
 
-_MatchKey = Callable[[ListedTask], Hashable]
+_MatchKey = Callable[[WhooshListedTask], Hashable]
 
 
-def match_tasks(tasks: Sequence[ListedTask], others: Sequence[ListedTask]) -> dict[str, ListedTask]:
+def match_tasks_across_systems(
+    tasks: Sequence[WhooshListedTask], others: Sequence[WhooshListedTask]
+) -> dict[str, WhooshListedTask]:
     """Map the id of each of ``tasks`` to the same task in ``others``, which are the tasks of the other system.
 
     Leave out tasks without a match. All tasks must belong to one project.
@@ -28,15 +30,15 @@ def match_tasks(tasks: Sequence[ListedTask], others: Sequence[ListedTask]) -> di
         if each.normalized_issue_address in by_address
     }
 
-    def candidates(key: _MatchKey) -> Iterator[tuple[ListedTask, ListedTask]]:
+    def candidates(key: _MatchKey) -> Iterator[tuple[WhooshListedTask, WhooshListedTask]]:
         left = [each for each in tasks if each.id not in found]
-        groups: dict[Hashable, list[ListedTask]] = {}
+        groups: dict[Hashable, list[WhooshListedTask]] = {}
         for other in others if left else ():
             groups.setdefault(key(other), []).append(other)
         for task in left if groups else ():
             yield from ((task, other) for other in groups.get(key(task), ()) if not (task.address and other.address))
 
-    for key in (_get_task_name, _derive_planned_name):
+    for key in (_get_task_name, _derive_task_name_in_council_plan):
         for task, other in candidates(key):
             found.setdefault(task.id, other)
     taken = {each.id for each in found.values()}
@@ -51,31 +53,31 @@ def match_tasks(tasks: Sequence[ListedTask], others: Sequence[ListedTask]) -> di
     return found
 
 
-def _get_task_name(task: ListedTask) -> str:
+def _get_task_name(task: WhooshListedTask) -> str:
     return task.name
 
 
-def _derive_planned_name(task: ListedTask) -> str:
+def _derive_task_name_in_council_plan(task: WhooshListedTask) -> str:
     """Return the name that ``task`` would get in a council's plan if it were imported as an item of a Design Brief."""
     [planned] = parse_brief_plan(format_brief_item(task)).tasks
     return planned
 
 
-def _format_number_and_title(task: ListedTask) -> str:
+def _format_number_and_title(task: WhooshListedTask) -> str:
     return f"{derive_task_id(task.issue_number)} {task.title}"
 
 
-def _get_task_title(task: ListedTask) -> str:
+def _get_task_title(task: WhooshListedTask) -> str:
     return task.title
 
 
-def format_brief_item(task: ListedTask) -> str:
+def format_brief_item(task: WhooshListedTask) -> str:
     """Format a task as an open item of a Design Brief."""
     mark = re.sub(r"[\s{}]+", "-", task.name)
-    return f"{format_markdown_line(f'- [ ] {task.title} {{#{mark}}}')}\n"
+    return f"{collapse_to_markdown_line(f'- [ ] {task.title} {{#{mark}}}')}\n"
 
 
-def format_markdown_line(text: str) -> str:
+def collapse_to_markdown_line(text: str) -> str:
     """Collapse ``text`` to one line of Markdown.
 
     Escape the start of an HTML comment, which would otherwise hide the following lines of a Design Brief.

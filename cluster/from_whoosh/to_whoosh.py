@@ -25,7 +25,7 @@ from msgspec.structs import replace
 from cluster.from_whoosh.calls import WhooshCallStats
 from cluster.from_whoosh.legacy import DocumentReader
 from cluster.from_whoosh.names import ProjectIdTranslator, TaskIdTranslator
-from cluster.from_whoosh.parts import find_part_for_path, get_routing_mode
+from cluster.from_whoosh.parts import find_api_part_for_path, get_routing_mode
 from cluster.http import responses
 from cluster.http.access import is_whoosh_path
 from cluster.http.legacy_proxy import HeaderPairs, build_forwarded_headers, relay_response
@@ -39,7 +39,7 @@ from swoosh import limits
 from swoosh.client.retry import parse_retry_after
 from swoosh.client.transport import RequestNotSent, ResponseLost, build_http_reply
 from swoosh.errors import Malformed
-from swoosh.outcome import Code, build_not_admitted, build_unknown_outcome
+from swoosh.outcome import Code, build_not_admitted_response, build_unknown_outcome_response
 
 MirrorCallback = Callable[[str, str, bytes], None]
 
@@ -108,14 +108,14 @@ class WhooshProxy:
             answer = await self._dispatch_request(request, handler)
         except (Malformed, OutboundBlocked, RequestNotSent, ResponseLost) as error:
             request[IS_PROXIED_REQUEST_KEY] = False
-            answer = _build_failure_response(error)
+            answer = _build_whoosh_unreachable_response(error)
         failed = answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR
         self.calls = self.calls.with_call_added(1000 * (node.clock.monotonic() - began), failed=failed)
         return answer
 
     async def _dispatch_request(self, request: web.Request, handler: Handler) -> web.StreamResponse:
         node, changes = self._node, request.method not in responses.READ_METHODS
-        by = get_routing_mode(node.machine, find_part_for_path(request.path), node.signer.now_ms)
+        by = get_routing_mode(node.machine, find_api_part_for_path(request.path), node.signer.now_ms)
         body = b""
         if request.can_read_body:
             body = await read_limited_body(
@@ -124,11 +124,11 @@ class WhooshProxy:
         if by == "swoosh":
             response = await handler(request)
             if LATE_RESPONSE_KEY in request:
-                _ = node.spawn(self._sync_after_late_outcome(request, body))
+                _ = node.spawn(self._send_to_whoosh_after_final_outcome(request, body))
                 return response
             if not _is_unknown_to_swoosh(response):
                 if changes:
-                    await self._sync_if_accepted(response, request, body)
+                    await self._send_to_whoosh_if_accepted(response, request, body)
                 return response
         elif changes and request.path.startswith(_AGENT_PATH_PREFIX):
             with suppress(TimeoutError):  # WHOOSH answers, so its callers do not wait for this cluster
@@ -167,7 +167,7 @@ class WhooshProxy:
             self._offer(request.method, path, body)
         return answer
 
-    async def _sync_after_late_outcome(self, request: web.Request, body: bytes) -> None:
+    async def _send_to_whoosh_after_final_outcome(self, request: web.Request, body: bytes) -> None:
         """Wait for SWOOSH's final outcome of a request whose caller has already received a response.
 
         Then send the request to WHOOSH too, if SWOOSH accepted it or does not know its subject.
@@ -176,9 +176,11 @@ class WhooshProxy:
         if _is_unknown_to_swoosh(response):
             await self._sync_change_to_whoosh(request, body)
         else:
-            await self._sync_if_accepted(response, request, body)
+            await self._send_to_whoosh_if_accepted(response, request, body)
 
-    async def _sync_if_accepted(self, response: web.StreamResponse, request: web.Request, body: bytes) -> None:
+    async def _send_to_whoosh_if_accepted(
+        self, response: web.StreamResponse, request: web.Request, body: bytes
+    ) -> None:
         """Send the change in ``request`` to WHOOSH too, if SWOOSH's ``response`` shows that SWOOSH accepted it.
 
         If SWOOSH's outcome is unknown, only count the change as not sent to WHOOSH.
@@ -198,7 +200,7 @@ class WhooshProxy:
         self._offer(request.method, path, body)
         try:
             answer = await run_with_timeout(
-                self._node.clock, SYNC_TIMEOUT_SECONDS, self._send_with_retries(request, path, body)
+                self._node.clock, SYNC_TIMEOUT_SECONDS, self._send_to_whoosh_with_retries(request, path, body)
             )
             answer.close()
             reason = "" if answer.ok else f"it answers {answer.status}"
@@ -208,7 +210,9 @@ class WhooshProxy:
             self.calls = replace(self.calls, untold=self.calls.untold + 1)
             _log.warning("WHOOSH did not take a change", method=request.method, path=request.path, reason=reason)
 
-    async def _send_with_retries(self, request: web.Request, path: str, body: bytes) -> aiohttp.ClientResponse:
+    async def _send_to_whoosh_with_retries(
+        self, request: web.Request, path: str, body: bytes
+    ) -> aiohttp.ClientResponse:
         """Send a change to WHOOSH, and return WHOOSH's response.
 
         If WHOOSH is busy and asks for a pause, wait and retry, as long as the pause ends within `SYNC_TIMEOUT_SECONDS`.
@@ -254,7 +258,7 @@ class WhooshProxy:
         """Wait until the license no longer allows outbound traffic."""
         with suppress(OutboundBlocked):
             while True:
-                self._node.outbound_rules.check_proxied_request("legacy", self._url)
+                self._node.outbound_rules.raise_if_proxying_blocked("legacy", self._url)
                 await self._node.clock.sleep(GRACE_END_MARGIN_SECONDS / 2)
 
     def _build_url_and_headers(self, request: web.Request, path: str) -> tuple[str, HeaderPairs]:
@@ -262,7 +266,7 @@ class WhooshProxy:
 
         Raise ``OutboundBlocked`` if outbound traffic is not allowed.
         """
-        self._node.outbound_rules.check_proxied_request("legacy", self._url)
+        self._node.outbound_rules.raise_if_proxying_blocked("legacy", self._url)
         return self._url + path, build_forwarded_headers(request.headers.items(), request.remote or "")
 
 
@@ -284,14 +288,14 @@ async def _relay_websocket_messages(
             await target.send_bytes(message.data)
 
 
-def _build_failure_response(error: Exception) -> web.Response:
+def _build_whoosh_unreachable_response(error: Exception) -> web.Response:
     """Build the error response for a call that got no response from WHOOSH."""
     match error:
         case Malformed():
             return responses.build_refusal_response(error.code, error.reason)
         case ResponseLost():
-            return responses.build_outcome_response(build_unknown_outcome(f"WHOOSH did not answer: {error}"))
+            return responses.build_outcome_response(build_unknown_outcome_response(f"WHOOSH did not answer: {error}"))
         case _:
             return responses.build_outcome_response(
-                build_not_admitted(Code.OVERLOADED, f"WHOOSH cannot be reached: {error}")
+                build_not_admitted_response(Code.OVERLOADED, f"WHOOSH cannot be reached: {error}")
             )

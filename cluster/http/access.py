@@ -15,8 +15,8 @@ from aiohttp import web
 
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.http import responses
-from cluster.http.rate import charge_whoosh_caller
-from cluster.http.request import LIMITS_APP_KEY, NODE_APP_KEY, stream_body
+from cluster.http.rate import charge_whoosh_rate_limit
+from cluster.http.request import LIMITS_APP_KEY, NODE_APP_KEY, stream_body_to_callback
 from cluster.security.bearer_tokens import (
     ANONYMOUS_CALLER_NAME,
     WHOOSH_ROLES,
@@ -61,7 +61,7 @@ class HttpAccessDenied(responses.EarlyResponse):
 
     def __init__(self, code: Code, reason: str, *, do: str = "", challenge: str = "Bearer") -> None:
         super().__init__(
-            responses.build_denied_response(
+            responses.build_access_denied_response(
                 code, reason, do or _ACCESS_ADVICE_BY_CODE.get(code, ADVICE[code].do), challenge
             )
         )
@@ -89,10 +89,10 @@ def authorise_caller(request: web.Request, *roles: str) -> BearerCaller:
     try:
         caller = identify_caller(access, request.headers.get("Authorization", ""), node.clock.wall_us() // 1_000_000)
     except InvalidTokenError as error:
-        charge_whoosh_caller(request, "")
+        charge_whoosh_rate_limit(request, "")
         raise HttpAccessDenied(Code.UNSIGNED, str(error)) from None
-    charge_whoosh_caller(request, "" if caller.name == ANONYMOUS_CALLER_NAME else caller.name)
-    _check_websocket_origin(request)
+    charge_whoosh_rate_limit(request, "" if caller.name == ANONYMOUS_CALLER_NAME else caller.name)
+    _require_allowed_websocket_origin(request)
     wanted = roles or WHOOSH_ROLES
     if caller.has_any_role(*wanted):
         return caller
@@ -116,7 +116,7 @@ def has_valid_caller_token(request: web.Request) -> bool:
     return caller.name != ANONYMOUS_CALLER_NAME and bool(caller.roles)
 
 
-def _check_websocket_origin(request: web.Request) -> None:
+def _require_allowed_websocket_origin(request: web.Request) -> None:
     """Refuse a WebSocket request from a web page whose origin is not listed in `whoosh.origins`.
 
     Browsers let any page open a WebSocket to any server and read from it, so the server has to check the origin.
@@ -127,25 +127,25 @@ def _check_websocket_origin(request: web.Request) -> None:
     origin = request.headers.get("Origin")
     opens = request.headers.get("Upgrade", "").lower() == "websocket"
     if opens and origin is not None and not _is_allowed_origin(request, origin):
-        raise _build_origin_denial(origin)
+        raise _build_forbidden_origin_error(origin)
 
 
 def _is_allowed_origin(request: web.Request, origin: str) -> bool:
     return origin in request.app[NODE_APP_KEY].config.whoosh.origins
 
 
-def _build_origin_denial(origin: str) -> HttpAccessDenied:
+def _build_forbidden_origin_error(origin: str) -> HttpAccessDenied:
     reason = f"pages of {origin[:120]!r} may not call this node"
     return HttpAccessDenied(
         Code.NOT_AUTHORISED, reason, do="an operator adds the origin to whoosh.origins of every node"
     )
 
 
-async def verify_webhook(request: web.Request, forge: str, take: Callable[[bytes], None]) -> None:
-    """Read the body of a webhook request, pass the body to ``take`` in chunks, and verify by its signature that
-    ``forge`` sent it.
+async def read_and_verify_webhook(request: web.Request, forge: str, take: Callable[[bytes], None]) -> None:
+    """Read the body of a webhook request, and verify by its signature that ``forge`` sent it.
 
-    If two secrets are configured for the forge, accept a signature with either secret.
+    Pass the body to ``take`` in chunks. If two secrets are configured for the forge, accept a signature with either
+    secret.
 
     Raises:
         HttpAccessDenied: The signature is missing or wrong, or this node has no secret for the forge.
@@ -154,10 +154,12 @@ async def verify_webhook(request: web.Request, forge: str, take: Callable[[bytes
     """
     node, name = request.app[NODE_APP_KEY], WEBHOOK_READERS[forge].name
     config, key = node.config, f"issues.{forge}_secret"
-    secrets = [config.issues.secrets.get(forge, ""), config.whoosh.gitea_secret if forge == "gitea" else ""]
-    verifiers = [WEBHOOK_READERS[forge].make_verifier(secret, request.headers) for secret in secrets if secret]
+    secrets = [config.issues.secrets_by_forge.get(forge, ""), config.whoosh.gitea_secret if forge == "gitea" else ""]
+    verifiers = [
+        WEBHOOK_READERS[forge].create_signature_verifier(secret, request.headers) for secret in secrets if secret
+    ]
     if not verifiers:
-        charge_whoosh_caller(request, "")
+        charge_whoosh_rate_limit(request, "")
         do = f"an operator sets {key} of every node to the secret of the webhook"
         raise HttpAccessDenied(
             Code.NOT_IMPLEMENTED, f"this node has no {name} secret, so it cannot verify webhooks", do=do
@@ -168,10 +170,10 @@ async def verify_webhook(request: web.Request, forge: str, take: Callable[[bytes
             verifier.add_body_chunk(piece)
         take(piece)
 
-    await stream_body(request, check_and_take, node.clock, request.app[LIMITS_APP_KEY].body)
+    await stream_body_to_callback(request, check_and_take, node.clock, request.app[LIMITS_APP_KEY].body)
     if any(verifier.is_valid() for verifier in verifiers):
         return  # without a limit: forges do not send an event again
-    charge_whoosh_caller(request, "")
+    charge_whoosh_rate_limit(request, "")
     do = f"give {name}'s webhook the secret of {key}; the signature is over the body as sent"
     header, challenge = verifiers[0].header, f"{name}-HMAC-SHA256"
     if not verifiers[0].shown:
@@ -197,9 +199,9 @@ def answer_cors_preflight(request: web.Request) -> None:
         return
     origin = request.headers.get("Origin", "")
     if not _is_allowed_origin(request, origin):
-        charge_whoosh_caller(request, "")
-        raise _build_origin_denial(origin)
-    raise responses.EarlyResponse(responses.build_preflight_response(methods, _CORS_ALLOWED_HEADERS))
+        charge_whoosh_rate_limit(request, "")
+        raise _build_forbidden_origin_error(origin)
+    raise responses.EarlyResponse(responses.build_cors_preflight_response(methods, _CORS_ALLOWED_HEADERS))
 
 
 def add_common_headers(request: web.Request, response: web.StreamResponse) -> None:

@@ -16,7 +16,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import checks, responses, transition
-from cluster.http.rate import charge_client_address
+from cluster.http.rate import charge_address_rate_limit
 from cluster.http.request import LIMITS_APP_KEY, NODE_APP_KEY, read_body
 from cluster.http.responses import EarlyResponse
 from cluster.node.node import Node
@@ -54,7 +54,7 @@ async def post_admin_proposal(request: web.Request) -> web.Response:
     """
     document = transition.parse_proposal(request, await transition.read_proposal_body(request))
     if isinstance(document, dict):
-        _check_transition_fits_path(request, document)
+        _require_transition_allowed_on_path(request, document)
     [answer] = await transition.check_and_submit_proposals(request, [document])
     return responses.build_outcome_response(answer)
 
@@ -63,7 +63,7 @@ for path in TRANSITIONS_BY_PATH:
     routes.post(path)(post_admin_proposal)
 
 
-def _check_transition_fits_path(request: web.Request, document: dict[str, Any]) -> None:
+def _require_transition_allowed_on_path(request: web.Request, document: dict[str, Any]) -> None:
     named, belongs = str(document.get("transition")), TRANSITIONS_BY_PATH[request.path]
     command = request.app[NODE_APP_KEY].chart.cluster.find_transition(named)
     if document.get("project") != CLUSTER or command is None or command.name not in belongs:
@@ -78,10 +78,12 @@ async def post_facts(request: web.Request) -> web.Response:
     facts = document if isinstance(document, list) else [document]
     if not 1 <= len(facts) <= limits.ENTRY_PROPOSALS_MAX:
         raise Malformed(f"{len(facts)} facts; 1 to {limits.ENTRY_PROPOSALS_MAX} go into one request", Code.TOO_LARGE)
-    charge_client_address(request, len(facts) - 1)
+    charge_address_rate_limit(request, len(facts) - 1)
     answers = await transition.submit_admitted_items(
         request,
-        await checks.check_documents_for_admission(request, request.app[NODE_APP_KEY].admission.check_fact, facts),
+        await checks.check_documents_for_admission(
+            request, request.app[NODE_APP_KEY].admission.admit_or_refuse_fact, facts
+        ),
     )
     return (
         responses.build_batch_response(answers, lines=False)
@@ -93,7 +95,7 @@ async def post_facts(request: web.Request) -> web.Response:
 # --- orders to one node -----------------------------------------------------------------------------------------------
 
 
-class AdminOrder(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class SignedAdminOrder(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Holds an order that an admin has signed for one node, such as the order to take a snapshot.
 
     The signature covers the names of the order and the node, so it cannot be reused for another order or another node.
@@ -111,9 +113,9 @@ class AdminOrder(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 async def post_snapshot(request: web.Request) -> web.Response:
     """Make this node take a snapshot, either now or once the minimum interval since its last snapshot has passed."""
     node = request.app[NODE_APP_KEY]
-    await read_admin_order(request, "snapshot")
-    node.snapshots.force()
-    return build_order_response(node)
+    await read_and_verify_admin_order(request, "snapshot")
+    node.snapshots.request_urgent_snapshot()
+    return build_order_success_response(node)
 
 
 @routes.post("/admin/backup")
@@ -121,13 +123,13 @@ async def post_backup(request: web.Request) -> web.StreamResponse:
     """Respond with a backup: a tar archive of this node's newest snapshot and its history of old proposals
     (cluster/storage/backup.py).
     """
-    order = await read_admin_order(request, "backup")
+    order = await read_and_verify_admin_order(request, "backup")
     look_back = request.app[NODE_APP_KEY].look_back
     history = None if look_back is None else look_back.history
     with ExitStack() as stack:
         try:
             if history is not None:
-                stack.enter_context(history.prevent_removal())
+                stack.enter_context(history.prevent_pruning())
         except BlockingIOError:
             reason = "old parts of the history are being removed; try again in a moment, or ask another node"
             return responses.build_refusal_response(Code.OVERLOADED, reason, admitted=False)
@@ -159,7 +161,7 @@ async def _send_backup(request: web.Request, ordered_at: str, history: History |
             raise ConnectionError(f"{file.name} is cut, or no longer lent")
         return piece
 
-    async with node.donor.lend(borrower, newest.last_applied_index) as offer:
+    async with node.donor.reserve_during_block(borrower, newest.last_applied_index) as offer:
         if offer is None:
             reason = "the snapshot is being read for a peer or another backup; try again, or ask another node"
             return responses.build_refusal_response(Code.OVERLOADED, reason, admitted=False)
@@ -189,14 +191,14 @@ async def _stream_backup_archive(
 async def get_snapshots(request: web.Request) -> web.Response:
     """List the manifests of the snapshots on this node, oldest first."""
     node = request.app[NODE_APP_KEY]
-    return responses.build_ok_response({"node": node.config.node_id, "snapshots": node.snapshots.manifests()})
+    return responses.build_ok_response({"node": node.config.node_id, "snapshots": node.snapshots.list_manifests()})
 
 
 @routes.post("/admin/transfer-leadership")
 async def post_transfer_leadership(request: web.Request) -> web.Response:
     """Move leadership to the member `to`, or to the most up-to-date member. Only the leader can do this."""
     node = request.app[NODE_APP_KEY]
-    order = await read_admin_order(request, "transfer-leadership")
+    order = await read_and_verify_admin_order(request, "transfer-leadership")
     try:
         moved = await run_with_timeout(
             node.clock, request.app[LIMITS_APP_KEY].answer, node.raft.transfer_leadership(order.to)
@@ -210,10 +212,10 @@ async def post_transfer_leadership(request: web.Request) -> web.Response:
     if not moved:
         reason = f"leadership did not move; role {node.raft.role.name.lower()}, leader {node.raft.leader}"
         return responses.build_refusal_response(Code.NO_LEADER, reason, admitted=False)
-    return build_order_response(node)
+    return build_order_success_response(node)
 
 
-async def read_admin_order(request: web.Request, wanted: str) -> AdminOrder:
+async def read_and_verify_admin_order(request: web.Request, wanted: str) -> SignedAdminOrder:
     """Read and return the admin's order in the body of ``request``.
 
     Raise EarlyResponse unless it is the order ``wanted``, and an admin has signed it for this node.
@@ -222,17 +224,17 @@ async def read_admin_order(request: web.Request, wanted: str) -> AdminOrder:
     [order] = await checks.check_documents_for_admission(
         request, partial(_verify_admin_order, request.app[NODE_APP_KEY], wanted), [document]
     )
-    if not isinstance(order, AdminOrder):
+    if not isinstance(order, SignedAdminOrder):
         raise EarlyResponse(order)
     return order
 
 
-def build_order_response(node: Node) -> web.Response:
+def build_order_success_response(node: Node) -> web.Response:
     """Build the success response to an admin's order that ``node`` has carried out."""
     return responses.build_ok_response({"success": True, "node": node.config.node_id, "leader": node.raft.leader})
 
 
-def _verify_admin_order(node: Node, wanted: str, document: Any) -> AdminOrder | Refused:
+def _verify_admin_order(node: Node, wanted: str, document: Any) -> SignedAdminOrder | Refused:
     """Verify that ``document`` is the order ``wanted`` for this node, and that an admin has signed it recently.
 
     Return the order, or a refusal if its signer, signature or time is not acceptable.
@@ -241,7 +243,7 @@ def _verify_admin_order(node: Node, wanted: str, document: Any) -> AdminOrder | 
         Malformed: The document is not an order, or is for another node or route.
     """
     try:
-        order = msgspec.convert(document, AdminOrder)
+        order = msgspec.convert(document, SignedAdminOrder)
     except msgspec.ValidationError as error:
         raise Malformed(f"order: {error}") from None
     if (order.order, order.node) != (wanted, node.config.node_id):
@@ -250,10 +252,12 @@ def _verify_admin_order(node: Node, wanted: str, document: Any) -> AdminOrder | 
             "An order is signed for one node, so send it to that node's own address, and not to a load balancer"
         )
     signer = principal.normalise(order.signer)
-    key, identity = principal.parse_public_key(signer), node.machine.registry.identity(signer)
+    key, identity = principal.parse_public_key(signer), node.machine.registry.get_active_identity(signer)
     if key is None or identity is None:
         return Refused(Code.UNKNOWN_SIGNER, (f"{signer[:120]} is not registered, or revoked",))
-    if not signing.verify(key, signing.build_order_preimage(document, node.machine.cluster_id), order.signature):
+    if not signing.is_signature_valid(
+        key, signing.build_admin_order_bytes_to_sign(document, node.machine.cluster_id), order.signature
+    ):
         return Refused(Code.BAD_SIGNATURE, (f"the signature is not {signer[:120]}'s over this order",))
     if not holds(identity, "admin", CLUSTER):
         roles_text = ", ".join(identity.roles) + (

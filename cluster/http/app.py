@@ -34,8 +34,8 @@ from cluster.http import (
 )
 from cluster.http.board_metrics import collect_board_gauges
 from cluster.http.fast_path import HAS_PLUGIN_MIDDLEWARE
-from cluster.http.listener import get_guarded_connection
-from cluster.http.rate import RATE_LIMITS, RateLimits, RefusalDelay, TokenBuckets
+from cluster.http.listener import get_time_limited_connection
+from cluster.http.rate import RATE_LIMITS, RateLimits, RefusalDelayCalculator, TokenBuckets
 from cluster.http.read_throttle import ReadThrottle
 from cluster.http.request import (
     LIMITS_APP_KEY,
@@ -80,7 +80,11 @@ def build_public_app(
     """
     limits = limits or ListenerLimits()
     app = web.Application(
-        middlewares=[_stop_header_timeout, middleware.check_and_handle_request, shared_answers.serve_from_cache]
+        middlewares=[
+            _cancel_header_timeout_middleware,
+            middleware.check_and_handle_request,
+            shared_answers.serve_from_cache,
+        ]
     )
     app[NODE_APP_KEY], app[LIMITS_APP_KEY], app[METRICS_APP_KEY], app[TRACES_APP_KEY] = node, limits, metrics, traces
     config, clock = node.config, node.clock
@@ -94,7 +98,7 @@ def build_public_app(
         signer=TokenBuckets(config.file.http.rate_per_signer, clock),
         project=TokenBuckets(config.file.http.rate_per_project, clock),
         caller=TokenBuckets(config.whoosh.rate_per_minute, clock, 60.0, "requests a minute on WHOOSH's routes"),
-        refusal_delay=RefusalDelay(clock),
+        refusal_delay=RefusalDelayCalculator(clock),
     )
     app[members.MEMBERS_EVENT] = members.CachedValue(node, partial(members.encode_members_event, app))
     app[state.ENCODED_STATE_CACHE] = {}
@@ -110,7 +114,7 @@ def build_public_app(
     whoosh.set_up_indexes_and_locks(app, node)
     app[SHORT_WAIT_LIMITER] = ShortWaitLimiter(limits.answer)
     key_readers.enable_key_token_reads(app, node)
-    node.on_leader.append(lambda: watchers.on_leader(node.raft.leader))
+    node.on_leader.append(lambda: watchers.on_leader_changed(node.raft.leader))
     metrics.set_gauge_source(lambda: health.collect_node_gauges(node, watchers=watchers.open_count))
     app.on_shutdown.append(watchers.end_all_streams)
     app.on_response_prepare.append(middleware.on_response_prepare)
@@ -119,7 +123,7 @@ def build_public_app(
     app.router.add_routes([*routes, *whoosh.build_whoosh_routes()])
     own_middlewares = len(app.middlewares)
     for plugin in node.plugins:
-        plugin.add_to_app(app)
+        plugin.add_to_web_app(app)
     app[HAS_PLUGIN_MIDDLEWARE] = len(app.middlewares) > own_middlewares
     return app
 
@@ -151,11 +155,11 @@ async def get_openapi(request: web.Request) -> web.Response:
 
 
 @web.middleware
-async def _stop_header_timeout(request: web.Request, handler: Handler) -> web.StreamResponse:
+async def _cancel_header_timeout_middleware(request: web.Request, handler: Handler) -> web.StreamResponse:
     """Stop the connection's timeout for receiving headers, since the request's headers are complete, and then call
     ``handler``. If that timeout has already closed the connection, do not handle the request.
     """
-    connection = get_guarded_connection(request)
+    connection = get_time_limited_connection(request)
     if request.transport is None or (connection is not None and not connection.on_headers_complete()):
         return web.Response(status=HTTPStatus.REQUEST_TIMEOUT)
     return await handler(request)

@@ -14,17 +14,17 @@ from itertools import islice
 import msgspec
 from aiohttp import web
 
-from cluster.agents.policy.views.slices import run_in_slices
+from cluster.agents.policy.views.slices import run_with_event_loop_pauses
 from cluster.http import responses
-from cluster.http.request import NODE_APP_KEY, build_read_provenance, parse_int_parameter, read_requested_project
-from cluster.http.state import build_sliced_body
-from cluster.node.boards import BoardVersionCache, IndexedBoardCache, ProjectsWithBoards, get_board_version
+from cluster.http.request import NODE_APP_KEY, build_read_origin_fields, parse_int_parameter, read_requested_project
+from cluster.http.state import build_whole_or_streamed_body
+from cluster.node.boards import BoardProjectTracker, BoardVersionCache, IndexedBoardCache, get_board_version
 from cluster.node.node import Node
 from swoosh import state
 from swoosh.board_council import BoardCouncil
 from swoosh.client.task_index import STATE_DISPLAY_ORDER, TaskGroup, get_task_index, list_first_tasks_in_state
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
-from swoosh.council_description import describe_council
+from swoosh.council_description import build_board_council
 from swoosh.errors import Malformed
 from swoosh.machine import Applied
 
@@ -33,7 +33,7 @@ routes = web.RouteTableDef()
 EACH_MAX = NAMED_MAX = 1_000
 BOARD_VERSIONS = web.AppKey("board_versions", BoardVersionCache)
 INDEXED_BOARDS = web.AppKey("indexed_boards", IndexedBoardCache)
-PROJECTS_WITH_BOARDS = web.AppKey("projects_with_boards", ProjectsWithBoards)
+PROJECTS_WITH_BOARDS = web.AppKey("projects_with_boards", BoardProjectTracker)
 
 
 def set_up_board_caches(app: web.Application, node: Node) -> None:
@@ -41,7 +41,7 @@ def set_up_board_caches(app: web.Application, node: Node) -> None:
     the caches whenever ``node`` applies a log entry.
     """
     versions = app[BOARD_VERSIONS] = BoardVersionCache()
-    with_boards = app[PROJECTS_WITH_BOARDS] = ProjectsWithBoards()
+    with_boards = app[PROJECTS_WITH_BOARDS] = BoardProjectTracker()
     indexed = app[INDEXED_BOARDS] = IndexedBoardCache()
 
     def note(applied: Applied) -> None:
@@ -63,10 +63,12 @@ async def get_board(request: web.Request) -> web.Response:
     """Respond with a board's changes since the version `since`, or with the whole board if this node does not know
     that version.
     """
-    project = await read_board_project(request)
+    project = await read_requested_project_with_board(request)
     since, council = request.query.get("since", ""), describe_board_council(request.app[NODE_APP_KEY], project)
-    pieces = encode_board_changes(request.app[BOARD_VERSIONS], project, council, since, build_read_provenance(request))
-    return responses.build_encoded_json_response(build_sliced_body(request.app[NODE_APP_KEY].clock, pieces))
+    pieces = encode_board_changes(
+        request.app[BOARD_VERSIONS], project, council, since, build_read_origin_fields(request)
+    )
+    return responses.build_encoded_json_response(build_whole_or_streamed_body(request.app[NODE_APP_KEY].clock, pieces))
 
 
 @routes.get("/board/excerpt")
@@ -79,21 +81,21 @@ async def get_board_excerpt(request: web.Request) -> web.Response:
     each, names = parse_int_parameter(request, "each", 0, EACH_MAX), request.query.get("tasks", "").split(",")
     if len(names) > NAMED_MAX:
         raise Malformed(f"tasks: expected at most {NAMED_MAX} ids, got {len(names)}")
-    project = await read_board_project(request)
-    as_of = build_read_provenance(request)
+    project = await read_requested_project_with_board(request)
+    as_of = build_read_origin_fields(request)
     pieces = encode_board_excerpt(await load_board_snapshot(request.app, project), project, names, each, as_of)
-    return responses.build_encoded_json_response(build_sliced_body(request.app[NODE_APP_KEY].clock, pieces))
+    return responses.build_encoded_json_response(build_whole_or_streamed_body(request.app[NODE_APP_KEY].clock, pieces))
 
 
-async def read_board_project(request: web.Request) -> state.Project:
+async def read_requested_project_with_board(request: web.Request) -> state.Project:
     """Return the state of the project that ``request`` names, as ``read_requested_project`` does.
 
     Raise Malformed for ``@cluster``, which has no task board.
     """
-    return require_board_project(await read_requested_project(request))
+    return require_project_can_have_board(await read_requested_project(request))
 
 
-def require_board_project(project: state.Project) -> state.Project:
+def require_project_can_have_board(project: state.Project) -> state.Project:
     """Return ``project`` unchanged if it can have a task board. Raise Malformed for ``@cluster``, which has no
     tasks.
     """
@@ -108,7 +110,7 @@ def describe_board_council(node: Node, project: state.Project, at_ms: int | None
     Describe the council as of the time ``at_ms``, or as of now if ``at_ms`` is None.
     """
     now_ms = node.clock.wall_us() // 1000 if at_ms is None else at_ms
-    return describe_council(state.as_project(project.regions), node.machine.registry, now_ms)
+    return build_board_council(state.as_project(project.regions), node.machine.registry, now_ms)
 
 
 async def load_board_snapshot(
@@ -118,18 +120,18 @@ async def load_board_snapshot(
 
     If ``project`` is an earlier state, pass the time of that state as ``at_ms``. The snapshot is then not cached.
     """
-    building = app[INDEXED_BOARDS].build_snapshot(
+    building = app[INDEXED_BOARDS].build_snapshot_in_steps(
         project, describe_board_council(app[NODE_APP_KEY], project, at_ms), keep=at_ms is None
     )
-    return await run_in_slices(building, app[NODE_APP_KEY].clock.sleep)
+    return await run_with_event_loop_pauses(building, app[NODE_APP_KEY].clock.sleep)
 
 
-async def scan_projects_with_boards(app: web.Application) -> ProjectsWithBoards:
+async def scan_projects_with_boards(app: web.Application) -> BoardProjectTracker:
     """Scan the next batch of the node's projects for task boards, and return all projects that are known so far to
     have a board. Scan nothing if the node has not caught up with the log.
     """
-    if app[NODE_APP_KEY].health.caught_up:
-        await run_in_slices(
+    if app[NODE_APP_KEY].health.has_caught_up:
+        await run_with_event_loop_pauses(
             app[PROJECTS_WITH_BOARDS].scan_next_projects(app[NODE_APP_KEY].machine), app[NODE_APP_KEY].clock.sleep
         )
     return app[PROJECTS_WITH_BOARDS]
@@ -161,13 +163,13 @@ def encode_board_changes(
 
     ``as_of`` holds the fields that identify the responding node and its log index.
     """
-    board, known = state.as_project(project.regions).tasks, versions.find(project, since)
+    board, known = state.as_project(project.regions).tasks, versions.find_board_at_version(project, since)
     head = {**as_of, "whole": known is None}
     if known is None or known.queue != board.queue:
         head["queue"] = board.queue or state.MergeQueue()
     if known is None or known.usage != board.usage:
         head["usage"] = board.usage or state.ProjectUsage()
-    tasks = board.entries.entries() if known is None else board.entries.changes_since(known.entries)
+    tasks = board.entries.entries() if known is None else board.entries.iter_changes_since(known.entries)
     return _encode_board_chunks(project, council, head, tasks)
 
 
@@ -189,11 +191,11 @@ def encode_board_excerpt(
         project,
         board.council,
         head,
-        _list_with_related_tasks(tasks, shown, get_task_index(tasks).get_task_names(TaskGroup.CONFLICTED)),
+        _iter_tasks_with_related_tasks(tasks, shown, get_task_index(tasks).get_task_names(TaskGroup.CONFLICTED)),
     )
 
 
-def _list_with_related_tasks(
+def _iter_tasks_with_related_tasks(
     tasks: Mapping[str, state.BoardTask], shown: Sequence[str], conflicted: Sequence[str]
 ) -> Iterator[tuple[str, state.BoardTask]]:
     """Yield each task in ``shown``, and the tasks that it depends on or fails with, without duplicates.

@@ -24,7 +24,7 @@ async def collect_board_gauges(app: web.Application) -> dict[str, BoardGauges]:
     A node that has not caught up with the log does not search for boards.
     """
     node, found = app[NODE_APP_KEY], {}
-    for name in (await scan_projects_with_boards(app)).names[:MEASURED_PROJECTS_MAX]:
+    for name in (await scan_projects_with_boards(app)).project_ids[:MEASURED_PROJECTS_MAX]:
         if project := get_committed_project(node, name):
             found[name] = _compute_board_gauges(await load_board_snapshot(app, project), node.clock.wall_us() // 1000)
     return found

@@ -56,8 +56,9 @@ refused document is known.
 async def check_documents_for_admission(
     request: web.Request, judge: AdmissionCheck[T], documents: Sequence[Any]
 ) -> list[AdmissionResult[T]]:
-    """Check the admission, rate limits and secrets of each of the signed ``documents``, and return the results in
-    order. An item that is already a refusal is returned unchanged.
+    """Check whether each of the signed ``documents`` may be admitted, and return the results in order.
+
+    This also applies the rate limits and scans for secrets. An item that is already a refusal is returned unchanged.
 
     Raises:
         Malformed: ``judge``, the admission check, has found an invalid document.
@@ -94,18 +95,20 @@ async def check_document_for_admission(
         signed = document.get("proposals", [document])
         proposals = () if isinstance(verdict, Refused) else [each for each in signed if "transition" in each]
         projects = [each.get("project", DEFAULT_PROJECT) for each in proposals]
-        excess = request.app[RATE_LIMITS].charge_signer_and_projects(signer, len(signed), projects)
+        excess = request.app[RATE_LIMITS].charge_signer_and_project_limits(signer, len(signed), projects)
         if excess is not None:
             return excess
     result: AdmissionResult[T] = verdict
     if not isinstance(verdict, Refused) and (
         secrets := select_quarantining_findings(node.secret_check.scan_request(document))
     ):
-        result = await node.secret_check.refuse(document, secrets, context.due, dry_run=context.dry_run)
+        result = await node.secret_check.quarantine_projects_and_refuse(
+            document, secrets, context.due, dry_run=context.dry_run
+        )
     elif not isinstance(verdict, Refused):
-        result = placement.find_placement_refusal(request, document) or verdict
+        result = placement.find_wrong_cluster_refusal(request, document) or verdict
     if isinstance(result, Refused) and signer and not context.dry_run:
-        node.refusals.add(result, signer)
+        node.refusals.record_refusal(result, signer)
     return result
 
 

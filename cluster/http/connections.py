@@ -19,8 +19,8 @@ from aiohttp.http import HttpProcessingError
 from aiohttp.http_exceptions import LineTooLong
 
 from cluster.http import responses
-from cluster.network.closing import close_port
-from cluster.network.opening import open_port
+from cluster.network.closing import close_listening_port
+from cluster.network.opening import open_listening_port
 from swoosh.outcome import Code
 
 SAFE_ERROR_PREFIXES = (
@@ -41,7 +41,7 @@ The rest of such a message is left out, because it may quote the request.
 _log = structlog.get_logger(__name__)
 
 
-class ConnectionHandler(web.RequestHandler):
+class HttpConnectionHandler(web.RequestHandler):
     """Handles one connection for aiohttp, with SWOOSH's own error responses."""
 
     __slots__ = ()
@@ -78,23 +78,22 @@ class ConnectionHandler(web.RequestHandler):
     ) -> tuple[web.StreamResponse, bool]:
         """Send the response ``resp``.
 
-        If aiohttp has produced that response itself, for an unknown `Expect` header and without calling the
-        application, send SWOOSH's own error response instead.
+        For an unknown `Expect` header, aiohttp builds its own response without calling the application. In that case,
+        send SWOOSH's error response instead.
         """
         is_theirs = isinstance(resp, responses.RoutingError) and _has_unknown_expect_header(request)
         ours = self.handle_error(request) if is_theirs else resp
         return await super().finish_response(request, ours, start_time)
 
 
-def build_handler_factory(runner: web.AppRunner, **options: Any) -> Callable[[], ConnectionHandler]:
-    """Return a factory for `open_port` that creates a ``ConnectionHandler`` for each connection to the application of
-    ``runner``.
+def build_connection_handler_factory(runner: web.AppRunner, **options: Any) -> Callable[[], HttpConnectionHandler]:
+    """Return a function that creates an ``HttpConnectionHandler`` for each connection to the application of ``runner``.
 
-    ``options`` are passed to aiohttp's request handler.
+    Pass that function to `open_port`. ``options`` are passed to aiohttp's request handler.
     """
     server, loop = runner.server, asyncio.get_running_loop()
     assert server is not None, "await runner.setup() first"
-    return lambda: ConnectionHandler(server, loop=loop, **options)
+    return lambda: HttpConnectionHandler(server, loop=loop, **options)
 
 
 @asynccontextmanager
@@ -111,11 +110,13 @@ async def serve_app_on_port(
     runner = web.AppRunner(app, shutdown_timeout=shutdown_seconds)
     await runner.setup()
     try:
-        server = await open_port(build_handler_factory(runner, access_log=None, **options), host, port)
+        server = await open_listening_port(
+            build_connection_handler_factory(runner, access_log=None, **options), host, port
+        )
         try:
             yield server.sockets[0].getsockname()[1]
         finally:
-            await close_port(server)
+            await close_listening_port(server)
     finally:
         await runner.cleanup()
 

@@ -12,11 +12,11 @@ from aiohttp import web
 from cluster.http import responses
 from cluster.http.request import (
     NODE_APP_KEY,
-    build_read_provenance,
+    build_read_origin_fields,
     get_request_deadline,
     parse_int_parameter,
     parse_project_parameter,
-    wait_for_consistency,
+    wait_for_requested_consistency,
 )
 from cluster.http.responses import EarlyResponse
 from cluster.integrity.earlier_state import StateNotKept
@@ -35,12 +35,13 @@ _UNESCAPED_OFFSET_PATTERN = re.compile(r"([\d-]+[T ][\d:.,]+) ([\d:]+)")
 
 @routes.get("/changes")
 async def get_changes(request: web.Request) -> web.Response:
-    """Respond with each transition of a project after the log position `from` and up to the position `to`, with the
-    fields that the transition changed and the name of its signer.
+    """Respond with a project's transitions after the log position `from`, up to the position `to`.
+
+    Each transition comes with the fields that it changed, and the name of its signer.
     """
     project = parse_project_parameter(request)
     limit = max(1, parse_int_parameter(request, "limit", DEFAULT_CHANGES_LIMIT, CHANGES_LIMIT_MAX))
-    await wait_for_consistency(request)
+    await wait_for_requested_consistency(request)
     newest = request.app[NODE_APP_KEY].machine.position.index
     since, upto = (
         parse_log_position(request, "from"),
@@ -48,14 +49,14 @@ async def get_changes(request: web.Request) -> web.Response:
     )
     if (since.stamp_us == LATEST_LOG_POSITION) == (upto.stamp_us == LATEST_LOG_POSITION) and since > upto:
         raise Malformed("from: it is after `to`")
-    past_state = await read_past_project(request, project, upto, since=since, steps_max=limit)
-    known = request.app[NODE_APP_KEY].machine.registry.identity
+    past_state = await read_past_project_state(request, project, upto, since=since, steps_max=limit)
+    known = request.app[NODE_APP_KEY].machine.registry.get_active_identity
     steps = [
         {**msgspec.to_builtins(step), "name": getattr(known(step.signer), "name", "")} for step in past_state.steps
     ]
     following = past_state.index if len(steps) >= limit and past_state.index < upto.index else None
     body = {"project": project, "changes": steps, "next": following}
-    return responses.build_ok_response({**body, **build_read_provenance(request), "index": past_state.index})
+    return responses.build_ok_response({**body, **build_read_origin_fields(request), "index": past_state.index})
 
 
 def parse_log_position(request: web.Request, name: str) -> LogMark:
@@ -68,14 +69,14 @@ def parse_log_position(request: web.Request, name: str) -> LogMark:
     """
     newest, text = request.app[NODE_APP_KEY].machine.position.index, request.query.get(name, "")
     if not text.isdecimal():
-        return LogMark(newest, _parse_time_us(name, text))
+        return LogMark(newest, _parse_time_as_microseconds(name, text))
     index = parse_int_parameter(request, name, newest)
     if index > newest:
         raise Malformed(f"{name}: the newest entry is {newest}, got {index}")
     return LogMark(index, LATEST_LOG_POSITION)
 
 
-def _parse_time_us(name: str, text: str) -> int:
+def _parse_time_as_microseconds(name: str, text: str) -> int:
     if "#" in text:
         raise Malformed(
             f"{name}: {text[:40]!r} is an HLC, the time of a proposal, which is not that of its log entry; give the "
@@ -92,7 +93,7 @@ def _parse_time_us(name: str, text: str) -> int:
     return max(0, since // timedelta(microseconds=1))
 
 
-async def read_past_project(request: web.Request, project: str, upto: LogMark, **further: Any) -> PastState:
+async def read_past_project_state(request: web.Request, project: str, upto: LogMark, **further: Any) -> PastState:
     """Return the state that ``project`` had at the earlier log position ``upto``.
 
     Raise EarlyResponse if this node cannot provide that state.

@@ -30,7 +30,7 @@ from aiohttp.http import HttpProcessingError, HttpRequestParser, HttpVersion11, 
 from aiohttp.streams import EMPTY_PAYLOAD
 
 from cluster.http.access import REQUEST_ID_HEADER
-from cluster.http.connections import ConnectionHandler
+from cluster.http.connections import HttpConnectionHandler
 from cluster.http.fatal_errors import exit_if_error_is_fatal
 from cluster.http.middleware import add_swoosh_headers, check_and_handle_request
 from cluster.http.request import BODY_REQUEST_KEY, NODE_APP_KEY
@@ -132,7 +132,7 @@ class FastPath:
         """
         return not (data.startswith(TASK_REQUEST_PREFIXES) and self._app[HAS_PLUGIN_MIDDLEWARE])
 
-    async def serve_request(self, connection: ConnectionHandler, head: ParsedRequestHead, data: bytes) -> bool:
+    async def serve_request(self, connection: HttpConnectionHandler, head: ParsedRequestHead, data: bytes) -> bool:
         """Handle a complete request and write its response. Return whether the connection stays open."""
         message, loop = head.message, self._loop
         writer = StreamWriter(connection, loop)

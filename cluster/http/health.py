@@ -62,7 +62,7 @@ async def get_health(request: web.Request) -> web.Response:
     await request.app[READ_THROTTLE].wait()
     node = request.app[NODE_APP_KEY]
     raft = node.raft
-    quorum, snapshot = compute_quorum_status(node), node.snapshots.newest
+    quorum, snapshot = compute_quorum_status(node), node.snapshots.newest_manifest
     return responses.build_ok_response(
         {
             "status": compute_health_status(node, quorum),
@@ -78,11 +78,11 @@ async def get_health(request: web.Request) -> web.Response:
                 "last_applied": raft.applied_index,
                 "quorum": quorum.heard,
                 "faults_left": quorum.faults_left,
-                "clock_ok": raft.clock_ok,
+                "clock_ok": raft.are_clocks_in_agreement,
                 "clock_trouble": raft.clock_problem,
                 "clock_ms": node.clock.wall_us() // 1000,
-                "log_ahead_ms": raft.log_ahead_us // 1000,
-                "peers": raft.peers(),
+                "log_ahead_ms": raft.log_ahead_of_clock_us // 1000,
+                "peers": raft.list_peer_statuses(),
             },
             "log": {"first_index": raft.first_index, "last_index": raft.last_index},
             "disk": {"free_bytes": node.disk.free_bytes, **node.disk_space.build_status()},
@@ -91,8 +91,8 @@ async def get_health(request: web.Request) -> web.Response:
             "installs": describe_snapshot_transfers(node),
             "lastSnapshotHLC": None if snapshot is None else snapshot.last_applied_hlc,
             "walLag": raft.commit_index - raft.applied_index,
-            **_build_project_fields(node, get_committed_project(node, parse_project_parameter(request))),
-            "cluster_hash": node.machine.cluster_hash if node.health.caught_up else None,
+            **_build_project_health_fields(node, get_committed_project(node, parse_project_parameter(request))),
+            "cluster_hash": node.machine.cluster_hash if node.health.has_caught_up else None,
             **node.checkpoints.build_status(),
             "scrub": node.scrubber.build_status(),
             "suspended": raft.suspended,
@@ -109,7 +109,7 @@ async def get_health(request: web.Request) -> web.Response:
             "chart_hash": node.chart.hash,
             "charts": [chart.hash for chart in node.machine.build.list_all_charts()],
             "insecure": node.insecure,
-            "readers": describe_read_access(node),
+            "readers": describe_who_may_read(node),
             "certificate_until": None if node.certificate is None else node.certificate.expires_at,
             "caller_certificate_until": get_caller_certificate_expiry(node),
         }
@@ -124,7 +124,7 @@ def get_caller_certificate_expiry(node: Node) -> int | None:
     return None if node.caller_certificate is None else node.caller_certificate.expires_at
 
 
-def describe_read_access(node: Node) -> dict[str, Literal["anybody", "token", "nobody"]]:
+def describe_who_may_read(node: Node) -> dict[str, Literal["anybody", "token", "nobody"]]:
     """Say who can read projects and tasks, both through SWOOSH's own routes such as `/state` and through WHOOSH's
     routes.
     """
@@ -159,8 +159,8 @@ def collect_outbox_gauges(node: Node) -> dict[str, dict[str, int | float]] | Non
 
 def compute_quorum_status(node: Node) -> QuorumStatus:
     """Compute the status of the quorum as this node sees it."""
-    peers = node.raft.peers()
-    available_members = (not node.raft.rejoining) + sum(peer.reachable and peer.counts for peer in peers)
+    peers = node.raft.list_peer_statuses()
+    available_members = (not node.raft.is_rejoining) + sum(peer.reachable and peer.counts for peer in peers)
     majority = (len(peers) + 1) // 2 + 1
     return QuorumStatus(
         node.raft.has_quorum_contact(), max(0, available_members - majority), available_members == len(peers) + 1
@@ -168,10 +168,11 @@ def compute_quorum_status(node: Node) -> QuorumStatus:
 
 
 def describe_snapshot_transfers(node: Node) -> dict[str, Any]:
-    """Describe the snapshot transfers to and from this node, and name the members for which the leader keeps old
-    log entries.
+    """Describe the snapshot transfers to and from this node.
+
+    Also name the members for which the leader keeps old log entries.
     """
-    lent = node.donor.active_loan
+    lent = node.donor.active_download
     return {
         "here": node.installer.progress,
         "lent": None if lent is None else {"peer": lent.peer, "index": lent.index},
@@ -182,7 +183,7 @@ def describe_snapshot_transfers(node: Node) -> dict[str, Any]:
 def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
     """Return the current values of the node's gauges."""
     raft, quorum = node.raft, compute_quorum_status(node)
-    peers, usage = raft.peers(), node.disk_space.usage
+    peers, usage = raft.list_peer_statuses(), node.disk_space.usage
     return Gauges(
         role=raft.role.name.lower(),
         term=raft.term,
@@ -193,7 +194,7 @@ def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
         installing=node.installer.progress is not None,
         quorum=quorum.heard,
         faults_left=quorum.faults_left,
-        clock_ok=raft.clock_ok,
+        clock_ok=raft.are_clocks_in_agreement,
         ready=not node.health.unready_reasons,
         recovery_s=node.health.recovery_s,
         checkpoint_index=0 if node.store.checkpoint is None else node.store.checkpoint.at,
@@ -207,7 +208,7 @@ def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
             setting: len(others) for setting, others in node.peer_checks.map_settings_to_differing_members().items()
         },
         watchers=watchers,
-        disk_stalled_s=raft.stalled_s or 0.0,
+        disk_stalled_s=raft.disk_stall_seconds or 0.0,
         disk_free_bytes=node.disk.free_bytes,
         disk_used_bytes={} if usage is None else {part.value: size for part, size in usage.parts.items()},
         store_live_bytes=None if usage is None else usage.live_bytes,
@@ -219,13 +220,13 @@ def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
         breakers_open=len(node.outbound_rules.list_open_breakers()),
         outbound_calls=node.outbound_rules.counts,
         outboxes=collect_outbox_gauges(node) or {},
-        certificate_seconds_left=_seconds_until(
+        certificate_seconds_left=_compute_seconds_until_expiry(
             node, None if node.certificate is None else node.certificate.expires_at
         ),
-        caller_certificate_seconds_left=_seconds_until(node, get_caller_certificate_expiry(node)),
+        caller_certificate_seconds_left=_compute_seconds_until_expiry(node, get_caller_certificate_expiry(node)),
         log_writes_dropped=logs.get_dropped_write_count(),
         backup_age_s=node.clock.monotonic() - node.donor.backed_up_at,
-        snapshot_check_running_s=node.snapshots.check_elapsed_seconds,
+        snapshot_check_running_s=node.snapshots.seconds_in_current_check,
         is_cleanup_pending=node.cleanup.progress.is_pending,
         providers_well={provider.name: provider.problem is None for provider in node.providers}
         if is_leader(node)
@@ -236,7 +237,7 @@ def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
     )
 
 
-def _seconds_until(node: Node, expires_at: int | None) -> float | None:
+def _compute_seconds_until_expiry(node: Node, expires_at: int | None) -> float | None:
     return None if expires_at is None else expires_at - node.clock.wall_us() / 1e6
 
 
@@ -248,14 +249,18 @@ def compute_health_status(node: Node, quorum: QuorumStatus) -> str:
     """
     if node.checkpoints.halted is not None:
         return "diverged"
-    if not node.health.caught_up:
+    if not node.health.has_caught_up:
         return "cold"
     if node.raft.leader is None or not quorum.heard:
         return "no_leader"
-    return "healthy" if quorum.all_here and node.raft.clock_ok and node.health.reason is None else "degraded"
+    return (
+        "healthy"
+        if quorum.all_here and node.raft.are_clocks_in_agreement and node.health.reason is None
+        else "degraded"
+    )
 
 
-def _build_project_fields(node: Node, project: Project | None) -> dict[str, Any]:
+def _build_project_health_fields(node: Node, project: Project | None) -> dict[str, Any]:
     """Build the fields of `GET /health` that describe one project.
 
     Anybody may read these fields, so `waiting_for` is null on a node whose other routes need a read token.
@@ -295,7 +300,7 @@ def _build_project_fields(node: Node, project: Project | None) -> dict[str, Any]
 @routes.get("/health/live")
 async def get_liveness_probe(request: web.Request) -> web.Response:
     """Respond with 200 as long as the process is running."""
-    return responses.build_probe_response(True, "live")
+    return responses.build_health_probe_response(True, "live")
 
 
 @routes.get("/health/ready")
@@ -306,8 +311,8 @@ async def get_readiness_probe(request: web.Request) -> web.Response:
     node = request.app[NODE_APP_KEY]
     lag = node.raft.commit_index - node.raft.applied_index
     if "max_lag" in request.query and lag > parse_int_parameter(request, "max_lag", 0):
-        return responses.build_probe_response(False, f"{lag} entries behind")
-    return responses.build_probe_response(
+        return responses.build_health_probe_response(False, f"{lag} entries behind")
+    return responses.build_health_probe_response(
         not node.health.unready_reasons, "; ".join(node.health.unready_reasons) or "ready"
     )
 
@@ -327,15 +332,15 @@ async def get_follower_probe(request: web.Request) -> web.Response:
 def _build_role_probe_response(node: Node, wanted: Role) -> web.Response:
     role, leader = node.raft.role, node.raft.leader
     holds = role is wanted and leader is not None and not node.health.unready_reasons
-    return responses.build_probe_response(
+    return responses.build_health_probe_response(
         holds, f"{role.name.lower()}, leader {leader or 'unknown'}, {node.health.unready_reason or 'ready'}"
     )
 
 
-async def get_probe_options(request: web.Request) -> web.Response:
+async def respond_with_allowed_probe_methods(request: web.Request) -> web.Response:
     """Respond with the HTTP methods that a probe allows."""
     return responses.build_options_response("GET", "HEAD", "OPTIONS")
 
 
 for path in PROBE_PATHS:
-    routes.options(path)(get_probe_options)
+    routes.options(path)(respond_with_allowed_probe_methods)

@@ -16,7 +16,7 @@ from cluster.http.request import (
     get_request_deadline,
     parse_project_parameter,
     read_body,
-    set_request_project,
+    record_request_project_id,
 )
 from cluster.http.responses import EarlyResponse
 from cluster.providers import hmmm_votes
@@ -40,24 +40,24 @@ async def post_hmmm_message(request: web.Request) -> web.Response:
         )
     if isinstance(message, SubmittedVote):
         return await _handle_vote(request, message)
-    set_request_project(request, message.get("project", DEFAULT_PROJECT))
+    record_request_project_id(request, message.get("project", DEFAULT_PROJECT))
     [answer] = await transition.check_and_submit_proposals(request, [message])
     return responses.build_outcome_response(answer)
 
 
 async def _handle_vote(request: web.Request, vote: SubmittedVote) -> web.Response:
-    set_request_project(request, vote.project)
-    polled = await _tally_votes_on_leader(request, vote.project, vote)
+    record_request_project_id(request, vote.project)
+    tally = await _tally_votes_on_leader(request, vote.project, vote)
     return responses.build_ok_response(
         {
             "success": True,
             "type": hmmm_votes.VOTE_MESSAGE_TYPE,
-            "became": polled.became,
-            "project": polled.project,
+            "became": tally.became,
+            "project": tally.project,
             "election": vote.election,
             "vote": vote.vote,
-            "votes": sum(each.vote == vote.vote for each in polled.votes),
-            "threshold": polled.threshold,
+            "votes": sum(each.vote == vote.vote for each in tally.votes),
+            "threshold": tally.threshold,
         }
     )
 
@@ -84,7 +84,9 @@ async def get_council_votes(request: web.Request) -> web.Response:
 
 
 async def _tally_votes_on_leader(request: web.Request, project: str, vote: SubmittedVote | None) -> Tally:
-    polled = await request.app[NODE_APP_KEY].submitter.tally_votes(project, vote, get_request_deadline(request))
-    if not isinstance(polled, Tally):
-        raise EarlyResponse(polled)
-    return polled
+    tally = await request.app[NODE_APP_KEY].submitter.send_vote_and_get_tally(
+        project, vote, get_request_deadline(request)
+    )
+    if not isinstance(tally, Tally):
+        raise EarlyResponse(tally)
+    return tally

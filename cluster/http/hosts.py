@@ -19,8 +19,9 @@ HOST_REFUSAL_ADVICE = (
 
 
 def is_disallowed_host(host: str | None, admitted: Collection[str]) -> bool:
-    """Return whether a node that allows only the ``admitted`` host names must refuse a request whose `Host` header is
-    ``host``.
+    """Return whether a request with the `Host` header ``host`` must be refused.
+
+    ``admitted`` lists the host names that the node allows.
 
     A request without the header is allowed, because browsers always send it.
     """

@@ -19,7 +19,7 @@ from cluster.http.access import HttpAccessDenied
 from cluster.http.request import NODE_APP_KEY
 from cluster.node.node import Node
 from cluster.security.bearer_tokens import extract_bearer_token
-from cluster.security.key_tokens import extract_claimed_principal, is_signed_for_cluster
+from cluster.security.key_tokens import extract_unverified_principal, is_token_signed_for_cluster
 from swoosh.delegation import REGISTRAR
 from swoosh.guards import holds
 from swoosh.outcome import Code
@@ -75,37 +75,38 @@ def authorise_by_key_token(request: web.Request) -> bool:
     Remember an authorised request for an event stream, so that the stream can be closed if the key loses its access.
     """
     key = _find_token_signer(request)
-    if key is None or _find_key_denial(request, key) is not None:
+    if key is None or _find_access_denial_for_key(request, key) is not None:
         return False
     if request.path == "/watch":
         request.app[_KEY_READER_STATE].streams[key, id(request)] = request
     return True
 
 
-def raise_if_key_denied(request: web.Request) -> None:
-    """Raise ``HttpAccessDenied`` with the exact reason if the request's token is signed by a registered key that
-    may not make this request.
+def raise_if_signing_key_denied(request: web.Request) -> None:
+    """Raise ``HttpAccessDenied`` if a registered key has signed the request's token but may not make this request.
+
+    The error gives the exact reason.
     """
     key = _find_token_signer(request)
-    if key is not None and (refusal := _find_key_denial(request, key)):
+    if key is not None and (refusal := _find_access_denial_for_key(request, key)):
         raise refusal
 
 
 def _find_token_signer(request: web.Request) -> str | None:
     """Return the registered key that has signed the request's token for this cluster, or None."""
     node, token = request.app[NODE_APP_KEY], extract_bearer_token(request.headers.get("Authorization", ""))
-    key = extract_claimed_principal(token)
+    key = extract_unverified_principal(token)
     if key is None or key not in node.machine.registry.cluster.identities.entries:
         return None
     verified = request.app[_KEY_READER_STATE].verified
     if not hmac.compare_digest(verified.get(key, ""), token):
-        if not is_signed_for_cluster(token, (node.machine.cluster_id, *node.admission.earlier)):
+        if not is_token_signed_for_cluster(token, (node.machine.cluster_id, *node.admission.earlier)):
             return None
         verified[key] = token
     return key
 
 
-def _find_key_denial(request: web.Request, key: str) -> HttpAccessDenied | None:
+def _find_access_denial_for_key(request: web.Request, key: str) -> HttpAccessDenied | None:
     identity = request.app[NODE_APP_KEY].machine.registry.cluster.identities.entries[key]
     if identity.revoked:
         reason = f"the key of {identity.name} was revoked; ask an admin for a new invitation"
@@ -113,7 +114,7 @@ def _find_key_denial(request: web.Request, key: str) -> HttpAccessDenied | None:
     if REGISTRAR not in identity.roles and not holds(identity, "admin", CLUSTER):
         reason = f"only admins and invited keys read with a token of their own, and {identity.name} is neither"
         return HttpAccessDenied(Code.UNSIGNED, reason, do="Send one of the node's read tokens.")
-    if request.method in ("GET", "HEAD") and not _is_within_key_projects(identity, request):
+    if request.method in ("GET", "HEAD") and not _reads_only_allowed_projects(identity, request):
         projects = ", ".join(each for each in identity.projects if each != CLUSTER) or CLUSTER
         return HttpAccessDenied(
             Code.NOT_AUTHORISED, f"{identity.name} may only read {projects}", do="Name it with `project`."
@@ -121,7 +122,7 @@ def _find_key_denial(request: web.Request, key: str) -> HttpAccessDenied | None:
     return None
 
 
-def _is_within_key_projects(identity: Identity, request: web.Request) -> bool:
+def _reads_only_allowed_projects(identity: Identity, request: web.Request) -> bool:
     """Return whether the read ``request`` shows only data of the projects that ``identity`` may read."""
     if not identity.projects or request.path in _PROJECT_INDEPENDENT_PATHS:
         return True

@@ -34,7 +34,7 @@ from swoosh.client.retry import Policy
 from swoosh.client.shim import OutcomeUnknown, Shim, build_prefer_header, fetch_current_window
 from swoosh.client.transport import ProxyUpstream, RequestNotSent, ResponseLost, describe_request_error
 from swoosh.errors import Malformed
-from swoosh.outcome import Code, build_not_admitted, build_unknown_outcome
+from swoosh.outcome import Code, build_not_admitted_response, build_unknown_outcome_response
 
 SHIM_HEALTH_PATH = "/shim/health"
 BODY_TIMEOUT_SECONDS = 10.0
@@ -101,18 +101,20 @@ class ShimProxy:
         )
         try:
             if request.method == "POST":
-                answer = await self._send_post(request, headers, body)
+                answer = await self._send_post_with_retries(request, headers, body)
             else:
-                answer = await self._send_non_post(request, headers, body)
+                answer = await self._forward_non_post_request(request, headers, body)
         except RequestNotSent as error:
             return responses.build_outcome_response(
-                build_not_admitted(Code.NO_LEADER, f"no endpoint could be reached: {error}")
+                build_not_admitted_response(Code.NO_LEADER, f"no endpoint could be reached: {error}")
             )
         except (ResponseLost, OutcomeUnknown) as error:
-            return responses.build_outcome_response(build_unknown_outcome(str(error)))
+            return responses.build_outcome_response(build_unknown_outcome_response(str(error)))
         return await relay_response(request, answer)
 
-    async def _send_post(self, request: web.Request, headers: HeaderPairs, body: bytes) -> aiohttp.ClientResponse:
+    async def _send_post_with_retries(
+        self, request: web.Request, headers: HeaderPairs, body: bytes
+    ) -> aiohttp.ClientResponse:
         """Send a POST with the missing fields added, repeating it until a node can answer."""
 
         async def send(amended: AmendedRequest, seconds: float) -> aiohttp.ClientResponse:
@@ -127,7 +129,9 @@ class ShimProxy:
         call = OriginalRequest(request.path, request.headers, body)
         return await self._shim.carry(call, send, ask_window)
 
-    async def _send_non_post(self, request: web.Request, headers: HeaderPairs, body: bytes) -> aiohttp.ClientResponse:
+    async def _forward_non_post_request(
+        self, request: web.Request, headers: HeaderPairs, body: bytes
+    ) -> aiohttp.ClientResponse:
         """Forward a request that is not a POST, and return the endpoint's response.
 
         For a read, try each endpoint in turn without a pause. Send a request with any other method only once.

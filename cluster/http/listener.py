@@ -1,9 +1,8 @@
 """Listens on the public port, and limits the number and duration of connections.
 
-aiohttp waits without limit for the end of a request's headers. So a `GuardedConnection` wraps each connection, and
+aiohttp waits without limit for the end of a request's headers. So a `TimeLimitedConnection` wraps each connection, and
 closes it if it is idle or takes too long to send its headers. After the headers, the module `request` limits the body.
-
-The `GuardedConnection` also decides whether a request takes the fast path (fast_path.py) or goes to aiohttp. TLS is
+The `TimeLimitedConnection` also decides whether a request takes the fast path (fast_path.py) or goes to aiohttp. TLS is
 handled in a lower layer (cluster/network/tls_port.py), so both paths work over TLS.
 """
 
@@ -20,13 +19,13 @@ from aiohttp import web
 from aiohttp.abc import AbstractAccessLogger
 
 from cluster.http import responses
-from cluster.http.connections import ConnectionHandler, build_handler_factory
+from cluster.http.connections import HttpConnectionHandler, build_connection_handler_factory
 from cluster.http.fast_path import FastPath, ParsedRequestHead, parse_request_head
 from cluster.http.request import NODE_APP_KEY, ListenerLimits
-from cluster.http.request_admission import RequestAdmission
-from cluster.network.closing import close_port
-from cluster.network.opening import add_acceptor_servers, open_port
-from cluster.network.tls_port import TlsPort
+from cluster.http.request_admission import RequestStartScheduler
+from cluster.network.closing import close_listening_port
+from cluster.network.opening import add_acceptor_servers, open_listening_port
+from cluster.network.tls_port import TlsAndPlaintextListener
 from cluster.runtime.clock import Clock, TimerHandle
 from cluster.runtime.eager import run_eagerly
 from cluster.security.caller_certificate import CallerCertificateReloader
@@ -37,7 +36,7 @@ LINGER_SECONDS = 1.0
 DISABLED_TIMEOUT_SECONDS = 1e9
 """This very long duration turns off aiohttp's keep-alive timeout, which does not see every request.
 
-`GuardedConnection` closes idle connections instead.
+`TimeLimitedConnection` closes idle connections instead.
 """
 BODY_WAIT_SECONDS = 0.1
 """The fast path waits this many seconds for a request body that arrives after the headers.
@@ -60,12 +59,12 @@ class HttpListener:
         self._limits = limits
         self._runner = web.AppRunner(app, handle_signals=False, shutdown_timeout=SHUTDOWN_GRACE_SECONDS)
         self._servers: list[asyncio.Server] = []
-        self._tls_port: TlsPort | None = None
+        self._tls_port: TlsAndPlaintextListener | None = None
         self._node = app[NODE_APP_KEY]
-        self._connections: set[GuardedConnection] = set()
+        self._connections: set[TimeLimitedConnection] = set()
         self._fast_path, self._admission = (
             FastPath(app),
-            RequestAdmission(clock, app[NODE_APP_KEY].submitter.set_unread_requests),
+            RequestStartScheduler(clock, app[NODE_APP_KEY].submitter.set_unread_request_count),
         )
 
     async def start(self, host: str, port: int, certificate: CallerCertificateReloader | None = None) -> None:
@@ -77,12 +76,12 @@ class HttpListener:
         """
         await self._runner.setup()
         if certificate is None:
-            server = await open_port(self._create_guarded_connection, host, port)
-            self._servers = await add_acceptor_servers(server, self._create_guarded_connection)
+            server = await open_listening_port(self._create_time_limited_connection, host, port)
+            self._servers = await add_acceptor_servers(server, self._create_time_limited_connection)
             return
-        self._tls_port = TlsPort(
-            context=certificate.context,
-            secure=self._create_guarded_connection,
+        self._tls_port = TlsAndPlaintextListener(
+            context=certificate.get_tls_context,
+            secure=self._create_time_limited_connection,
             plain=self._create_plaintext_protocol,
             clock=self._clock,
             waiting_max=self._limits.connections,
@@ -103,9 +102,9 @@ class HttpListener:
         """End the event streams. Other requests are still served."""
         await self._runner.app.shutdown()
 
-    async def drain(self, seconds: float) -> None:
+    async def drain_requests(self, seconds: float) -> None:
         """Accept no new connections, and return once every current request is answered, or after `seconds`."""
-        await asyncio.gather(*map(close_port, self._servers))
+        await asyncio.gather(*map(close_listening_port, self._servers))
         if self._tls_port is not None:
             self._tls_port.stop_accepting()
         deadline = self._clock.monotonic() + seconds
@@ -114,7 +113,7 @@ class HttpListener:
 
     async def stop(self) -> None:
         """Accept no new connections, finish the current requests, and close."""
-        await asyncio.gather(*map(close_port, self._servers))
+        await asyncio.gather(*map(close_listening_port, self._servers))
         if self._tls_port is not None:
             await self._tls_port.stop()
         await self._runner.cleanup()
@@ -123,11 +122,11 @@ class HttpListener:
         """Create the protocol for a connection without TLS on a port that has TLS."""
         allowed = self._node.config.file.http.plain_http
         if allowed == "anybody" or (allowed == "loopback" and ip_address(address).is_loopback):
-            return self._create_guarded_connection()
+            return self._create_time_limited_connection()
         return _TlsRequiredProtocol(self._clock)
 
-    def _create_guarded_connection(self) -> GuardedConnection:
-        handler = build_handler_factory(
+    def _create_time_limited_connection(self) -> TimeLimitedConnection:
+        handler = build_connection_handler_factory(
             self._runner,
             access_log_class=_RequestEndNotifier,
             access_log=logging.getLogger(__name__),  # aiohttp needs one, and nothing is written to it
@@ -138,7 +137,7 @@ class HttpListener:
             max_headers=HEADER_LINES_MAX,
             auto_decompress=False,
         )()
-        return GuardedConnection(
+        return TimeLimitedConnection(
             handler, self._clock, self._limits, self._connections, self._fast_path, self._admission
         )
 
@@ -172,17 +171,17 @@ class _IncompleteRequest:
     timer: TimerHandle
 
 
-class GuardedConnection(asyncio.Protocol):
+class TimeLimitedConnection(asyncio.Protocol):
     """Enforces the timeouts of one connection, and passes its data to the fast path or to aiohttp's handler."""
 
     def __init__(
         self,
-        handler: ConnectionHandler,
+        handler: HttpConnectionHandler,
         clock: Clock,
         limits: ListenerLimits,
-        connections: set[GuardedConnection],
+        connections: set[TimeLimitedConnection],
         fast_path: FastPath,
-        admission: RequestAdmission,
+        admission: RequestStartScheduler,
     ) -> None:
         self._handler = handler
         self._clock = clock
@@ -268,7 +267,11 @@ class GuardedConnection(asyncio.Protocol):
         self._admission.start_or_enqueue(self._address, data, partial(self._dispatch_request, head, data))
 
     def _dispatch_request(self, head: ParsedRequestHead | None, data: bytes) -> None:
-        """Start an admitted request: on the fast path if ``data`` is exactly one request for it, else in aiohttp."""
+        """Start an admitted request.
+
+        Serve it on the fast path if ``data`` is exactly one request that the fast path handles. Otherwise pass it to
+        aiohttp.
+        """
         if self not in self._connections or self._transport is None or self._transport.is_closing():
             return
         if head is not None and len(data) == head.body_end:
@@ -276,7 +279,7 @@ class GuardedConnection(asyncio.Protocol):
             return
         self._holds_request = False
         self._head_timer = self._clock.call_later(self._limits.head, self._on_header_timeout)
-        self._handler.data_received(data + self._take_backlog())
+        self._handler.data_received(data + self._pop_buffered_data())
 
     async def _serve_on_fast_path(self, transport: asyncio.Transport, head: ParsedRequestHead, data: bytes) -> None:
         if not await self._fast_path.serve_request(self._handler, head, data):
@@ -284,15 +287,15 @@ class GuardedConnection(asyncio.Protocol):
             return
         self.on_request_finished()
         if self._backlog:
-            self._clock.call_later(0, self._continue_with_backlog)  # other connections come first
+            self._clock.call_later(0, self._process_buffered_data)  # other connections come first
         else:
             self._holds_request = False
 
-    def _continue_with_backlog(self) -> None:
+    def _process_buffered_data(self) -> None:
         self._holds_request = False
-        self.data_received(self._take_backlog())
+        self.data_received(self._pop_buffered_data())
 
-    def _take_backlog(self) -> bytes:
+    def _pop_buffered_data(self) -> bytes:
         """Remove and return the data that arrived during the previous request, and resume reading from the connection.
 
         Call this before passing the data to aiohttp, since aiohttp may pause reading again.
@@ -375,20 +378,21 @@ def _cancel_timer(timer: TimerHandle | None) -> TimerHandle | None:
 
 
 class _RequestEndNotifier(AbstractAccessLogger):
-    """Notifies a connection when a request that aiohttp handled is over, which means that the response is written and
-    the request's body has arrived.
+    """Notifies a connection when a request that aiohttp handled is over.
+
+    A request is over once its response is written and its body has arrived.
 
     The body matters because a refusal may be sent before the body arrives. If that late body were read as a new
     request, it could get a response of its own.
     """
 
     def log(self, request: web.BaseRequest, response: web.StreamResponse, time: float) -> None:
-        connection = get_guarded_connection(request)
+        connection = get_time_limited_connection(request)
         if connection is not None:
             request.content.on_eof(connection.on_request_finished)
 
 
-def get_guarded_connection(request: web.BaseRequest) -> GuardedConnection | None:
+def get_time_limited_connection(request: web.BaseRequest) -> TimeLimitedConnection | None:
     """Return the connection of a request, or None if the request came through another kind of listener."""
     protocol = request.transport.get_protocol() if request.transport is not None else None
-    return protocol if isinstance(protocol, GuardedConnection) else None
+    return protocol if isinstance(protocol, TimeLimitedConnection) else None

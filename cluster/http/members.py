@@ -95,7 +95,7 @@ class MemberReportCollector:
 
     def __init__(self, node: Node, peers: PeerConnections | None = None) -> None:
         self._node, self._peers = node, peers
-        self._reports = CachedValue(node, self._ask_all_for_reports)
+        self._reports = CachedValue(node, self._request_all_reports)
         self.faults: dict[str, str] = {}
         """Why there is no report of a member."""
         self.plugin_data: Callable[[], bytes] = lambda: EMPTY_MSGPACK_MAP
@@ -115,7 +115,7 @@ class MemberReportCollector:
             term=node.raft.term,
             commit_index=node.raft.commit_index,
             applied_index=node.machine.position.index,
-            cluster_hash=node.machine.cluster_hash if node.health.caught_up else None,
+            cluster_hash=node.machine.cluster_hash if node.health.has_caught_up else None,
             certificate_until=None if node.certificate is None else node.certificate.expires_at,
             version=health.VERSION,
             trouble="; ".join(filter(None, problems)) or None,
@@ -133,10 +133,10 @@ class MemberReportCollector:
         """
         return await self._reports.get()
 
-    async def ask_other_members(self, call: PeerCall[str, ResponseT], question: str = "") -> list[ResponseT]:
+    async def broadcast_peer_call(self, call: PeerCall[str, ResponseT], question: str = "") -> list[ResponseT]:
         """Send a call to the other reachable members, and return the responses that arrive."""
-        peers = [peer.id for peer in self._node.raft.peers() if peer.reachable]
-        answers = await asyncio.gather(*(self._ask_member(peer, call, question) for peer in peers))
+        peers = [peer.id for peer in self._node.raft.list_peer_statuses() if peer.reachable]
+        answers = await asyncio.gather(*(self._send_call_to_member(peer, call, question) for peer in peers))
         return [answer for found, _ in answers for answer in found]
 
     async def run(self) -> None:
@@ -150,7 +150,7 @@ class MemberReportCollector:
             await self._node.clock.sleep(UNREACHABLE_LOG_INTERVAL_SECONDS)
             if self._node.greetings.is_removed:  # the members answer it no more
                 continue
-            if not all(peer.reachable for peer in self._node.raft.peers()):
+            if not all(peer.reachable for peer in self._node.raft.list_peer_statuses()):
                 await self.fetch_reports()
             elif logged:
                 self.faults = {}
@@ -158,15 +158,15 @@ class MemberReportCollector:
                 _log.warning("member away", peer=peer, reason=self.faults[peer])
             logged = dict(self.faults)
 
-    async def _ask_all_for_reports(self) -> dict[str, MemberReport]:
+    async def _request_all_reports(self) -> dict[str, MemberReport]:
         peers = sorted(
-            {*(peer.id for peer in self._node.raft.peers()), *list_joining_nodes(self._node)}
+            {*(peer.id for peer in self._node.raft.list_peer_statuses()), *list_joining_nodes(self._node)}
             - {self._node.config.node_id}
         )
         answers = dict(
             zip(
                 peers,
-                await asyncio.gather(*(self._ask_member(peer, MEMBER_REPORT_CALL) for peer in peers)),
+                await asyncio.gather(*(self._send_call_to_member(peer, MEMBER_REPORT_CALL) for peer in peers)),
                 strict=True,
             )
         )
@@ -174,7 +174,7 @@ class MemberReportCollector:
         found = {peer: report for peer, (reports, _) in answers.items() for report in reports}
         return found | {self._node.config.node_id: self.build_own_report()}
 
-    async def _ask_member(
+    async def _send_call_to_member(
         self, peer: str, call: PeerCall[str, ResponseT], question: str = ""
     ) -> tuple[list[ResponseT], str]:
         """Send a call to one member. Return its response in a list, or an empty list and the reason why there is
@@ -275,8 +275,7 @@ async def build_members_body(app: web.Application) -> dict[str, Any]:
 
 
 def _describe_license(node: Node) -> dict[str, Any] | None:
-    """Describe the node's license, and add the field `is_renewed`, which says whether a license authority is
-    configured.
+    """Describe the node's license. The added field `is_renewed` says whether a license authority is configured.
 
     An authority issues short licenses and renews them, so the near expiry of such a license needs no warning.
     """
@@ -286,7 +285,7 @@ def _describe_license(node: Node) -> dict[str, Any] | None:
 
 def format_cluster_summary(node: Node, status: str, faults_left: int) -> str:
     """Say in one line that the cluster is healthy, or name its problem and the consequence."""
-    away = [peer.id for peer in node.raft.peers() if not peer.reachable]
+    away = [peer.id for peer in node.raft.list_peer_statuses() if not peer.reachable]
     missing = f"{' and '.join(away)} cannot be reached" if away else ""
     if status == "diverged":
         return f"Nothing is accepted: {node.checkpoints.halted}"
@@ -305,7 +304,11 @@ def format_cluster_summary(node: Node, status: str, faults_left: int) -> str:
         return f"{node.raft.leader} leads, the members are connected, {spare}; joining: {', '.join(joining)}"
     if status == "healthy":
         return f"{node.raft.leader} leads, all nodes are connected, {spare}"
-    problem = node.health.reason or missing or ("a node is rejoining" if node.raft.clock_ok else "the clock is wrong")
+    problem = (
+        node.health.reason
+        or missing
+        or ("a node is rejoining" if node.raft.are_clocks_in_agreement else "the clock is wrong")
+    )
     return f"{problem}; {node.raft.leader} leads, {spare}"
 
 
@@ -316,7 +319,7 @@ def build_member_rows(
 
     For a member without a report, show whether this node can reach the member, and why the report is missing.
     """
-    peers_by_id = {peer.id: peer for peer in node.raft.peers()}
+    peers_by_id = {peer.id: peer for peer in node.raft.list_peer_statuses()}
     newest = max(report.commit_index for report in reports.values())
     hash_agreement = compute_hash_agreement_by_member(reports)
     rows = []
@@ -347,10 +350,10 @@ def describe_member_problems(report: MemberReport) -> str | None:
 
 
 def compute_hash_agreement_by_member(reports: Mapping[str, MemberReport]) -> dict[str, bool]:
-    """Return, by member id, whether the member's state hash matches the hash of most members that have applied the same
-    log index.
+    """Return whether each member's state hash agrees with the majority, keyed by member id.
 
-    Leave out a member if no other member is at the same index.
+    Only members that have applied the same log index are compared. Leave out a member if no other member is at its
+    index.
     """
     verified = {member: report for member, report in reports.items() if report.cluster_hash}
     hash_counts: defaultdict[int, Counter[str | None]] = defaultdict(Counter)

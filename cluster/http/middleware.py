@@ -16,7 +16,7 @@ from aiohttp import web
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.http import access, health, hosts, key_readers, page, parameters, responses, transition, views
 from cluster.http.fatal_errors import exit_if_error_is_fatal
-from cluster.http.rate import charge_client_address, delay_overload_refusals, get_client_address
+from cluster.http.rate import charge_address_rate_limit, delay_overload_refusals, get_client_address
 from cluster.http.request import (
     IS_PROXIED_REQUEST_KEY,
     METRICS_APP_KEY,
@@ -61,12 +61,12 @@ _log = structlog.get_logger(__name__)
 async def check_and_handle_request(request: web.Request, handler: Handler) -> web.StreamResponse:
     """Check a request, call its handler if it passes, and turn every error into a response in SWOOSH's format."""
     try:
-        _check_host(request)
+        _require_allowed_host(request)
         if request.method == "OPTIONS":
             access.answer_cors_preflight(request)
-        _check_access(request)
+        _enforce_access_rules(request)
         if request.method == "POST" and get_request_context(request).wait < SHORT_WAIT_THRESHOLD_SECONDS:
-            with request.app[SHORT_WAIT_LIMITER].limit_short_wait(get_request_context(request)):
+            with request.app[SHORT_WAIT_LIMITER].count_or_extend_short_wait(get_request_context(request)):
                 response = await handler(request)
         else:
             response = await handler(request)
@@ -75,9 +75,9 @@ async def check_and_handle_request(request: web.Request, handler: Handler) -> we
             response = ended.answer
         else:
             await delay_overload_refusals(request, [ended.answer])
-            response = transition.build_early_response(request, ended.answer)
+            response = transition.build_response_before_submission(request, ended.answer)
     except Malformed as error:
-        response = transition.build_early_response(
+        response = transition.build_response_before_submission(
             request, Refused(error.code, (error.reason,), get_request_context(request).project)
         )
     except responses.RoutingError as error:
@@ -110,39 +110,43 @@ def _redact_request_path(request: web.Request) -> str:
     return request.app[NODE_APP_KEY].secret_check.scanner.redact_text(request.path)
 
 
-def _check_host(request: web.Request) -> None:
+def _require_allowed_host(request: web.Request) -> None:
     """Refuse a request for a host name that is not in `http.hosts`, unless it has a token or is signed."""
     host = request.headers.get("Host")
     if hosts.is_disallowed_host(host, request.app[NODE_APP_KEY].config.hosts) and not has_valid_token(request):
         get_request_context(request).is_foreign = True
         if request.method != "POST" or request.path not in SIGNED_BODY_PATHS:
-            key_readers.raise_if_key_denied(request)
+            key_readers.raise_if_signing_key_denied(request)
             raise access.HttpAccessDenied(
                 Code.NOT_AUTHORISED, hosts.format_host_refusal(host or ""), do=hosts.HOST_REFUSAL_ADVICE
             )
 
 
-def _check_access(request: web.Request) -> None:
-    """Refuse most requests until the node has caught up, and reads without a token where tokens are required. Apply the
-    rate limit to proposals before their body is read.
+def _enforce_access_rules(request: web.Request) -> None:
+    """Refuse a request that may not reach its handler.
+
+    Most requests are refused until the node has caught up with the log. A read without a token is refused if the node
+    requires tokens. Proposals are rate-limited before their body is read.
     """
     app, path = request.app, request.path
     node = app[NODE_APP_KEY]
     if path.startswith(app[UNCHECKED_PATH_PREFIXES]):
         return
-    if not node.health.caught_up and path not in PATHS_SERVED_BEFORE_CATCH_UP:
+    if not node.health.has_caught_up and path not in PATHS_SERVED_BEFORE_CATCH_UP:
         if path in health.PROBE_PATHS:
-            raise responses.EarlyResponse(responses.build_probe_response(False, node.health.unready_reason or "cold"))
+            raise responses.EarlyResponse(
+                responses.build_health_probe_response(False, node.health.unready_reason or "cold")
+            )
         raise responses.EarlyResponse(responses.build_catching_up_response(node.health.unready_reasons))
-    parameters.check_query_parameters(request, lenient=path in PUBLIC_PATHS)
+    parameters.refuse_or_warn_of_unknown_parameter(request, lenient=path in PUBLIC_PATHS)
     if request.method == "POST":
-        charge_client_address(request, 1)
-    elif node.config.read_tokens and request.method in ("GET", "HEAD") and not _may_read(request):
-        key_readers.raise_if_key_denied(request)
+        charge_address_rate_limit(request, 1)
+    elif node.config.read_tokens and request.method in ("GET", "HEAD") and not _is_read_authorised(request):
+        key_readers.raise_if_signing_key_denied(request)
         raise access.HttpAccessDenied(Code.UNSIGNED, _explain_read_denial(request), do=READ_TOKEN_ADVICE)
 
 
-def _may_read(request: web.Request) -> bool:
+def _is_read_authorised(request: web.Request) -> bool:
     """Return whether a node that requires read tokens allows the read ``request``.
 
     The read is allowed if the route needs no token or checks tokens itself, or if the request has a valid token.
@@ -151,8 +155,10 @@ def _may_read(request: web.Request) -> bool:
 
 
 def has_valid_token(request: web.Request) -> bool:
-    """Return whether a request has a read token, the token of a key that may make the request, or the token of a
-    caller with a role.
+    """Return whether a request carries an accepted token.
+
+    Three kinds are accepted: a read token, the token of a key that may make the request, and the token of a caller with
+    a role.
     """
     offered = extract_bearer_token(request.headers.get("Authorization", "")).encode(errors="replace")
     for known in request.app[NODE_APP_KEY].config.read_tokens:
@@ -177,12 +183,12 @@ def add_swoosh_headers(request: web.Request, response: web.StreamResponse) -> No
     """Add the response headers that name this node, the leader, the last applied log entry and the project's state
     hash.
 
-    If the response is a refusal, count it in the metrics, and scale its `Retry-After` header by the current pressure of
-    the tide.
+    If the response is a refusal, count it in the metrics. Also scale its `Retry-After` header by the current pressure
+    of the tide.
     """
     node, headers = request.app[NODE_APP_KEY], response.headers
     if not responses.is_ok_status(response.status) and (code := response.get(responses.REFUSAL_CODE_KEY)):
-        request.app[METRICS_APP_KEY].on_refusal(code)
+        request.app[METRICS_APP_KEY].count_refusal(code)
         now_ms = node.clock.wall_us() // 1000
         responses.scale_retry_after(
             response, retry_hints.compute_retry_delay_increase_percent(node.machine.registry, now_ms)

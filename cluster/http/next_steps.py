@@ -13,11 +13,11 @@ from aiohttp import web
 
 from cluster.http import responses
 from cluster.http.project_status import build_project_status_fields
-from cluster.http.request import NODE_APP_KEY, build_read_provenance, read_requested_project
+from cluster.http.request import NODE_APP_KEY, build_read_origin_fields, read_requested_project
 from swoosh import wal
 from swoosh.chart import Chart, Transition
 from swoosh.drawing import LIFECYCLE_REGION, iter_node_regions, list_drawn_phases
-from swoosh.outlook import NextStep, iter_next_steps
+from swoosh.outlook import PossibleTransition, iter_possible_transitions
 from swoosh.proposal import CLUSTER
 from swoosh.state import Project
 
@@ -26,28 +26,29 @@ routes = web.RouteTableDef()
 
 @routes.get("/next-steps")
 async def get_next_steps(request: web.Request) -> web.Response:
-    """Respond with a project's phases, status and last step, and with every step that can start from one of the
-    current phases, including the step's guards.
+    """Respond with a project's phases, status and last step.
+
+    Also list every step that can start from a current phase, with the step's guards.
     """
     node, project = request.app[NODE_APP_KEY], await read_requested_project(request)
     chart = node.machine.chart
-    steps = iter_next_steps(chart, project, node.machine.registry, node.clock.wall_us())
-    last = node.store.record(project.id, project.seq)
+    steps = iter_possible_transitions(chart, project, node.machine.registry, node.clock.wall_us())
+    last = node.store.read_wal_record(project.id, project.seq)
     return responses.build_ok_response(
         {
             "project": project.id,
             "seq": project.seq,
             "first_seq": node.store.read_first_stored_seq(project.id),
             **build_project_status_fields(node, project.id, project.regions),
-            "boxes": [] if project.id == CLUSTER else describe_chart_boxes(chart, project),
+            "boxes": [] if project.id == CLUSTER else describe_statechart_diagram(chart, project),
             "last": None if last is None else _describe_last_step(chart, project, wal.decode_wal_record(last)),
             "steps": [_describe_next_step(project, step) for step in steps],
-            **build_read_provenance(request),
+            **build_read_origin_fields(request),
         }
     )
 
 
-def describe_chart_boxes(chart: Chart, project: Project) -> list[dict[str, Any]]:
+def describe_statechart_diagram(chart: Chart, project: Project) -> list[dict[str, Any]]:
     """Describe the statechart as `swoosh chart` draws it: the boxes, the regions in them, and the current phase of
     each region.
     """
@@ -92,7 +93,7 @@ def _describe_last_step(chart: Chart, project: Project, record: wal.WalRecord) -
     }
 
 
-def _describe_next_step(project: Project, step: NextStep) -> dict[str, Any]:
+def _describe_next_step(project: Project, step: PossibleTransition) -> dict[str, Any]:
     transition = step.transition
     return {
         "transition": transition.name,

@@ -10,7 +10,7 @@ from __future__ import annotations
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.admin import build_order_response, read_admin_order
+from cluster.http.admin import build_order_success_response, read_and_verify_admin_order
 from cluster.http.health import is_leader
 from cluster.http.request import NODE_APP_KEY, is_sequence_number
 from cluster.node.node import Node
@@ -45,33 +45,36 @@ async def get_outboxes(request: web.Request) -> web.Response:
 @routes.post("/admin/outbox-retry")
 async def post_outbox_retry(request: web.Request) -> web.Response:
     """Retry at once the delivery of all records in the outbox that the admin's order names."""
-    order = await read_admin_order(request, "outbox-retry")
-    outbox = _require_outbox(request, order.to or "")
+    order = await read_and_verify_admin_order(request, "outbox-retry")
+    outbox = _get_outbox_or_raise(request, order.to or "")
     request.app[NODE_APP_KEY].outbound_rules.reset_breakers(outbox.name)
-    outbox.retry()
-    return build_order_response(request.app[NODE_APP_KEY])
+    outbox.retry_deliveries_now()
+    return build_order_success_response(request.app[NODE_APP_KEY])
 
 
 @routes.post("/admin/outbox-pass-over")
-async def post_outbox_pass_over(request: web.Request) -> web.Response:
-    """Skip the record that the admin's order names and that the outbox's sink refuses, so that delivery continues
-    with the next record.
+async def post_outbox_skip_record(request: web.Request) -> web.Response:
+    """Skip a record that the outbox's sink refuses, so that delivery continues with the next record.
+
+    The admin's order names the record.
     """
-    order = await read_admin_order(request, "outbox-pass-over")
+    order = await read_and_verify_admin_order(request, "outbox-pass-over")
     name, _, place = (order.to or "").partition("/")
     project, _, seq = place.rpartition("/")
     if not is_sequence_number(seq):
         raise Malformed(f"to: expected OUTBOX/PROJECT/SEQ, got {(order.to or '')[:80]!r}")
-    refusal = await _require_outbox(request, name).pass_over(project, int(seq), principal.normalise(order.signer))
+    refusal = await _get_outbox_or_raise(request, name).skip_refused_record(
+        project, int(seq), principal.normalise(order.signer)
+    )
     if isinstance(refusal, Unavailable):
         do = "check in the leader's GET /outboxes whether the record is still there before you repeat the order"
         return responses.build_refusal_response(refusal.code, refusal.reason, admitted=refusal.admitted, help=do)
     if refusal is not None:
         return responses.build_refusal_response(Code.NOT_FOUND, refusal)
-    return build_order_response(request.app[NODE_APP_KEY])
+    return build_order_success_response(request.app[NODE_APP_KEY])
 
 
-def _require_outbox(request: web.Request, name: str) -> Outbox:
+def _get_outbox_or_raise(request: web.Request, name: str) -> Outbox:
     node = request.app[NODE_APP_KEY]
     found = get_outboxes_by_name(node).get(name)
     if found is None:

@@ -27,7 +27,7 @@ OPENAPI_FILE = files("cluster.http").joinpath("openapi.json")
 """This file describes all routes."""
 
 
-def check_query_parameters(request: web.Request, *, lenient: bool) -> None:
+def refuse_or_warn_of_unknown_parameter(request: web.Request, *, lenient: bool) -> None:
     """Find the first query parameter that the route does not have, and refuse the request or record a warning.
 
     Raises:
@@ -35,7 +35,7 @@ def check_query_parameters(request: web.Request, *, lenient: bool) -> None:
             does not support.
     """
     resource = request.match_info.route.resource
-    known = _load_query_parameters().get(resource.canonical if resource else "")
+    known = _load_parameter_names_by_path().get(resource.canonical if resource else "")
     if known is None or known.issuperset(request.query):
         return
     if request.method == "POST" and "dry_run" not in known and request.query.get("dry_run", "false") != "false":
@@ -44,7 +44,7 @@ def check_query_parameters(request: web.Request, *, lenient: bool) -> None:
     if unknown is None:
         return
     reason = f"there is no query parameter {unknown[:40]!r} here; known: {', '.join(sorted(known)) or 'none'}"
-    everywhere = {name for names in _load_query_parameters().values() for name in names}
+    everywhere = {name for names in _load_parameter_names_by_path().values() for name in names}
     if known and unknown not in everywhere and not lenient and not access.is_whoosh_path(request.path):
         raise Malformed(reason)
     get_request_context(request).warning = reason
@@ -57,7 +57,7 @@ def add_warning_header(request: web.Request, response: web.StreamResponse) -> No
 
 
 @cache
-def _load_query_parameters() -> dict[str, frozenset[str]]:
+def _load_parameter_names_by_path() -> dict[str, frozenset[str]]:
     """Load the query parameters of each path from the OpenAPI description."""
     described = msgspec.json.decode(OPENAPI_FILE.read_bytes())
     shared = described["components"]["parameters"]

@@ -21,7 +21,7 @@ from cluster.network.peer_port import identify_peer
 from cluster.node import forwarder
 from cluster.node.catch_up import FETCH_ENTRIES_CALL, FetchedEntries
 from cluster.node.forwarder import ForwardedItems, TallyRequest
-from cluster.node.greetings import GREETING_CALL, Greeting
+from cluster.node.greetings import GREETING_CALL, NodeStatusGreeting
 from cluster.node.node import Node
 from cluster.node.peer_checks import PEER_CHECK_CALL, PeerCheckRequest, PeerCheckResponse
 from cluster.providers.hmmm_votes import TallyResult
@@ -51,14 +51,14 @@ async def handle_forwarded_proposals(
         asked = [(unpack_items(packed), left_ms, dry_run) for left_ms, dry_run, packed in groups]
     except (*DECODE_OR_DEPTH_ERRORS, CorruptDataError) as error:
         raise Malformed(f"message of {peer}: {error}") from None
-    judge = partial(node.submitter.submit_forwarded, in_turn="in_turn" in request.query)
+    judge = partial(node.submitter.recheck_and_submit_forwarded, in_turn="in_turn" in request.query)
     now = node.clock.monotonic()
     return await asyncio.gather(
         *(judge(items, now + left_ms / 1000, dry_run=dry_run) for items, left_ms, dry_run in asked)
     )
 
 
-async def handle_vote_tally(request: web.Request, peer: str, ballot: TallyRequest) -> TallyResult:
+async def handle_vote_tally_request(request: web.Request, peer: str, ballot: TallyRequest) -> TallyResult:
     """Add the vote that another member received, if any, and return the votes that this leader has collected."""
     node, (project, vote, left_ms) = request.app[NODE_APP_KEY], ballot
     return await node.submitter.tally_votes_as_leader(project, vote, node.clock.monotonic() + left_ms / 1000)
@@ -74,7 +74,7 @@ async def serve_snapshot_offer(request: web.Request, peer: str, index: int) -> S
 
     Return None if no snapshot is offered.
     """
-    return await request.app[NODE_APP_KEY].donor.offer(peer, index)
+    return await request.app[NODE_APP_KEY].donor.reserve_for_download(peer, index)
 
 
 async def serve_snapshot_chunk(request: web.Request, peer: str, wanted: SnapshotChunkRequest) -> bytes | None:
@@ -88,12 +88,12 @@ async def serve_last_log_index(request: web.Request, peer: str, question: str) -
     return request.app[NODE_APP_KEY].raft.last_index
 
 
-async def handle_greeting(request: web.Request, peer: str, greeting: Greeting) -> Greeting:
+async def handle_peer_greeting(request: web.Request, peer: str, greeting: NodeStatusGreeting) -> NodeStatusGreeting:
     """Record another node's progress from its greeting, and reply with this node's progress."""
     return request.app[NODE_APP_KEY].greetings.on_greeting(peer, greeting)
 
 
-async def handle_peer_check(request: web.Request, peer: str, question: PeerCheckRequest) -> PeerCheckResponse:
+async def handle_reachability_check(request: web.Request, peer: str, question: PeerCheckRequest) -> PeerCheckResponse:
     """Answer a member's check that this node can be reached, and compare the settings of the two nodes."""
     return request.app[NODE_APP_KEY].peer_checks.on_peer_check(peer, question)
 
@@ -105,14 +105,14 @@ async def serve_applied_entries(request: web.Request, peer: str, applied: int) -
 
 PEER_CALL_HANDLERS: tuple[tuple[PeerCall[Any, Any], PeerCallHandler], ...] = (
     (forwarder.SUBMIT_CALL, handle_forwarded_proposals),
-    (forwarder.TALLY_VOTES_CALL, handle_vote_tally),
+    (forwarder.TALLY_VOTES_CALL, handle_vote_tally_request),
     (install.NEWEST_SNAPSHOT_CALL, serve_newest_manifest),
     (install.SNAPSHOT_OFFER_CALL, serve_snapshot_offer),
     (install.SNAPSHOT_CHUNK_CALL, serve_snapshot_chunk),
     (LAST_LOG_INDEX_CALL, serve_last_log_index),
-    (GREETING_CALL, handle_greeting),
+    (GREETING_CALL, handle_peer_greeting),
     (FETCH_ENTRIES_CALL, serve_applied_entries),
-    (PEER_CHECK_CALL, handle_peer_check),
+    (PEER_CHECK_CALL, handle_reachability_check),
     (members.MEMBER_REPORT_CALL, members.serve_own_report),
     (records.REJECTIONS_CALL, records.serve_local_rejections),
 )

@@ -1,4 +1,6 @@
-"""Refuses to create a project that the proxy in front of several clusters assigns to a different cluster.
+"""Refuses to create a project that belongs to another cluster.
+
+A proxy in front of several clusters assigns the projects to them.
 
 The proxy (deploy/haproxy/clusters.cfg) routes by path, but only a node can tell which project a request's body creates.
 So the proxy sends its map of projects in a header, such as `X-Swoosh-Projects: +/ -/acme-`. The longest rule that is a
@@ -19,7 +21,7 @@ from swoosh.proposal import DEFAULT_PROJECT
 PROJECT_MAP_HEADER = "X-Swoosh-Projects"
 
 
-def find_placement_refusal(request: web.Request, document: Any) -> Refused | None:
+def find_wrong_cluster_refusal(request: web.Request, document: Any) -> Refused | None:
     """Return a refusal if an admitted proposal or batch would create a project in the wrong cluster."""
     rules = request.headers.get(PROJECT_MAP_HEADER)
     if rules is None:

@@ -1,4 +1,7 @@
-"""Adds a project's status, which is its condition and the reason why it waits, to the responses that describe it."""
+"""Adds a project's status to the responses that describe the project.
+
+The status consists of the project's condition and the reason why it waits.
+"""
 
 from __future__ import annotations
 

@@ -93,7 +93,7 @@ class TokenBuckets:
             self._full_at[key] -= count * self._period / self.rate
 
 
-class RefusalDelay:
+class RefusalDelayCalculator:
     """Computes how long to delay refusals that are due to overload or a rate limit.
 
     A flooding client repeats each request as soon as it is refused, and reading those repeats takes time from other
@@ -132,13 +132,13 @@ class RateLimits:
     signer: TokenBuckets
     project: TokenBuckets
     caller: TokenBuckets
-    refusal_delay: RefusalDelay
+    refusal_delay: RefusalDelayCalculator
 
-    def charge_signer_and_projects(self, signer: str, count: int, projects: Sequence[str]) -> Unavailable | None:
-        """Charge the rate limit of `signer` for `count` proposals, and that of each entry of `projects` for one
-        proposal. Return None on success.
+    def charge_signer_and_project_limits(self, signer: str, count: int, projects: Sequence[str]) -> Unavailable | None:
+        """Charge a request's proposals to the rate limits of its signer and its projects. Return None on success.
 
-        If any of these buckets has too few tokens, charge none of them, and return the refusal.
+        The signer is charged `count` tokens, and each entry of `projects` is charged one token. If any of these buckets
+        has too few tokens, charge none of them, and return the refusal.
         """
         bills = [(self.signer, signer, count)]
         if self.project.rate:
@@ -154,22 +154,22 @@ class RateLimits:
 RATE_LIMITS = web.AppKey("rate_limits", RateLimits)
 
 
-def charge_client_address(request: web.Request, count: int) -> None:
+def charge_address_rate_limit(request: web.Request, count: int) -> None:
     """Charge the rate limit of the client's IP address for `count` proposals.
 
     Raise ``EarlyResponse`` if that address has sent too many proposals.
     """
-    _charge_or_refuse(request.app[RATE_LIMITS].address, derive_rate_limit_key(get_client_address(request)), count)
+    _take_tokens_or_raise(request.app[RATE_LIMITS].address, derive_rate_limit_key(get_client_address(request)), count)
 
 
-def charge_whoosh_caller(request: web.Request, name: str) -> None:
+def charge_whoosh_rate_limit(request: web.Request, name: str) -> None:
     """Charge a request on one of WHOOSH's routes to the rate limit of the client's IP address.
 
     If the caller has authenticated as `name`, charge the pair of name and address, since a whole fleet of agents may
     share one token. Raise ``EarlyResponse`` if the caller has sent too many requests.
     """
     address = derive_rate_limit_key(get_client_address(request))
-    _charge_or_refuse(request.app[RATE_LIMITS].caller, f"caller {name} at {address}" if name else address, 1)
+    _take_tokens_or_raise(request.app[RATE_LIMITS].caller, f"caller {name} at {address}" if name else address, 1)
 
 
 async def delay_overload_refusals(request: web.Request, answers: Sequence[Answer]) -> None:
@@ -181,7 +181,7 @@ async def delay_overload_refusals(request: web.Request, answers: Sequence[Answer
         await request.app[NODE_APP_KEY].clock.sleep(seconds)
 
 
-def _charge_or_refuse(buckets: TokenBuckets, who: str, count: int) -> None:
+def _take_tokens_or_raise(buckets: TokenBuckets, who: str, count: int) -> None:
     refusal = buckets.take_tokens_or_refuse(who, count)
     if refusal is not None:
         raise EarlyResponse(refusal)

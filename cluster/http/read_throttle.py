@@ -23,8 +23,9 @@ class ReadThrottle:
         self._waiting: deque[asyncio.Future[None]] = deque()
 
     async def wait(self) -> None:
-        """Return at once, or wait for a later iteration of the event loop if the current iteration has already had
-        `READS_PER_ITERATION` reads.
+        """Wait until this read may proceed.
+
+        Return at once, unless the current iteration of the event loop has already had `READS_PER_ITERATION` reads.
         """
         if self._passed >= READS_PER_ITERATION:
             self._waiting.append(released := asyncio.get_running_loop().create_future())

@@ -3,9 +3,9 @@
 WAL records and Decision Records are sent as the exact bytes that were hashed. Refusals are kept on each node for a
 short time, and no hash covers them. They show who was refused by this node, and why.
 
-A request for a page that would begin with records removed after the retention period is refused, unless the caller asks
-to skip those records. A caller that knows nothing of retention would otherwise take the remaining records for the whole
-history, or request the same page for ever.
+Old records are removed after the retention period. A request for a page that would begin with removed records is
+refused, unless the caller asks to skip them. A caller that knows nothing of retention would otherwise take the
+remaining records for the whole history, or request the same page for ever.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ from cluster.http import responses
 from cluster.http.members import MEMBER_REPORTS
 from cluster.http.request import (
     NODE_APP_KEY,
-    build_read_provenance,
+    build_read_origin_fields,
     parse_bool_parameter,
     parse_int_parameter,
     parse_project_parameter,
-    wait_for_consistency,
+    wait_for_requested_consistency,
 )
 from cluster.network.peer_calls import PeerCall
 from swoosh import hashing, limits, principal
@@ -62,7 +62,7 @@ async def get_wal_records(request: web.Request) -> web.Response:
 @routes.get("/decisions")
 async def get_decision_records(request: web.Request) -> web.Response:
     """Respond with the Decision Records of one project, starting at sequence number `from` (Brief §9)."""
-    return await _serve_record_page(request, request.app[NODE_APP_KEY].store.decisions)
+    return await _serve_record_page(request, request.app[NODE_APP_KEY].store.iterate_decision_records)
 
 
 async def _serve_record_page(request: web.Request, read: Callable[[str, int, int], Iterable[bytes]]) -> web.Response:
@@ -70,7 +70,7 @@ async def _serve_record_page(request: web.Request, read: Callable[[str, int, int
     start = max(1, parse_int_parameter(request, "from", 1))
     limit = max(1, parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX))
     skips_removed = parse_bool_parameter(request, "skip_removed")
-    await wait_for_consistency(request)
+    await wait_for_requested_consistency(request)
     first = request.app[NODE_APP_KEY].store.read_first_stored_seq(project)
     if start < first and not skips_removed:
         reason = f"records 1 to {first - 1} of {project} were removed; the oldest that is kept is {first}"
@@ -83,7 +83,7 @@ async def _serve_record_page(request: web.Request, read: Callable[[str, int, int
     else:
         page = {"records": [msgspec.Raw(data) for data in found], "next": None if is_whole else start + len(found)}
         response = responses.build_ok_response(
-            {"project": project, **page, "first_seq": first, **build_read_provenance(request)}
+            {"project": project, **page, "first_seq": first, **build_read_origin_fields(request)}
         )
     response.headers[responses.FIRST_SEQ_HEADER] = str(first)
     return response
@@ -113,8 +113,8 @@ async def get_decision_record(request: web.Request) -> web.Response:
     """
     node = request.app[NODE_APP_KEY]
     dr_id = hashing.normalise(request.match_info["id"], "decision id")
-    await wait_for_consistency(request)
-    data = node.store.decision(dr_id)
+    await wait_for_requested_consistency(request)
+    data = node.store.read_decision_by_id(dr_id)
     if data is None:
         index = node.machine.position.index
         to_do = (
@@ -136,7 +136,9 @@ async def get_rejections(request: web.Request) -> web.Response:
     limit = max(1, parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX))
     found = await _find_local_rejections(request, limit)
     if parse_bool_parameter(request, "everywhere"):
-        others = await request.app[MEMBER_REPORTS].ask_other_members(REJECTIONS_CALL, request.rel_url.raw_query_string)
+        others = await request.app[MEMBER_REPORTS].broadcast_peer_call(
+            REJECTIONS_CALL, request.rel_url.raw_query_string
+        )
         every = [*found, *chain.from_iterable(others)]
         found = sorted(every, key=lambda each: _refusal_decoder.decode(each).at, reverse=True)[:limit]
     if _accepts_ndjson(request):
@@ -160,7 +162,7 @@ async def _find_local_rejections(request: web.Request, limit: int) -> list[bytes
         raise Malformed(f"signer: expected 1 to {limits.SIGNER_CHARS_MAX} characters")
     name, key = None if signer is None else principal.normalise(signer), request.query.get("idem_key")
     found: list[bytes] = []
-    for matching in node.store.rejections(project, name):
+    for matching in node.store.search_refusals(project, name):
         wanted = (
             matching if key is None else [each for each in matching if _refusal_decoder.decode(each).idem_key == key]
         )

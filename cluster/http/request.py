@@ -23,7 +23,7 @@ from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.telemetry.metrics import Metrics
 from swoosh import limits, proposal, state
 from swoosh.errors import Malformed
-from swoosh.outcome import Code, build_not_admitted
+from swoosh.outcome import Code, build_not_admitted_response
 
 if TYPE_CHECKING:
     from cluster.telemetry.traces import TransitionTracer  # needs the extra `otel`
@@ -58,6 +58,7 @@ NODE_APP_KEY = web.AppKey("node", Node)
 LIMITS_APP_KEY = web.AppKey("limits", ListenerLimits)
 METRICS_APP_KEY = web.AppKey("metrics", Metrics)
 TRACES_APP_KEY: web.AppKey[TransitionTracer | None] = web.AppKey("traces")
+"""Holds the tracer of transitions, if there is one."""
 LINEARIZABLE = "linearizable"
 POST_WAIT_SECONDS_MIN = 1.0
 """A POST may wait this many seconds for its outcome, even with `Prefer: wait=0`.
@@ -193,12 +194,14 @@ async def read_limited_body(request: web.Request, largest: int, clock: Clock, se
         if len(body) > largest:
             raise Malformed(f"the body has more than {largest} bytes", Code.TOO_LARGE)
 
-    await stream_body(request, keep, clock, seconds)
+    await stream_body_to_callback(request, keep, clock, seconds)
     request[BODY_REQUEST_KEY] = bytes(body)
     return request[BODY_REQUEST_KEY]
 
 
-async def stream_body(request: web.Request, take: Callable[[bytes], None], clock: Clock, seconds: float) -> None:
+async def stream_body_to_callback(
+    request: web.Request, take: Callable[[bytes], None], clock: Clock, seconds: float
+) -> None:
     """Call `take` with each chunk of the body, within `seconds`. Nothing is kept, so the body may have any length.
 
     Raises:
@@ -221,7 +224,7 @@ async def _read_body_chunks(request: web.Request, take: Callable[[bytes], None])
         take(piece)
 
 
-def set_request_project(request: web.Request, project_id: object) -> None:
+def record_request_project_id(request: web.Request, project_id: object) -> None:
     """Record the project that a body names in the request's context. Ignore an invalid project id."""
     try:
         get_request_context(request).project = proposal.project_id(str(project_id))
@@ -277,7 +280,7 @@ def parse_bool_parameter(request: web.Request, name: str) -> bool:
 # --- consistency ------------------------------------------------------------------------------------------------------
 
 
-async def wait_for_consistency(request: web.Request) -> None:
+async def wait_for_requested_consistency(request: web.Request) -> None:
     """Wait until this node can respond with the consistency that the query asks for.
 
     `consistency=linearizable` (the default) sees every write acknowledged before the request arrived. `local` reads the
@@ -300,7 +303,7 @@ async def wait_for_consistency(request: web.Request) -> None:
             f"last in touch with a leader {node.health.compute_staleness_seconds():.1f} s ago; "
             f"max_staleness is {staleness} s"
         )
-        missing = build_not_admitted(Code.STALE_READ, reason)
+        missing = build_not_admitted_response(Code.STALE_READ, reason)
     if missing is not None:
         raise EarlyResponse(missing)
     await request.app[READ_THROTTLE].wait()
@@ -314,7 +317,7 @@ async def read_requested_project(request: web.Request) -> state.Project:
         Malformed: A value is not valid.
     """
     wanted = parse_project_parameter(request)
-    await wait_for_consistency(request)
+    await wait_for_requested_consistency(request)
     return require_existing_project(request.app[NODE_APP_KEY].machine.project(wanted), wanted)
 
 
@@ -330,15 +333,15 @@ def get_committed_project(node: Node, project_id: str) -> state.Project | None:
 
     Return None if the project does not exist or this node has not caught up with the log.
     """
-    return node.machine.project(project_id) if node.health.caught_up else None
+    return node.machine.project(project_id) if node.health.has_caught_up else None
 
 
-def build_read_provenance(request: web.Request) -> dict[str, Any]:
+def build_read_origin_fields(request: web.Request) -> dict[str, Any]:
     """Build the fields that name the responding node, the leader, and the log index that a read reflects."""
-    return build_node_provenance(request.app[NODE_APP_KEY], get_request_context(request).consistency)
+    return build_node_origin_fields(request.app[NODE_APP_KEY], get_request_context(request).consistency)
 
 
-def build_node_provenance(node: Node, consistency: str) -> dict[str, Any]:
+def build_node_origin_fields(node: Node, consistency: str) -> dict[str, Any]:
     """Build the response fields that name ``node``, its leader, the log index that it has applied, and the
     ``consistency`` of a read.
     """

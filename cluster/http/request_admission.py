@@ -16,7 +16,7 @@ import re
 from collections.abc import Callable
 from itertools import count
 
-from cluster.proposals.ranks import FairRanks
+from cluster.proposals.ranks import RoundRobinRanker
 from cluster.runtime.clock import Clock
 from swoosh import limits
 
@@ -33,7 +33,7 @@ def extract_claimed_caller(request: bytes, address: str) -> str:
     return address if signer is None else signer[1].decode()
 
 
-class RequestAdmission:
+class RequestStartScheduler:
     """Queues the requests of one listener and starts them in time slices.
 
     ``on_writes`` receives the number of waiting POST requests.
@@ -43,7 +43,7 @@ class RequestAdmission:
         self._clock, self._on_writes, self._writes = clock, on_writes, 0
         self._waiting: list[tuple[int, int, str, bool, Callable[[], None]]] = []
         """A heap, by rank and then by arrival."""
-        self._ranks, self._numbers = FairRanks(), count()
+        self._ranks, self._numbers = RoundRobinRanker(), count()
         self._slice_ends: float | None = None
         """When the current time slice ends; None if there is none."""
 
@@ -55,13 +55,15 @@ class RequestAdmission:
             self._begin_time_slice()
         elif self._waiting or self._clock.monotonic() >= self._slice_ends:
             caller, is_write = extract_claimed_caller(request, address), request.startswith(b"POST ")
-            heapq.heappush(self._waiting, (self._ranks.join(caller), next(self._numbers), caller, is_write, start))
+            heapq.heappush(
+                self._waiting, (self._ranks.add_waiting_item(caller), next(self._numbers), caller, is_write, start)
+            )
             if is_write:
-                self._update_write_count(1)
+                self._update_waiting_write_count(1)
             return
         start()
 
-    def _update_write_count(self, change: int) -> None:
+    def _update_waiting_write_count(self, change: int) -> None:
         self._writes += change
         self._on_writes(self._writes)
 
@@ -77,10 +79,10 @@ class RequestAdmission:
         ends = self._begin_time_slice()
         while self._waiting:
             rank, _, caller, is_write, start = heapq.heappop(self._waiting)
-            self._ranks.on_served(rank)
-            self._ranks.leave(caller)
+            self._ranks.record_served_rank(rank)
+            self._ranks.remove_waiting_item(caller)
             if is_write:
-                self._update_write_count(-1)
+                self._update_waiting_write_count(-1)
             start()
             if self._clock.monotonic() >= ends:
                 break

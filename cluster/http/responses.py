@@ -15,7 +15,7 @@ from typing import Any, TypeGuard
 import msgspec
 from aiohttp import web
 
-from swoosh.client.answers import build_result_path
+from swoosh.client.answers import build_result_url_path
 from swoosh.outcome import (
     ADVICE,
     CLUSTER_CONDITION_CODES,
@@ -27,8 +27,8 @@ from swoosh.outcome import (
     GuardOutcome,
     Refused,
     Unavailable,
-    build_not_admitted,
-    build_unknown_outcome,
+    build_not_admitted_response,
+    build_unknown_outcome_response,
 )
 
 JSON_MEDIA_TYPE = "application/json"
@@ -132,7 +132,7 @@ _V1_GUARD_FAMILIES = {
 _V1_GUARD_BY_GATE_CODE = {Code.NOT_LICENSED: "LicenseOK", Code.QUARANTINED: "PolicyOK"}
 
 
-def compute_v1_guard_flags(outcomes: tuple[GuardOutcome, ...], code: Code | None = None) -> dict[str, bool]:
+def compute_legacy_guard_flags(outcomes: tuple[GuardOutcome, ...], code: Code | None = None) -> dict[str, bool]:
     """Compute the five guard flags that responses have had since release v1.0.0, by name.
 
     Each flag stands for a family of guards. A flag is false if a guard of its family has refused, or if the refusal
@@ -175,7 +175,7 @@ def _build_accepted_body(answer: Accepted) -> dict[str, Any]:
         "state_post_hash": answer.state_post_hash,
         "record_hash": answer.record_hash,
         "guard_outcomes": answer.guard_outcomes,
-        "guards_v1": compute_v1_guard_flags(answer.guard_outcomes),
+        "guards_v1": compute_legacy_guard_flags(answer.guard_outcomes),
         "decision": answer.decision,
     }
     return body if answer.changes is None else {**body, "changes": answer.changes}
@@ -195,7 +195,7 @@ def _build_refusal_body(answer: Refused) -> dict[str, Any]:
         "retryable": advice.retryable,
         "help": advice.do,
         "guard_outcomes": answer.guard_outcomes,
-        "guards_v1": compute_v1_guard_flags(answer.guard_outcomes, answer.code),
+        "guards_v1": compute_legacy_guard_flags(answer.guard_outcomes, answer.code),
     }
     if answer.findings:
         body["findings"] = answer.findings
@@ -218,13 +218,14 @@ def build_outcome_response(answer: Answer) -> web.Response:
 
 
 def build_async_accepted_response(answer: Accepted) -> web.Response:
-    """Build the response for an accepted proposal whose request has `Prefer: respond-async` (RFC 7240).
+    """Build the 202 response for an accepted proposal whose request has `Prefer: respond-async` (RFC 7240).
 
-    The response has the usual body and status 202.
-
-    Like the usual 200 response, it is sent only after the proposal is committed.
+    The response has the usual body. Like the usual 200 response, it is sent only after the proposal is committed.
     """
-    further = {"Location": build_result_path(answer.idem_key, answer.project), "Preference-Applied": "respond-async"}
+    further = {
+        "Location": build_result_url_path(answer.idem_key, answer.project),
+        "Preference-Applied": "respond-async",
+    }
     return _build_json_response(
         HTTPStatus.ACCEPTED, _build_accepted_body(answer), build_outcome_headers(answer) | further
     )
@@ -291,8 +292,9 @@ def build_created_response(body: Mapping[str, Any]) -> web.Response:
 
 
 def build_conflict_response(reason: str, **extra: Any) -> web.Response:
-    """Build a 409 response for a request on a WHOOSH route that contradicts the current state, so that nothing was
-    proposed.
+    """Build a 409 response for a request on a WHOOSH route.
+
+    Use it if nothing was proposed because the request contradicts the current state.
     """
     return _build_json_response(
         HTTPStatus.CONFLICT, {**_build_refusal_body(Refused(Code.GUARD_REJECTED, (reason,))), **extra}
@@ -310,14 +312,14 @@ REFUSAL_CODE_KEY = web.ResponseKey("code", str)
 
 
 IS_AUTHORITATIVE_404_KEY = web.ResponseKey("is_ours", bool)
-"""A response has this key set if it is a 404 about a missing part of something that SWOOSH stores, such as a role of a
-stored council.
+"""Marks a 404 response that must not be forwarded to WHOOSH.
 
-The request must then not be forwarded to WHOOSH, or both systems would decide about the same thing.
+Such a response concerns a missing part of something that SWOOSH stores, such as a role of a stored council. If the
+request were forwarded, both systems would decide about the same thing.
 """
 
 
-def build_authoritative_404(reason: str, **extra: Any) -> web.Response:
+def build_final_404_response(reason: str, **extra: Any) -> web.Response:
     """Build a 404 response about a missing part of something that SWOOSH stores, such as a role of a stored council.
 
     Mark the response so that the request is not forwarded to WHOOSH.
@@ -350,7 +352,7 @@ def build_not_implemented_response(error: str, reason: str, contact: str) -> web
     )
 
 
-def build_denied_response(code: Code, reason: str, do: str, challenge: str) -> web.Response:
+def build_access_denied_response(code: Code, reason: str, do: str, challenge: str) -> web.Response:
     """Build the response for a caller that is unknown or lacks the permission. `do` says how to fix that."""
     response = build_refusal_response(code, reason, help=do)
     if response.status == HTTPStatus.UNAUTHORIZED:
@@ -369,13 +371,15 @@ def build_internal_error_response(request: web.BaseRequest) -> web.Response:
 
 
 def build_handler_failure_outcome(method: str) -> Refused | Unavailable:
-    """Return the outcome that a caller gets when a request handler has failed: an internal error if the HTTP
-    ``method`` only reads, and otherwise an unknown outcome.
+    """Return the outcome that a caller gets when a request handler has failed.
+
+    If the HTTP ``method`` only reads, the caller gets an internal error. Otherwise the caller learns that the outcome
+    is unknown.
     """
     return (
         Refused(Code.INTERNAL, (HANDLER_FAILED_MESSAGE,))
         if method in READ_METHODS
-        else build_unknown_outcome(HANDLER_FAILED_MESSAGE)
+        else build_unknown_outcome_response(HANDLER_FAILED_MESSAGE)
     )
 
 
@@ -391,7 +395,7 @@ def build_unknown_project_response(project: str, genesis_hash: str) -> web.Respo
 
 def build_catching_up_response(missing: list[str]) -> web.Response:
     """Build the response of a node that has started but has not caught up yet."""
-    waiting = build_not_admitted(Code.COLD, "; ".join(missing))
+    waiting = build_not_admitted_response(Code.COLD, "; ".join(missing))
     status, body = build_status_and_body(waiting)
     return _build_json_response(status, {"status": "cold", "missing": missing, **body}, build_outcome_headers(waiting))
 
@@ -401,7 +405,7 @@ def build_not_modified_response(etag: str) -> web.Response:
     return web.Response(status=HTTPStatus.NOT_MODIFIED, headers={"ETag": etag})
 
 
-def build_probe_response(holds: bool, reason: str) -> web.Response:
+def build_health_probe_response(holds: bool, reason: str) -> web.Response:
     """Build the response to a load balancer's probe, with ``reason`` as one line of text.
 
     The status is 200 if ``holds`` is true, and 503 otherwise.
@@ -423,9 +427,10 @@ def build_options_response(*methods: str) -> web.Response:
     return web.Response(status=HTTPStatus.OK, headers={"Allow": ", ".join(methods)})
 
 
-def build_preflight_response(methods: frozenset[str], headers: str) -> web.Response:
-    """Build the response to a CORS preflight request, which lists the methods and headers that pages of another origin
-    may use.
+def build_cors_preflight_response(methods: frozenset[str], headers: str) -> web.Response:
+    """Build the response to a CORS preflight request.
+
+    It lists the methods and headers that pages of another origin may use.
 
     Browsers may cache the response for ten minutes.
     """
@@ -461,16 +466,16 @@ def build_peer_response(body: bytes) -> web.Response:
 def encode_header_timeout_response(seconds: float) -> bytes:
     """Encode the raw response for a request whose headers did not arrive in time. No handler has seen the request."""
     reason = f"the request's headers took longer than {seconds:g} s"
-    return _encode_closing_response(HTTPStatus.REQUEST_TIMEOUT, Refused(Code.TOO_SLOW, (reason,)))
+    return _encode_refusal_with_close_header(HTTPStatus.REQUEST_TIMEOUT, Refused(Code.TOO_SLOW, (reason,)))
 
 
 def encode_tls_required_response() -> bytes:
     """Encode the raw response to plain HTTP on a port that accepts only TLS. No handler has seen the request."""
     reason = "this node does not serve plain HTTP (http.plain_http); use https:// with the same host and port"
-    return _encode_closing_response(HTTPStatus.BAD_REQUEST, Refused(Code.MALFORMED, (reason,)))
+    return _encode_refusal_with_close_header(HTTPStatus.BAD_REQUEST, Refused(Code.MALFORMED, (reason,)))
 
 
-def _encode_closing_response(status: HTTPStatus, refused: Refused) -> bytes:
+def _encode_refusal_with_close_header(status: HTTPStatus, refused: Refused) -> bytes:
     body = msgspec.json.encode(_build_refusal_body(refused))
     head = (
         f"HTTP/1.1 {status} {status.phrase}\r\n"
@@ -525,8 +530,9 @@ def build_outcome_headers(answer: Answer) -> dict[str, str]:
 
 
 def scale_retry_after(response: web.StreamResponse, percent: int) -> None:
-    """Lengthen the `Retry-After` header of ``response`` by ``percent`` percent, if the response is a refusal due to
-    a rate limit or to a busy or unavailable cluster.
+    """Lengthen the `Retry-After` header of ``response`` by ``percent`` percent.
+
+    Change only refusals that are due to a rate limit, or to a busy or unavailable cluster.
     """
     if response.get(REFUSAL_CODE_KEY) in _PRESSURE_SCALED_CODES and (seconds := response.headers.get("Retry-After")):
         response.headers["Retry-After"] = str(int(seconds) + round(int(seconds) * percent / 100))

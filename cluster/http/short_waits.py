@@ -34,7 +34,7 @@ class ShortWaitLimiter:
         self._usual_seconds, self._count = usual_seconds, 0
 
     @contextmanager
-    def limit_short_wait(self, context: RequestContext) -> Iterator[None]:
+    def count_or_extend_short_wait(self, context: RequestContext) -> Iterator[None]:
         """Count a request with a short `Prefer: wait` while the ``with`` block runs.
 
         If too many such requests are in progress, extend this request's deadline to the usual wait instead.

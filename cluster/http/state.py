@@ -1,8 +1,8 @@
 """Serves the reads of state, `GET /state` and `GET /projects`.
 
-The response has the hashed values under the hashed names, so a reader can recompute every hash. Only committed state is
-shown. A large state is written in slices, and other requests are served in between. Since states are immutable, all
-slices show the same state.
+The response contains exactly the names and values that were hashed, so a reader can recompute every hash. Only
+committed state is shown. A large state is written in slices, and other requests are served in between. Since states are
+immutable, all slices show the same state.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ from cluster.http.project_status import build_project_status_fields
 from cluster.http.request import (
     LINEARIZABLE,
     NODE_APP_KEY,
-    build_node_provenance,
-    build_read_provenance,
+    build_node_origin_fields,
+    build_read_origin_fields,
     get_request_context,
     parse_int_parameter,
     parse_project_parameter,
     require_existing_project,
-    wait_for_consistency,
+    wait_for_requested_consistency,
 )
 from cluster.node.node import Node
 from cluster.runtime.clock import Clock
@@ -41,8 +41,9 @@ CONTROL_REGION_NAME = "Control"
 DEFAULT_PAGE_SIZE = 50
 PAGE_SIZE_MAX = 200
 SLICE_BYTES = 64 * 1024
-"""This many bytes of a response are written before other requests get a turn. Writing them takes about a
-millisecond.
+"""A response is written in slices of this many bytes, and other requests are served between the slices.
+
+Writing one slice takes about a millisecond.
 """
 CACHED_STATES_MAX = 256
 """At most this many JSON-encoded project states are cached.
@@ -68,9 +69,11 @@ async def get_state(request: web.Request) -> web.Response:
     node = request.app[NODE_APP_KEY]
     wanted_id = parse_project_parameter(request)
     names = _parse_projection(request.query.get("projection", ""), wanted_id)
-    await wait_for_consistency(request)
+    await wait_for_requested_consistency(request)
     if "at" in request.query:
-        past_state = await earlier.read_past_project(request, wanted_id, earlier.parse_log_position(request, "at"))
+        past_state = await earlier.read_past_project_state(
+            request, wanted_id, earlier.parse_log_position(request, "at")
+        )
         index, found = past_state.index, past_state.project
     else:
         index, found = node.machine.position.index, node.machine.project(wanted_id)
@@ -96,7 +99,7 @@ def _encode_state_prefix(node: Node, project: state.Project, index: int, consist
         "state_hash": project.state_hash,
         "hash": project.state_hash,
         "hlc_last": project.regions.hlc_last.hlc,
-        **build_node_provenance(node, consistency),
+        **build_node_origin_fields(node, consistency),
         "index": index,
     }
     if consistency != LINEARIZABLE:
@@ -116,7 +119,7 @@ def _encode_state_body(
     known = cache.get(key)
     if known is not None and known.state_hash == project.state_hash:
         return head + known.text
-    body = build_sliced_body(
+    body = build_whole_or_streamed_body(
         app[NODE_APP_KEY].clock,
         chain((head,), _encode_state_chunks(project, names or _list_default_regions(project.regions))),
     )
@@ -156,8 +159,9 @@ def _parse_projection(text: str, project: str) -> list[str]:
 
 
 def _encode_state_chunks(project: state.Project, names: Sequence[str]) -> Iterator[bytes]:
-    """Yield, in chunks, the rest of the JSON that `_encode_state_prefix` begins: the hashes of the project's
-    regions, and the regions listed in ``names``.
+    """Yield a project's state as chunks of JSON: the hashes of its regions, and the regions listed in ``names``.
+
+    The chunks continue the JSON that `_encode_state_prefix` begins.
     """
     hashes = {"region_hashes": project.region_hashes, "collections": state.list_collection_paths(project)}
     yield msgspec.json.encode(hashes)[1:-1]
@@ -175,7 +179,7 @@ def _encode_region(project: state.Project, name: str) -> Iterable[bytes]:
     return state.iter_region_json_chunks(project.regions, name)
 
 
-def build_sliced_body(clock: Clock, pieces: Iterable[bytes]) -> bytes | AsyncIterator[bytes]:
+def build_whole_or_streamed_body(clock: Clock, pieces: Iterable[bytes]) -> bytes | AsyncIterator[bytes]:
     """Join the pieces into a response body.
 
     Return a long body as a stream of slices, between which other requests are served.
@@ -209,22 +213,22 @@ def _matches_etag(if_none_match: str, state_hash: str) -> bool:
 
 @routes.get("/projects")
 async def get_projects(request: web.Request) -> web.Response:
-    """Respond with one page of the projects whose ids sort after the query parameter `after`, each with its current
-    hash, phases and status.
+    """Respond with one page of projects, each with its current hash, phases and status.
 
-    With the parameter `search`, list only the projects whose id contains its value.
+    The page begins after the project id in the query parameter `after`. With the parameter `search`, list only the
+    projects whose id contains its value.
     """
     node = request.app[NODE_APP_KEY]
     limit = max(1, parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX))
     after = request.query.get("after", "")
     if after:
         project_id(after)
-    await wait_for_consistency(request)
+    await wait_for_requested_consistency(request)
     matching, search = node.machine.project_ids(), request.query.get("search", "")
     if search:
         matching = [name for name in matching if search in name]
     ids = matching[bisect_right(matching, after) :]
-    rows, seen = [], build_read_provenance(request)  # read first, so that a reader misses nothing after this index
+    rows, seen = [], build_read_origin_fields(request)  # read first, so that a reader misses nothing after this index
     for name in ids[:limit]:
         await node.clock.sleep(0)
         project = node.machine.project(name)

@@ -14,12 +14,17 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.board import count_tasks_by_state, list_first_tasks_per_state, load_board_snapshot, read_board_project
-from cluster.http.request import NODE_APP_KEY, build_read_provenance, parse_int_parameter
+from cluster.http.board import (
+    count_tasks_by_state,
+    list_first_tasks_per_state,
+    load_board_snapshot,
+    read_requested_project_with_board,
+)
+from cluster.http.request import NODE_APP_KEY, build_read_origin_fields, parse_int_parameter
 from cluster.runtime.clock import Clock
 from swoosh import state
 from swoosh.client.check_status import get_merged_check_status
-from swoosh.council_tasks import CouncilTaskList, CouncilTaskPage
+from swoosh.council_tasks import CouncilTaskLister, CouncilTaskPage
 from swoosh.merkle import MerkleMap
 
 routes = web.RouteTableDef()
@@ -39,11 +44,11 @@ async def get_tasks(request: web.Request) -> web.Response:
     """
     limit = parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX)
     each = parse_int_parameter(request, "each", limit, PAGE_SIZE_MAX)
-    project = await read_board_project(request)
+    project = await read_requested_project_with_board(request)
     regions, has_board, as_of = (
         state.as_project(project.regions),
         "Tasks" in project.region_hashes,
-        build_read_provenance(request),
+        build_read_origin_fields(request),
     )
     if has_board:
         board = (await load_board_snapshot(request.app, project)).board
@@ -69,9 +74,9 @@ async def get_council_tasks(request: web.Request) -> web.Response:
         parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX),
         parse_int_parameter(request, "offset", 0),
     )
-    project = await read_board_project(request)
-    regions, as_of = state.as_project(project.regions), build_read_provenance(request)
-    tasks = CouncilTaskList(project.id, regions, node.machine.registry)
+    project = await read_requested_project_with_board(request)
+    regions, as_of = state.as_project(project.regions), build_read_origin_fields(request)
+    tasks = CouncilTaskLister(project.id, regions, node.machine.registry)
     if "task" in request.query:
         names = [request.query["task"]]
     else:

@@ -15,7 +15,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import checks, responses
-from cluster.http.rate import charge_client_address, delay_overload_refusals, get_client_address
+from cluster.http.rate import charge_address_rate_limit, delay_overload_refusals, get_client_address
 from cluster.http.request import (
     METRICS_APP_KEY,
     NODE_APP_KEY,
@@ -26,16 +26,16 @@ from cluster.http.request import (
     parse_bool_parameter,
     parse_project_parameter,
     read_body,
-    set_request_project,
-    wait_for_consistency,
+    record_request_project_id,
+    wait_for_requested_consistency,
 )
 from cluster.http.request_admission import extract_claimed_caller
 from cluster.http.responses import EarlyResponse
-from cluster.http.windows import add_window_opening_time
+from cluster.http.windows import add_window_wait_to_refusal
 from cluster.node.node import Node
 from swoosh import canonical, idempotency, limits, wal
 from swoosh import proposal as proposals
-from swoosh.entry import Item, SignedBatchItem, count_item_outcomes
+from swoosh.entry import Item, SignedBatchItem, count_proposals_and_facts
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
 from swoosh.hlc import format_timestamp
 from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable
@@ -51,7 +51,9 @@ async def post_transition(request: web.Request) -> web.Response:
     """Submit one proposal (Brief §5). With `?dry_run=true`, evaluate it without committing it."""
     body = await read_proposal_body(request)
     # Parsing and verifying take most of the time, which an overloaded node does not have.
-    refusal = request.app[NODE_APP_KEY].submitter.check_overload(extract_claimed_caller(body, request.remote or ""))
+    refusal = request.app[NODE_APP_KEY].submitter.find_overload_refusal(
+        extract_claimed_caller(body, request.remote or "")
+    )
     if refusal is not None:
         raise EarlyResponse(refusal)
     document = parse_proposal(request, body)
@@ -80,8 +82,8 @@ def parse_proposal(request: web.Request, body: bytes) -> Any:
     """
     document = canonical.parse(body)
     if isinstance(document, dict):
-        _apply_proposal_headers(request, document)
-        set_request_project(request, document.get("project", proposals.DEFAULT_PROJECT))
+        _merge_headers_into_proposal(request, document)
+        record_request_project_id(request, document.get("project", proposals.DEFAULT_PROJECT))
     return document
 
 
@@ -90,7 +92,7 @@ async def check_and_submit_proposals(
 ) -> list[Answer]:
     """Check parsed proposals and submit them. Return the outcomes in order."""
     admitted = await checks.check_documents_for_admission(
-        request, request.app[NODE_APP_KEY].admission.check_proposal, documents
+        request, request.app[NODE_APP_KEY].admission.admit_or_refuse_proposal, documents
     )
     return await submit_admitted_items(request, admitted, in_turn=in_turn)
 
@@ -98,10 +100,9 @@ async def check_and_submit_proposals(
 async def submit_admitted_items(
     request: web.Request, admitted: Sequence[Item | Refused | Unavailable], *, in_turn: bool = False
 ) -> list[Answer]:
-    """Submit the items that have passed the admission checks, and return the outcomes in order, one per proposal or
-    fact.
+    """Submit the items that have passed the admission checks. Return the outcomes in order, one per proposal or fact.
 
-    A refusal in ``admitted`` keeps its place among the outcomes, and gets the project's current state added.
+    A refusal in ``admitted`` keeps its place among the outcomes, and the project's current state is added to it.
     """
     answers = await _submit_without_refusal_delay(request, admitted, in_turn=in_turn)
     await delay_overload_refusals(request, answers)
@@ -119,7 +120,7 @@ async def _submit_without_refusal_delay(
     received = node.clock.monotonic()
     items = [item for item in admitted if not isinstance(item, Refused | Unavailable)]
     if traces is not None and not dry_run:
-        traces.on_received(items, request.headers)
+        traces.remember_trace_contexts(items, request.headers)
     submitted = (
         node.submitter.submit(items, get_request_deadline(request), dry_run=dry_run, in_turn=in_turn) if items else None
     )
@@ -127,32 +128,32 @@ async def _submit_without_refusal_delay(
     answers: list[Answer] = []
     for item in admitted:
         if isinstance(item, Refused | Unavailable):
-            answers.append(_finalize_refusal(request, item))
+            answers.append(_redact_and_complete_refusal(request, item))
         else:
             answers.extend(
-                add_window_opening_time(node, answer) for answer in islice(judged, count_item_outcomes(item))
+                add_window_wait_to_refusal(node, answer) for answer in islice(judged, count_proposals_and_facts(item))
             )
     for answer in answers if not dry_run else ():
         record_outcome_telemetry(request.app, answer, received)
         if len(answers) > 1 and isinstance(answer, Refused | Unavailable):  # a single one is counted as a response
-            request.app[METRICS_APP_KEY].on_refusal(answer.code)
+            request.app[METRICS_APP_KEY].count_refusal(answer.code)
     return answers
 
 
 def record_outcome_telemetry(app: web.Application, answer: Answer, received: float) -> None:
     """Record a proposal's outcome in the metrics and traces. ``received`` is the monotonic time of its arrival."""
-    app[METRICS_APP_KEY].on_answer(answer, app[NODE_APP_KEY].clock.monotonic() - received)
+    app[METRICS_APP_KEY].record_proposal_outcome(answer, app[NODE_APP_KEY].clock.monotonic() - received)
     traces = app[TRACES_APP_KEY]
     if traces is not None:
-        traces.on_answer(answer)
+        traces.forget_trace_if_refused(answer)
 
 
-def build_early_response(request: web.Request, answer: Answer) -> web.Response:
+def build_response_before_submission(request: web.Request, answer: Answer) -> web.Response:
     """Build the response for an outcome that was reached before anything was submitted to the node."""
-    return responses.build_outcome_response(_finalize_refusal(request, answer))
+    return responses.build_outcome_response(_redact_and_complete_refusal(request, answer))
 
 
-def _finalize_refusal(request: web.Request, answer: Answer) -> Answer:
+def _redact_and_complete_refusal(request: web.Request, answer: Answer) -> Answer:
     """Prepare a refusal for the caller: redact any secret that it quotes, and add the project's current state.
 
     Return any other outcome unchanged.
@@ -185,7 +186,7 @@ def add_project_state_to_refusal(node: Node, refused: Answer) -> Answer:
     )
 
 
-def _apply_proposal_headers(request: web.Request, document: dict[str, Any]) -> None:
+def _merge_headers_into_proposal(request: web.Request, document: dict[str, Any]) -> None:
     """Copy the signature from its request header into the proposal ``document``.
 
     Raise ``Malformed`` if any header contradicts the document.
@@ -244,7 +245,9 @@ async def _parse_and_check_batch(
         return [await _parse_signed_batch(request, body)]
     members = [line for line in body.splitlines() if line.strip()] if lines else _split_json_array(body)
     return await checks.check_documents_for_admission(
-        request, request.app[NODE_APP_KEY].admission.check_proposal, await _parse_batch_proposals(request, members)
+        request,
+        request.app[NODE_APP_KEY].admission.admit_or_refuse_proposal,
+        await _parse_batch_proposals(request, members),
     )
 
 
@@ -268,7 +271,7 @@ async def _parse_signed_batch(request: web.Request, body: bytes) -> SignedBatchI
         raise EarlyResponse(wrong)
     signed = {**document, "proposals": members}
     [batch] = await checks.check_documents_for_admission(
-        request, request.app[NODE_APP_KEY].admission.check_batch, [signed]
+        request, request.app[NODE_APP_KEY].admission.admit_or_refuse_batch, [signed]
     )
     if not isinstance(batch, SignedBatchItem):
         raise EarlyResponse(batch)
@@ -287,7 +290,7 @@ async def _parse_batch_proposals(request: web.Request, members: list[bytes], of:
     most = limits.ENTRY_PROPOSALS_MAX
     if not 1 <= len(members) <= most:
         raise Malformed(f"{len(members)} proposals; 1 to {most} go into one request", Code.TOO_LARGE)
-    charge_client_address(request, len(members) - 1)
+    charge_address_rate_limit(request, len(members) - 1)
     documents: list[Any] = []
     unpaused = 0
     for position, member in enumerate(members):
@@ -330,13 +333,13 @@ async def get_recorded_outcome(request: web.Request) -> web.Response:
     node = request.app[NODE_APP_KEY]
     project_id = parse_project_parameter(request)
     key = proposals.validate_idem_key(request.match_info.get("key") or request.query.get("idem_key", ""))
-    await wait_for_consistency(request)
+    await wait_for_requested_consistency(request)
     found = find_recorded_outcome(node, project_id, key)
     if found is None:
         index = node.machine.position.index
         reason = f"no transition of {project_id} with this key is applied as of index {index}"
         to_do = "Check project and idem_key. A proposal that is still on its way may yet be applied."
-        if (removed := node.store.read_removed_records(project_id)) is None:
+        if (removed := node.store.read_removed_records_summary(project_id)) is None:
             return responses.build_refusal_response(Code.NOT_FOUND, reason, as_of_index=index, help=to_do)
         until = format_timestamp(removed.stamp_ms)
         gap = f"records 1 to {removed.seq} were removed with their keys, so it may have been applied up to {until}"
@@ -353,7 +356,7 @@ def find_recorded_outcome(node: Node, project_id: str, key: str) -> Accepted | N
     entry = node.store.ledger(project_id, key)
     if entry is None:
         return None
-    data = node.store.record(project_id, entry.seq)
+    data = node.store.read_wal_record(project_id, entry.seq)
     project = get_committed_project(node, project_id)
     judged = wal.decode_wal_record(data).guard_outcomes if data is not None else ()
     quarantined = project is not None and project.quarantined

@@ -12,12 +12,22 @@ from collections.abc import Iterator, Mapping
 import msgspec
 from aiohttp import web
 
-from cluster.agents.policy.views.routes import PageSession, UnknownTask, select_view_builder
-from cluster.agents.policy.views.slices import run_in_slices
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.routes import PageServerCapabilities, UnknownTaskError, select_view_builder
+from cluster.agents.policy.views.slices import run_with_event_loop_pauses
+from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.http import earlier, responses
-from cluster.http.board import load_board_snapshot, read_board_project, require_board_project, scan_projects_with_boards
-from cluster.http.request import NODE_APP_KEY, parse_project_parameter, require_existing_project, wait_for_consistency
+from cluster.http.board import (
+    load_board_snapshot,
+    read_requested_project_with_board,
+    require_project_can_have_board,
+    scan_projects_with_boards,
+)
+from cluster.http.request import (
+    NODE_APP_KEY,
+    parse_project_parameter,
+    require_existing_project,
+    wait_for_requested_consistency,
+)
 from swoosh import state
 from swoosh.hlc import HLC
 
@@ -33,8 +43,8 @@ async def get_page_session(request: web.Request) -> web.Response:
     The session names the project that has a board, if there is exactly one such project.
     """
     found = await scan_projects_with_boards(request.app)
-    only = found.names[0] if found.is_complete and len(found.names) == 1 else None
-    return responses.build_encoded_json_response(msgspec.json.encode(PageSession(project=only)))
+    only = found.project_ids[0] if found.is_scan_complete and len(found.project_ids) == 1 else None
+    return responses.build_encoded_json_response(msgspec.json.encode(PageServerCapabilities(project=only)))
 
 
 @routes.get("/view/board")
@@ -45,24 +55,24 @@ async def get_board_view(request: web.Request) -> web.Response:
     """Respond with a view of a project's board as it is now, or as it was at the earlier log position `at`."""
     node, is_earlier = request.app[NODE_APP_KEY], "at" in request.query
     make_view = select_view_builder(request.path.rpartition("/")[2], request.query)
-    project = await (_read_past_board_project(request) if is_earlier else read_board_project(request))
+    project = await (_read_past_board_project(request) if is_earlier else read_requested_project_with_board(request))
     now_ms = HLC.parse(project.regions.hlc_last.hlc).ms if is_earlier else node.clock.wall_us() // 1000
     snapshot = await load_board_snapshot(request.app, project, at_ms=now_ms if is_earlier else None)
-    source = BoardViewSource(
+    source = BoardViewInputs(
         project.id, snapshot, now_ms, names=_PrincipalNames(node.machine.registry.cluster.identities.entries)
     )
     try:
-        view = await run_in_slices(make_view(source), node.clock.sleep)
-    except UnknownTask as error:
-        return responses.build_authoritative_404(str(error))
+        view = await run_with_event_loop_pauses(make_view(source), node.clock.sleep)
+    except UnknownTaskError as error:
+        return responses.build_final_404_response(str(error))
     return responses.build_encoded_json_response(msgspec.json.encode(view))
 
 
 async def _read_past_board_project(request: web.Request) -> state.Project:
     name = parse_project_parameter(request)
-    await wait_for_consistency(request)
-    seen = await earlier.read_past_project(request, name, earlier.parse_log_position(request, "at"))
-    return require_board_project(require_existing_project(seen.project, name))
+    await wait_for_requested_consistency(request)
+    past = await earlier.read_past_project_state(request, name, earlier.parse_log_position(request, "at"))
+    return require_project_can_have_board(require_existing_project(past.project, name))
 
 
 class _PrincipalNames(Mapping[str, str]):

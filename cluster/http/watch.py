@@ -22,10 +22,10 @@ from cluster.http.request import (
     is_sequence_number,
     parse_int_parameter,
     parse_project_parameter,
-    wait_for_consistency,
+    wait_for_requested_consistency,
 )
 from cluster.node.node import Node
-from cluster.runtime.clock import Clock, wait_until_deadline
+from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from swoosh import wal
 from swoosh.errors import Malformed
 from swoosh.machine import Applied
@@ -62,7 +62,7 @@ class TransitionEvent(msgspec.Struct, frozen=True):
         return b"id: %d.%d\nevent: transition\ndata: %b\n\n" % (self.index, self.seq, self.data)
 
 
-class EventWatcher:
+class ReaderEventQueue:
     """Queues the events that one reader has not received yet. If there are too many, the reader is disconnected."""
 
     leader_event = b""
@@ -85,7 +85,7 @@ class EventWatcher:
         if self._events:
             self.wake_reader()
 
-    def on_leader(self, event: bytes) -> None:
+    def on_leader_changed(self, event: bytes) -> None:
         """Ignore the event about a change of leader. Only a `SamplingWatcher` sends such events to its reader."""
 
     def end_stream(self) -> None:
@@ -100,13 +100,13 @@ class EventWatcher:
     async def wait_for_events(self, clock: Clock, seconds: float) -> list[TransitionEvent]:
         """Return the events since the last call. Return an empty list if none arrive within `seconds`."""
         if not self._events and not self.over:
-            await wait_until_deadline(clock, clock.monotonic() + seconds, self._woken)
+            await wait_for_future_or_deadline(clock, clock.monotonic() + seconds, self._woken)
             self._woken = asyncio.get_running_loop().create_future()
         events, self._events = list(self._events), deque()
         return events
 
 
-class RecentEvents:
+class RecentEventBuffer:
     """Keeps the newest transition events of one project, or of all projects.
 
     The sampling watchers that watch all projects share one instance, so a log entry costs the node the same however
@@ -138,14 +138,14 @@ class RecentEvents:
         return [event for event in list(self._events)[max(0, len(self._events) - most) :] if event]
 
 
-class SamplingWatcher(EventWatcher):
+class SamplingWatcher(ReaderEventQueue):
     """Gives its reader only the newest transition events, once every `SAMPLE_INTERVAL_SECONDS`.
 
     Such a sample is enough for a person who watches the web page, and is cheap however many transitions happen. A
     change of leader is sent at once, so that the page need not poll for it.
     """
 
-    def __init__(self, recent: RecentEvents, most: int) -> None:
+    def __init__(self, recent: RecentEventBuffer, most: int) -> None:
         super().__init__(recent.project)
         self._recent = recent
         self._most = most
@@ -156,13 +156,13 @@ class SamplingWatcher(EventWatcher):
         if self._project != ALL_PROJECTS_WILDCARD:  # `Watchers` fills the shared one
             self._recent.add_events(events)
 
-    def on_leader(self, event: bytes) -> None:
+    def on_leader_changed(self, event: bytes) -> None:
         self.leader_event = event
         self.wake_reader()
 
     async def wait_for_events(self, clock: Clock, seconds: float) -> list[TransitionEvent]:
         if self._has_begun and not self.over:
-            await wait_until_deadline(clock, clock.monotonic() + SAMPLE_INTERVAL_SECONDS, self._woken)
+            await wait_for_future_or_deadline(clock, clock.monotonic() + SAMPLE_INTERVAL_SECONDS, self._woken)
             self._woken = asyncio.get_running_loop().create_future()
         self._has_begun = True
         fresh, self._count = self._recent.count - self._count, self._recent.count
@@ -174,8 +174,8 @@ class WatcherRegistry:
 
     def __init__(self, most: int) -> None:
         self._most = most
-        self._open: set[EventWatcher] = set()
-        self._all = RecentEvents(ALL_PROJECTS_WILDCARD)
+        self._open: set[ReaderEventQueue] = set()
+        self._all = RecentEventBuffer(ALL_PROJECTS_WILDCARD)
         self._ending = False
 
     @property
@@ -189,23 +189,23 @@ class WatcherRegistry:
             return "this node is shutting down"
         return f"{self._most} streams are open" if len(self._open) >= self._most else None
 
-    def open_watcher(self, project: str, newest: int = 0) -> EventWatcher:
+    def open_watcher(self, project: str, newest: int = 0) -> ReaderEventQueue:
         """Open a watcher that gets every event of `project`.
 
         If `newest` is not 0, open a sampling watcher instead, which begins with up to `newest` past events.
         """
-        watcher = EventWatcher(project) if not newest else SamplingWatcher(self._get_recent_events(project), newest)
+        watcher = ReaderEventQueue(project) if not newest else SamplingWatcher(self._get_recent_events(project), newest)
         self._open.add(watcher)
         return watcher
 
-    def _get_recent_events(self, project: str) -> RecentEvents:
+    def _get_recent_events(self, project: str) -> RecentEventBuffer:
         return (
             self._all
             if project == ALL_PROJECTS_WILDCARD
-            else RecentEvents(project, self._all.get_newest_events(RECENT_EVENTS_MAX))
+            else RecentEventBuffer(project, self._all.get_newest_events(RECENT_EVENTS_MAX))
         )
 
-    def close_watcher(self, watcher: EventWatcher) -> None:
+    def close_watcher(self, watcher: ReaderEventQueue) -> None:
         self._open.discard(watcher)
 
     def on_applied(self, applied: Applied) -> None:
@@ -220,14 +220,14 @@ class WatcherRegistry:
         for removal in applied.removals:
             self._all.drop_removed_events(removal)
 
-    def on_leader(self, leader: str | None) -> None:
+    def on_leader_changed(self, leader: str | None) -> None:
         """Tell all watchers that the cluster's leader has changed. ``leader`` is None if there is no leader now."""
         event = b"event: leader\ndata: %b\n\n" % msgspec.json.encode({"leader": leader})
         for watcher in self._open:
-            watcher.on_leader(event)
+            watcher.on_leader_changed(event)
 
     async def end_all_streams(self, app: web.Application) -> None:
-        """End every stream and open no more. Readers resume on another node."""
+        """End every event stream, and refuse new ones. Readers resume on another node."""
         self._ending = True
         for watcher in self._open:
             watcher.end_stream()
@@ -237,11 +237,11 @@ WATCHER_REGISTRY = web.AppKey("watchers", WatcherRegistry)
 
 
 @routes.get("/watch", allow_head=False)
-async def get_watch(request: web.Request) -> web.StreamResponse:
-    """Stream the transition events of the query's `project` (`*` for all), starting at the position that the parameter
-    `from` or the header `Last-Event-ID` gives.
+async def stream_transition_events(request: web.Request) -> web.StreamResponse:
+    """Stream the transition events of one project, or of all projects if the query's `project` is `*`.
 
-    The stream of a single project resumes without a gap, unless old records were removed.
+    The parameter `from` or the header `Last-Event-ID` gives the starting position. The stream of a single project
+    resumes without a gap, unless old records were removed.
     """
     node, watchers = request.app[NODE_APP_KEY], request.app[WATCHER_REGISTRY]
     project = (
@@ -250,7 +250,7 @@ async def get_watch(request: web.Request) -> web.StreamResponse:
         else parse_project_parameter(request)
     )
     after, newest = _parse_resume_position(request), parse_int_parameter(request, "newest", 0, RECENT_EVENTS_MAX)
-    await wait_for_consistency(request)
+    await wait_for_requested_consistency(request)
     if watchers.refusal_reason is not None:
         return responses.build_refusal_response(Code.OVERLOADED, watchers.refusal_reason, admitted=False)
     headers = {
@@ -262,16 +262,14 @@ async def get_watch(request: web.Request) -> web.StreamResponse:
     stream.force_close()  # so that a reader whose stream ended connects anew, perhaps to another node
     with register_watcher(request, project, newest) as watcher:
         await stream.prepare(request)
-        sent = await _send_missed_events(
-            stream, node, project, after, restored=_is_resuming_from_before_restore(request)
-        )
+        sent = await _send_missed_events(stream, node, project, after, restored=_is_last_event_before_restore(request))
         shows_members = newest and project == ALL_PROJECTS_WILDCARD and after is None
         await _stream_events(stream, node, watcher, sent, request.app[MEMBERS_EVENT] if shows_members else None)
     return stream
 
 
 @contextmanager
-def register_watcher(request: web.Request, project: str, newest: int = 0) -> Iterator[EventWatcher]:
+def register_watcher(request: web.Request, project: str, newest: int = 0) -> Iterator[ReaderEventQueue]:
     """Yield a watcher for the duration of a stream. The listener closes the connection if its reader stops reading."""
     watchers = request.app[WATCHER_REGISTRY]
     watcher = watchers.open_watcher(project, newest)
@@ -295,23 +293,27 @@ async def _send_missed_events(
     if project != ALL_PROJECTS_WILDCARD and found is None:
         await stream.write(b": there is no project %b yet\n\n" % project.encode())
     if after is not None and project == ALL_PROJECTS_WILDCARD:
-        await stream.write(_encode_gap_event("* cannot be resumed"))
+        await stream.write(_encode_missed_events_notice("* cannot be resumed"))
     elif restored:
-        await stream.write(_encode_gap_event("the cluster was restored from a backup, and may lack the last events"))
+        await stream.write(
+            _encode_missed_events_notice("the cluster was restored from a backup, and may lack the last events")
+        )
     elif after is not None and after > (found.seq if found is not None else 0):
-        await stream.write(_encode_gap_event(f"{project} has not reached event {after}"))
+        await stream.write(_encode_missed_events_notice(f"{project} has not reached event {after}"))
     elif after is not None:
         return await _replay_stored_events(stream, node, project, after)
     return 0
 
 
 async def _stream_events(
-    stream: web.StreamResponse, node: Node, watcher: EventWatcher, sent: int, bulletin: CachedValue[bytes] | None
+    stream: web.StreamResponse, node: Node, watcher: ReaderEventQueue, sent: int, bulletin: CachedValue[bytes] | None
 ) -> None:
-    """Write the watcher's events with a sequence number above ``sent`` to ``stream``, until the watcher ends or the
-    node is cut off from the leader.
+    """Write the watcher's events to ``stream``, skipping those with a sequence number up to ``sent``.
 
-    If ``bulletin`` is given, also send its event with the status of the cluster's members regularly, for the web page.
+    Stop when the watcher ends or the node is cut off from the leader.
+
+    ``bulletin`` caches an event with the status of the cluster's members. If it is given, send that event regularly
+    too, for the web page.
     """
     while True:
         events = await watcher.wait_for_events(node.clock, HEARTBEAT_SECONDS)
@@ -334,7 +336,7 @@ def is_cut_off_from_leader(node: Node) -> bool:
     return node.health.compute_staleness_seconds() > CUT_OFF_SECONDS
 
 
-def _encode_gap_event(reason: str, **more: int) -> bytes:
+def _encode_missed_events_notice(reason: str, **more: int) -> bytes:
     return b"event: gap\ndata: %b\n\n" % msgspec.json.encode({"do": f"read /state again; {reason}", **more})
 
 
@@ -352,7 +354,7 @@ async def _replay_stored_events(stream: web.StreamResponse, node: Node, project:
         events = list(_decode_wal_events(records))
         first = events[0].seq
         gap = (
-            _encode_gap_event(f"records {after + 1} to {first - 1} were removed", first_seq=first)
+            _encode_missed_events_notice(f"records {after + 1} to {first - 1} were removed", first_seq=first)
             if first > after + 1
             else b""
         )
@@ -366,7 +368,7 @@ def _decode_wal_events(records: Iterable[bytes]) -> Iterable[TransitionEvent]:
         yield TransitionEvent(record.project, record.index, record.seq, data)
 
 
-def _is_resuming_from_before_restore(request: web.Request) -> bool:
+def _is_last_event_before_restore(request: web.Request) -> bool:
     """Return whether the reader's `Last-Event-ID` names an event from before the cluster was restored from a backup.
 
     In that case, the restored cluster may use the same sequence numbers for different events.

@@ -13,7 +13,7 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from cluster.http import responses
-from cluster.http.request import NODE_APP_KEY, build_read_provenance, read_requested_project
+from cluster.http.request import NODE_APP_KEY, build_read_origin_fields, read_requested_project
 from cluster.node.node import Node
 from swoosh import retry_hints, state, windows
 from swoosh.errors import Malformed
@@ -36,11 +36,14 @@ async def get_windows(request: web.Request) -> web.Response:
     found = describe_open_windows(
         project.regions.execution.active_window_id, node.machine.registry, node.clock.wall_us() // 1000
     )
-    return responses.build_ok_response({"project": project.id, **found, **build_read_provenance(request)})
+    return responses.build_ok_response({"project": project.id, **found, **build_read_origin_fields(request)})
 
 
 def describe_open_windows(active: str, board: windows.Board, now_ms: int) -> dict[str, Any]:
-    """Describe which window classes are open now, for a project that was last active in the window ``active``."""
+    """Describe which window classes are open now for a project.
+
+    ``active`` is the window in which the project was last active.
+    """
     window = windows.find_current_window(board, now_ms)
     current = None if window is None else window.id
     return {
@@ -71,9 +74,11 @@ def _describe_window_class(
     }
 
 
-def add_window_opening_time(node: Node, answer: Answer) -> Answer:
-    """Add to a refusal the time until its transition's window opens, if that window is closed now or has caused the
-    refusal. Return any other outcome unchanged.
+def add_window_wait_to_refusal(node: Node, answer: Answer) -> Answer:
+    """Tell the caller of a refused transition how long it must wait until the transition's window opens.
+
+    Add that time to the refusal if the window is closed now or has caused the refusal. Return any other outcome
+    unchanged.
 
     A refusal due to the wrong phase also gets the time, since a project often enters a phase only when the window
     opens.

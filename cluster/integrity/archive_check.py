@@ -1,8 +1,8 @@
 """Checks that the archive of removed records and a node's store together have the whole history of each project.
 
-The archived records must form unbroken hash chains from the project's first state to the hashes with which the store's
-records start. Each removed task must be in the archive unchanged, which is checked against the hash in the step that
-removed the task.
+The archived records must form unbroken hash chains, which begin with the project's first state and end where the
+store's records begin. Each removed task must be in the archive unchanged. The step that removed the task holds a hash,
+against which the task is checked.
 """
 
 from __future__ import annotations
@@ -14,7 +14,12 @@ from typing import Any
 
 import msgspec
 
-from cluster.integrity.chains import ChainHeads, compute_initial_state_hashes, require_equal, verify_next_step
+from cluster.integrity.chains import (
+    HashChainHeads,
+    compute_initial_state_hashes,
+    require_equal,
+    verify_step_continues_chains,
+)
 from cluster.integrity.stored import IntegrityFinding, StoreUnderCheck
 from cluster.storage import archive
 from cluster.storage.archive import ArchiveFolder, ArchivingCluster
@@ -22,12 +27,12 @@ from swoosh import genesis, retention, wal
 from swoosh.decision import DecisionRecord
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
 from swoosh.genesis import Genesis, RestoreOrigin
-from swoosh.hashing import hash_entries
+from swoosh.hashing import hash_collection_entries
 from swoosh.state import EMPTY_PROJECT_STATE_HASH
 from swoosh.wal import WalRecord
 
 
-def list_archiving_clusters(document: Genesis) -> list[ArchivingCluster]:
+def list_cluster_and_ancestors(document: Genesis) -> list[ArchivingCluster]:
     """Return the cluster whose genesis is ``document``, and the clusters from which it was restored, the oldest first.
 
     Each of these clusters may have written to the archive.
@@ -46,7 +51,7 @@ class ArchiveCheck:
     """
 
     def __init__(self, subject: StoreUnderCheck, folder: ArchiveFolder) -> None:
-        self._subject, self._folder, self._writers = subject, folder, list_archiving_clusters(subject.genesis)
+        self._subject, self._folder, self._writers = subject, folder, list_cluster_and_ancestors(subject.genesis)
         self._initial_hashes = compute_initial_state_hashes(subject)
         self.findings: list[IntegrityFinding] = []
         self.unchecked: list[str] = []
@@ -74,14 +79,14 @@ class ArchiveCheck:
         for record in self._iterate_all_records(project_id, gaps):
             logged = record.logged_inputs or {}
             if record.transition_name == "RECORDS_REMOVED":
-                removals[_convert_logged_input(logged["seq"], int)] = bool(logged.get("archived"))
+                removals[_convert_input_to_type(logged["seq"], int)] = bool(logged.get("archived"))
             elif record.transition_name in tasks and logged.get("archived"):
                 self.tasks += tasks[record.transition_name].verify_and_count_removed_tasks(
-                    record, _convert_logged_input(logged["tasks"], list[str])
+                    record, _convert_input_to_type(logged["tasks"], list[str])
                 )
         folder = f"{self._writers[-1].cluster_id}/{project_id}"
         for gap in gaps:
-            for part, is_missing in _split_gap_by_archiving(gap, removals):
+            for part, is_missing in _split_gap_by_archive_status(gap, removals):
                 what = f"records {part[0]} to {part[-1]}"
                 if is_missing:
                     reason = f"{what} are missing: no file in {folder} has them"
@@ -92,18 +97,18 @@ class ArchiveCheck:
     def _iterate_all_records(self, project_id: str, gaps: list[range]) -> Iterator[WalRecord]:
         """Yield a project's records, first from the archive and then from the store. Add missing ranges to ``gaps``."""
         store = self._subject.store
-        removed, seq = store.read_removed_records(project_id), store.read_first_stored_seq(project_id)
-        links = ChainHeads(0, "", self._initial_hashes.get(project_id, EMPTY_PROJECT_STATE_HASH), "", "")
+        removed, seq = store.read_removed_records_summary(project_id), store.read_first_stored_seq(project_id)
+        links = HashChainHeads(0, "", self._initial_hashes.get(project_id, EMPTY_PROJECT_STATE_HASH), "", "")
         for each in archive.read_archived_steps(self._folder, self._writers, project_id):
             if each.seq >= seq:
-                if store.record(project_id, each.seq) not in (None, each.step.record):
+                if store.read_wal_record(project_id, each.seq) not in (None, each.step.record):
                     raise CorruptDataError(f"{each.path}: record {each.seq} differs from the one that the node has")
                 continue
             if each.seq > links.seq + 1:
                 gaps.append(range(links.seq + 1, each.seq))
                 links = _read_chain_heads_before(each)
             try:
-                links, record, _ = verify_next_step(project_id, links, each.step)
+                links, record, _ = verify_step_continues_chains(project_id, links, each.step)
             except CorruptDataError as error:
                 raise CorruptDataError(f"{each.path}, record {each.seq} or the one before it: {error}") from None
             self.records += 1
@@ -111,17 +116,18 @@ class ArchiveCheck:
         if removed is not None and links.seq < removed.seq:
             gaps.append(range(links.seq + 1, seq))
         elif removed is not None:
-            ends = ChainHeads.from_removed_records(removed)
+            ends = HashChainHeads.from_removed_records(removed)
             reached = links._replace(ledger=ends.ledger) if gaps else links  # its digest covers the gaps too
             require_equal(f"the hashes after record {removed.seq}, the last one removed", ends, reached)
-        while (data := store.record(project_id, seq)) is not None:
+        while (data := store.read_wal_record(project_id, seq)) is not None:
             yield wal.decode_wal_record(data)
             seq += 1
 
 
 class _ArchivedTaskChecker:
-    """Reads a project's archived tasks while the project's records are replayed, and checks the tasks against each
-    record that has removed tasks.
+    """Checks a project's archived tasks against the records that removed them.
+
+    It reads the tasks while the project's records are replayed.
     """
 
     def __init__(
@@ -144,7 +150,7 @@ class _ArchivedTaskChecker:
             self._tasks |= archive.read_archived_tasks(self._folder, unread.pop()[1])
         if missing := [name for name in names if name not in self._tasks]:
             raise CorruptDataError(f"no file has the task {missing[0]}, which record {record.seq} has removed")
-        archived_hash = hash_entries({name: self._tasks.pop(name) for name in names})
+        archived_hash = hash_collection_entries({name: self._tasks.pop(name) for name in names})
         if record.decided_on and archived_hash not in record.decided_on.values():
             raise CorruptDataError(
                 f"the archived tasks are not those that record {record.seq} has removed: {', '.join(names)}"
@@ -152,7 +158,7 @@ class _ArchivedTaskChecker:
         return len(names)
 
 
-def _split_gap_by_archiving(gap: range, removals: dict[int, bool]) -> Iterator[tuple[range, bool]]:
+def _split_gap_by_archive_status(gap: range, removals: dict[int, bool]) -> Iterator[tuple[range, bool]]:
     """Split a range of missing records into parts, and yield each part with whether the archive should have it.
 
     False means that the part was deliberately removed without being archived.
@@ -169,16 +175,16 @@ def _split_gap_by_archiving(gap: range, removals: dict[int, bool]) -> Iterator[t
         start = stop
 
 
-def _read_chain_heads_before(first: archive.ArchivedStep) -> ChainHeads:
+def _read_chain_heads_before(first: archive.ArchivedStep) -> HashChainHeads:
     """Return the hashes that an archived step names as its predecessors."""
     try:
         decided = msgspec.json.decode(first.step.decision, type=DecisionRecord)
     except DECODE_OR_DEPTH_ERRORS as error:
         raise CorruptDataError(f"{first.path}: decision record does not decode: {error}") from None
-    return ChainHeads(
+    return HashChainHeads(
         first.seq - 1, wal.decode_wal_record(first.step.record).prev_record_hash, None, decided.prev_dr, ""
     )
 
 
-def _convert_logged_input(value: object, kind: Any) -> Any:
+def _convert_input_to_type(value: object, kind: Any) -> Any:
     return msgspec.convert(value, kind)

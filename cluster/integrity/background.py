@@ -16,9 +16,14 @@ import msgspec
 import structlog
 
 from cluster.integrity.keep_history import update_history
-from cluster.integrity.verify import IntegrityReport, verify_by_replay, verify_checkpoint, verify_projects
+from cluster.integrity.verify import (
+    IntegrityReport,
+    verify_by_replay,
+    verify_checkpoint_against_manifest,
+    verify_snapshot_project_hashes,
+)
 from cluster.runtime import exits
-from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget, build_python_command
+from cluster.runtime.children import ChildProcess, ProcessGroupMode, StdioTarget, build_python_command
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.system import exit_when_parent_dies
 from cluster.storage.charts import packaged_chart
@@ -43,9 +48,9 @@ async def check_snapshot_in_background(
 ) -> str | None:
     """Check the snapshot at ``target`` in another process.
 
-    With ``replayed``, also replay the log from the snapshot at ``base``, or from the genesis, and compare the result
-    with ``target``. Return the check's report if the replay gives other bytes than are stored, and otherwise None. The
-    log entries between the two snapshots are added to the directory ``history``.
+    With ``replayed``, also replay the log and compare the result with ``target``. The replay starts from the snapshot
+    at ``base``, or from the genesis. Return the check's report if the two differ, and otherwise None. The log entries
+    between the two snapshots are added to the directory ``history``.
 
     Stop the node with the exit code DAMAGED if the snapshot is damaged, since the snapshot shares its files with the
     store. If the check could not run, log a warning and return None.
@@ -91,7 +96,7 @@ async def _run_in_child_process(target: Path, module: str, *arguments: str) -> t
     be started.
     """
     command = build_python_command(module, *arguments)
-    child = ChildProcess(command, stdout=StdioTarget.PIPE, stderr=StdioTarget.PIPE, group=ProcessGroup.INHERITED)
+    child = ChildProcess(command, stdout=StdioTarget.PIPE, stderr=StdioTarget.PIPE, group=ProcessGroupMode.INHERITED)
     process: Process | None = None
     try:
         async with child.run_during_block() as process:
@@ -134,11 +139,13 @@ def main(arguments: list[str]) -> int:
                 exits.exit_fatally(error.code, error.reason, **error.facts)
             base, unchecked = None, (f"replay: the snapshot before cannot be read: {error}",)
         if parsed.manifest is not None:
-            report = verify_checkpoint(target, packaged_chart(), snapshot.decode_manifest(parsed.manifest.encode()))
+            report = verify_checkpoint_against_manifest(
+                target, packaged_chart(), snapshot.decode_manifest(parsed.manifest.encode())
+            )
         elif report is None:
-            report = verify_projects(target, packaged_chart())
+            report = verify_snapshot_project_hashes(target, packaged_chart())
         if parsed.history is not None and not report.findings:
-            _update_history(parsed.history, target, base)
+            _update_history_from_arguments(parsed.history, target, base)
     report = msgspec.structs.replace(report, unchecked=report.unchecked + unchecked)
     sys.stdout.write(msgspec.json.encode(report).decode() + "\n")
     if any(finding.check == "replay" for finding in report.findings):
@@ -146,7 +153,7 @@ def main(arguments: list[str]) -> int:
     return ExitCode.DAMAGED if report.findings else 0
 
 
-def _update_history(history: list[str], target: KeyValue, base: KeyValue | None) -> None:
+def _update_history_from_arguments(history: list[str], target: KeyValue, base: KeyValue | None) -> None:
     directory, size, age_us = history
     try:
         update_history(Path(directory), HistoryLimits(int(size), int(age_us)), target, base)

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from cluster.integrity.stored import IntegrityFinding, StoreUnderCheck, shorten_value
+from cluster.integrity.stored import IntegrityFinding, StoreUnderCheck, format_truncated_value
 from cluster.storage.oldest_records import StoredStep
 from cluster.storage.store import Store
 from swoosh import decision, genesis, idempotency, proposal, restore, snapshot, submission, wal
@@ -22,7 +22,7 @@ from swoosh.state import EMPTY_PROJECT_STATE_HASH, RemovedRecords
 from swoosh.wal import WalRecord
 
 
-def verify_state(subject: StoreUnderCheck) -> list[IntegrityFinding]:
+def verify_project_states(subject: StoreUnderCheck) -> list[IntegrityFinding]:
     """Load and verify the state of every project, and compare the hashes with the manifest if the store is a snapshot.
 
     Return the problems found.
@@ -45,7 +45,7 @@ def verify_state(subject: StoreUnderCheck) -> list[IntegrityFinding]:
     return findings
 
 
-class ChainHeads(NamedTuple):
+class HashChainHeads(NamedTuple):
     """Holds the last hashes of a project's four hash chains (WAL, state, decisions and ledger) after the record
     ``seq``.
     """
@@ -57,25 +57,28 @@ class ChainHeads(NamedTuple):
     ledger: str
 
     @classmethod
-    def from_removed_records(cls, removed: RemovedRecords) -> ChainHeads:
-        """Return the chain heads after the last of a project's ``removed`` records, where the chains of the
-        remaining records begin.
+    def from_removed_records(cls, removed: RemovedRecords) -> HashChainHeads:
+        """Return the last hashes of a project's ``removed`` records.
+
+        The hash chains of the remaining records continue from these hashes.
         """
         return cls(removed.seq, removed.record_hash, removed.state_hash, removed.decision, removed.ledger_digest)
 
 
-def verify_chains(subject: StoreUnderCheck) -> Iterator[IntegrityFinding]:
+def verify_all_hash_chains(subject: StoreUnderCheck) -> Iterator[IntegrityFinding]:
     """Verify the hash chains of every project's records, and yield a finding for each project with a broken chain."""
     initial_hashes = compute_initial_state_hashes(subject)
     for project_id, _ in subject.store.projects():
         try:
-            for _ in verify_project_chain(subject.store, project_id, initial_hashes):
+            for _ in verify_project_hash_chains(subject.store, project_id, initial_hashes):
                 pass
         except CorruptDataError as error:
             yield IntegrityFinding("chain", project_id, str(error))
 
 
-def verify_project_chain(store: Store, project_id: str, initial_hashes: Mapping[str, str | None]) -> Iterator[None]:
+def verify_project_hash_chains(
+    store: Store, project_id: str, initial_hashes: Mapping[str, str | None]
+) -> Iterator[None]:
     """Verify the hash chains of a project's records, and yield after each record so that the caller can pause.
 
     Log entries that are applied during the check do not disturb it. Where old records were removed, the check continues
@@ -84,25 +87,25 @@ def verify_project_chain(store: Store, project_id: str, initial_hashes: Mapping[
     Raise ``CorruptDataError`` if a record or its associated data does not continue the chains, or if the chains do not
     lead to the project's head row.
     """
-    links = ChainHeads(0, "", initial_hashes.get(project_id, EMPTY_PROJECT_STATE_HASH), "", "")
+    links = HashChainHeads(0, "", initial_hashes.get(project_id, EMPTY_PROJECT_STATE_HASH), "", "")
     while True:
-        data = store.record(project_id, links.seq + 1)
+        data = store.read_wal_record(project_id, links.seq + 1)
         if data is None:
-            removed = store.read_removed_records(project_id)
+            removed = store.read_removed_records_summary(project_id)
             if removed is None or removed.seq <= links.seq:
                 break
-            links = ChainHeads.from_removed_records(removed)
+            links = HashChainHeads.from_removed_records(removed)
             continue
         try:
             links = _verify_stored_step(store, project_id, links, data)
         except CorruptDataError as error:
             raise CorruptDataError(f"{project_id} after seq {links.seq}: {error}") from None
         yield
-    head = store.head(project_id)
+    head = store.read_project_head(project_id)
     if head is None:
         raise CorruptDataError(f"project {project_id} has lost its head row")
-    reached = ChainHeads(head.seq, head.wal_head, head.state_hash, head.dr_head, head.ledger_digest)
-    for name, claimed, computed in zip(ChainHeads._fields, reached, links, strict=True):
+    reached = HashChainHeads(head.seq, head.wal_head, head.state_hash, head.dr_head, head.ledger_digest)
+    for name, claimed, computed in zip(HashChainHeads._fields, reached, links, strict=True):
         if computed is not None:
             require_equal(f"{project_id}, head row, {name}", claimed, computed)
 
@@ -125,7 +128,9 @@ def compute_initial_state_hashes(subject: StoreUnderCheck) -> dict[str, str | No
         return dict.fromkeys((proposal.CLUSTER, proposal.DEFAULT_PROJECT))
 
 
-def verify_next_step(project_id: str, links: ChainHeads, step: StoredStep) -> tuple[ChainHeads, WalRecord, LedgerEntry]:
+def verify_step_continues_chains(
+    project_id: str, links: HashChainHeads, step: StoredStep
+) -> tuple[HashChainHeads, WalRecord, LedgerEntry]:
     """Verify that ``step`` continues a project's hash chains from the heads ``links``.
 
     Return the new chain heads, the step's WAL record and its ledger entry.
@@ -135,43 +140,46 @@ def verify_next_step(project_id: str, links: ChainHeads, step: StoredStep) -> tu
     wal.check_record_chain([step.record], prev_record_hash=links.wal, state_pre_hash=links.state)
     record, record_hash = wal.decode_wal_record(step.record), wal.compute_record_hash(step.record)
     require_equal("project and seq", (record.project, record.seq), (project_id, links.seq + 1))
-    derived = _derive_decision(record, record_hash, links.decision, step.decision)
+    derived = _derive_decision_record(record, record_hash, links.decision, step.decision)
     if step.decision != decision.encode(derived):
         raise CorruptDataError(
             "the decision record does not follow from the WAL record; one of them is altered or missing"
         )
     submission.check(step.submission, record, derived.dr_id)
     entry = idempotency.build_ledger_entry(record, record_hash, derived.dr_id)
-    ledger = idempotency.advance_ledger_digest(links.ledger, record.idem_key, entry)
-    return ChainHeads(record.seq, record_hash, record.state_post_hash, derived.dr_id, ledger), record, entry
+    ledger = idempotency.compute_next_ledger_digest(links.ledger, record.idem_key, entry)
+    return HashChainHeads(record.seq, record_hash, record.state_post_hash, derived.dr_id, ledger), record, entry
 
 
-def _verify_stored_step(store: Store, project_id: str, links: ChainHeads, data: bytes) -> ChainHeads:
+def _verify_stored_step(store: Store, project_id: str, links: HashChainHeads, data: bytes) -> HashChainHeads:
     """Verify that the stored WAL record ``data`` continues a project's hash chains, and return the new chain heads.
 
     Also verify the rows through which the step is found by its decision id and by its idempotency key.
     """
     seq = links.seq + 1
-    step = StoredStep(data, store.read_decision_by_seq(project_id, seq) or b"", store.submission(project_id, seq))
-    links, record, entry = verify_next_step(project_id, links, step)
-    require_equal(f"decision {links.decision}", store.decision(links.decision), step.decision)
+    step = StoredStep(
+        data, store.read_decision_by_seq(project_id, seq) or b"", store.read_submission_record(project_id, seq)
+    )
+    links, record, entry = verify_step_continues_chains(project_id, links, step)
+    require_equal(f"decision {links.decision}", store.read_decision_by_id(links.decision), step.decision)
     stored = store.ledger(project_id, record.idem_key)
-    if not _is_key_reused(store, record, stored):
+    if not _is_idempotency_key_reused(store, record, stored):
         require_equal(f"ledger entry {record.idem_key}", stored, entry)
     return links
 
 
-def _is_key_reused(store: Store, record: WalRecord, entry: LedgerEntry | None) -> bool:
-    """Return whether the idempotency key of ``record`` was used again by a later record, to which the ledger ``entry``
-    now belongs.
+def _is_idempotency_key_reused(store: Store, record: WalRecord, entry: LedgerEntry | None) -> bool:
+    """Return whether a later record has used the idempotency key of ``record`` again.
 
-    A key can be reused after the transition LEDGER_PRUNED. The entry is then checked together with the later record.
+    The ledger ``entry`` then belongs to that later record, and is checked together with it.
+
+    A key can be reused after the transition LEDGER_PRUNED.
     """
-    later = store.record(record.project, entry.seq) if entry and entry.seq > record.seq else None
+    later = store.read_wal_record(record.project, entry.seq) if entry and entry.seq > record.seq else None
     return later is not None and wal.decode_wal_record(later).idem_key == record.idem_key
 
 
-def _derive_decision(
+def _derive_decision_record(
     record: WalRecord, record_hash: str, prev_dr: str, stored_decision: bytes
 ) -> decision.DecisionRecord:
     """Derive the Decision Record that belongs to a WAL record.
@@ -198,4 +206,6 @@ def require_equal(what: str, stored: object, expected: object) -> None:
     ``what`` names the value in the error message.
     """
     if stored != expected:
-        raise CorruptDataError(f"{what}: stored is {shorten_value(stored)}, expected {shorten_value(expected)}")
+        raise CorruptDataError(
+            f"{what}: stored is {format_truncated_value(stored)}, expected {format_truncated_value(expected)}"
+        )

@@ -32,7 +32,7 @@ from cluster.raft.driver import Raft, Role
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock
 from cluster.runtime.exits import ExitCode
-from cluster.storage.store import Divergence, Store
+from cluster.storage.store import StateHashDivergence, Store
 from swoosh.entry import CheckpointItem, HashRequestItem
 from swoosh.limits import CHECKPOINT_EVERY
 from swoosh.machine import Applied, Machine
@@ -76,7 +76,7 @@ def find_majority_hash(votes: Mapping[str, str], members: int) -> str | None:
     return most_common if 2 * count > members else None
 
 
-class Checkpointer:
+class StateHashComparer:
     """Compares this node's state hash with the hashes of the other members. Call ``tick`` a few times a second.
 
     ``every`` is the number of log entries between two checkpoints, and must be the same on every node. A leader with a
@@ -95,7 +95,7 @@ class Checkpointer:
         handover_timeout: float,
     ) -> None:
         self._raft = raft
-        raft.register_handler("checkpoint", self.on_hash_report)
+        raft.register_message_handler("checkpoint", self.on_hash_report)
         self._machine, self._store, self._proposals, self._clock = machine, store, proposals, clock
         self._every, self._handover_timeout = every, handover_timeout
         self._own_hashes: dict[int, str] = {}
@@ -104,7 +104,7 @@ class Checkpointer:
         self._disputed_since: float | None = None
         self._marked_at = float("-inf")
         self._marked_for: frozenset[str] = frozenset()
-        self._pending_divergence: tuple[Divergence, float] | None = None
+        self._pending_divergence: tuple[StateHashDivergence, float] | None = None
 
     # --- every node ---------------------------------------------------------------------------------------------------
 
@@ -119,7 +119,7 @@ class Checkpointer:
             self._own_hashes[applied.position.index] = self._machine.cluster_hash
             _drop_oldest_hashes(self._own_hashes)
             self._wanted = self._wanted or _had_internal_error(applied)
-            self._send_report()
+            self._send_hash_report()
 
     def on_hash_report(self, peer: str, message: Mapping[str, Any]) -> None:
         """Record the state hash that ``peer`` has reported for a log index."""
@@ -130,7 +130,7 @@ class Checkpointer:
             "index"
         ] <= self._machine.position.index and not self._has_own_hash_since(message["index"]):
             self._wanted = True  # the peer saw a reason to compare that this node did not see
-        self._evaluate_reports()
+        self._record_majority_or_disagreement()
 
     async def compare_hashes_and_exit(self, report: str) -> None:
         """Ask the other nodes to compare state hashes, and then end the process.
@@ -163,7 +163,7 @@ class Checkpointer:
         """
         self._disputed_since, self._marked_for = None, frozenset()
         if role is not Role.LEADER:
-            self._proposals.drop_notes()
+            self._proposals.drop_queued_notes()
             self._stop_if_diverged()
 
     def tick(self) -> None:
@@ -173,14 +173,12 @@ class Checkpointer:
         """
         if self._pending_divergence is not None and self._clock.monotonic() >= self._pending_divergence[1]:
             self._stop_if_diverged()
-        self._send_report()
-        self._evaluate_reports()
+        self._send_hash_report()
+        self._record_majority_or_disagreement()
 
     @property
     def halted(self) -> str | None:
-        """Return the reason why writes are halted because the nodes disagree on the state, or None if they do not
-        disagree.
-        """
+        """Return the reason why writes are halted, or None. Writes halt when the nodes disagree on the state."""
         halt = self._store.halt
         if halt is not None:
             return f"no majority agrees on the state at index {halt.at}, by the reports of {', '.join(halt.nodes)}"
@@ -203,7 +201,7 @@ class Checkpointer:
         return {"checkpoint": last, "halted": self.halted}
 
     @property
-    def _members(self) -> Collection[str]:
+    def _member_ids(self) -> Collection[str]:
         return self._machine.registry.cluster.members.nodes
 
     @property
@@ -217,17 +215,17 @@ class Checkpointer:
     def _compare_with_checkpoint(self, note: CheckpointItem) -> None:
         if not note.cluster_hash:
             _log.error("no majority agrees on the state", at=note.at, nodes=note.nodes, next=TROUBLESHOOTING_LINK)
-            self._proposals.refuse_queued(self.halted or "", Code.HALTED)
+            self._proposals.refuse_queued_items(self.halted or "", Code.HALTED)
             return
         ours = self._own_hashes.get(note.at, note.cluster_hash)
         if ours != note.cluster_hash:
-            self._mark_diverged_and_stop(Divergence(note.at, ours, note.cluster_hash))
+            self._mark_diverged_and_stop(StateHashDivergence(note.at, ours, note.cluster_hash))
         _log.info("checkpoint", at=note.at, cluster_hash=note.cluster_hash, nodes=note.nodes)
         for hashes in (self._own_hashes, *self._reports.values()):
             for index in [index for index in hashes if index <= note.at]:
                 del hashes[index]
 
-    def _send_report(self) -> None:
+    def _send_hash_report(self) -> None:
         newest = max(self._own_hashes, default=0)
         leader = self._raft.leader
         if newest > self._last_checkpoint_index and leader not in (None, self._raft.me):
@@ -235,7 +233,7 @@ class Checkpointer:
 
     # --- the leader ---------------------------------------------------------------------------------------------------
 
-    def _evaluate_reports(self) -> None:
+    def _record_majority_or_disagreement(self) -> None:
         """On the leader, write a checkpoint for the newest log index at which a majority has reported the same hash.
 
         If the reports conflict and no hash has a majority, record the disagreement.
@@ -246,10 +244,10 @@ class Checkpointer:
         disputed = None
         for index in sorted((index for index in open_at if index > self._last_checkpoint_index), reverse=True):
             votes = self._collect_hashes_at(index)
-            majority_hash = find_majority_hash(votes, len(self._members))
+            majority_hash = find_majority_hash(votes, len(self._member_ids))
             if majority_hash is not None:
                 self._disputed_since = None
-                return self._act_on_majority(index, majority_hash, votes)
+                return self._act_on_majority_hash(index, majority_hash, votes)
             if disputed is None and len(set(votes.values())) > 1:
                 disputed = (index, votes)
         self._track_disagreement(disputed)
@@ -257,22 +255,22 @@ class Checkpointer:
 
     def _collect_hashes_at(self, index: int) -> dict[str, str]:
         hashes = {**self._reports, self._raft.me: self._own_hashes}
-        return {node: hashes[node][index] for node in self._members if index in hashes.get(node, {})}
+        return {node: hashes[node][index] for node in self._member_ids if index in hashes.get(node, {})}
 
-    def _act_on_majority(self, index: int, majority_hash: str, votes: Mapping[str, str]) -> None:
+    def _act_on_majority_hash(self, index: int, majority_hash: str, votes: Mapping[str, str]) -> None:
         ours = votes.get(self._raft.me, majority_hash)
         if ours == majority_hash:
-            self._append_note(
+            self._enqueue_note_if_none_pending(
                 CheckpointItem(
                     index, majority_hash, tuple(sorted(node for node in votes if votes[node] == majority_hash))
                 )
             )
             return
-        divergence = Divergence(index, ours, majority_hash)
+        divergence = StateHashDivergence(index, ours, majority_hash)
         self._pending_divergence = (divergence, self._clock.monotonic() + self._handover_timeout)
         self._store.mark_diverged(divergence)
-        self._proposals.refuse_queued("this leader's state contradicts the majority's")
-        self._raft.suspend(f"its state at index {index} contradicts the majority's")
+        self._proposals.refuse_queued_items("this leader's state contradicts the majority's")
+        self._raft.suspend_applying_and_serving(f"its state at index {index} contradicts the majority's")
 
     def _track_disagreement(self, disputed: tuple[int, Mapping[str, str]] | None) -> None:
         if disputed is None:
@@ -282,10 +280,10 @@ class Checkpointer:
         if self._disputed_since is None:
             self._disputed_since = self._clock.monotonic()
             _log.error("the nodes report different states", at=index, votes=dict(votes))
-            self._proposals.refuse_queued(self.halted or "", Code.HALTED)
+            self._proposals.refuse_queued_items(self.halted or "", Code.HALTED)
         waited = self._clock.monotonic() - self._disputed_since
-        if self._store.halt is None and (len(votes) == len(self._members) or waited >= DISPUTE_TIMEOUT_SECONDS):
-            self._append_note(CheckpointItem(index, "", tuple(sorted(votes))))
+        if self._store.halt is None and (len(votes) == len(self._member_ids) or waited >= DISPUTE_TIMEOUT_SECONDS):
+            self._enqueue_note_if_none_pending(CheckpointItem(index, "", tuple(sorted(votes))))
 
     def _append_hash_request_if_needed(self) -> None:
         """Append a hash request to the log if a comparison is needed.
@@ -295,7 +293,7 @@ class Checkpointer:
         A comparison is needed when a node has seen a reason for it. It is also needed when writes are halted by a
         disagreement, and a node that may settle the disagreement has become reachable again.
         """
-        reachable = frozenset(peer.id for peer in self._raft.peers() if peer.reachable)
+        reachable = frozenset(peer.id for peer in self._raft.list_peer_statuses() if peer.reachable)
         self._marked_for &= reachable
         wanted = self._wanted or (self.halted is not None and not reachable <= self._marked_for)
         if (
@@ -304,14 +302,14 @@ class Checkpointer:
             and self._clock.monotonic() - self._marked_at >= HASH_REQUEST_INTERVAL_SECONDS
         ):
             self._marked_at, self._marked_for, self._wanted = self._clock.monotonic(), reachable, False
-            self._append_note(HashRequestItem())
+            self._enqueue_note_if_none_pending(HashRequestItem())
 
-    def _append_note(self, note: CheckpointItem | HashRequestItem) -> None:
+    def _enqueue_note_if_none_pending(self, note: CheckpointItem | HashRequestItem) -> None:
         if not self._in_flight:
             self._in_flight = True
-            self._proposals.enqueue_note(note, self._on_note_done)
+            self._proposals.enqueue_note(note, self._clear_pending_note_flag)
 
-    def _on_note_done(self, committed: bool) -> None:
+    def _clear_pending_note_flag(self, committed: bool) -> None:
         self._in_flight = False
 
     # --- stopping -----------------------------------------------------------------------------------------------------
@@ -320,7 +318,7 @@ class Checkpointer:
         if self._pending_divergence is not None:
             self._mark_diverged_and_stop(self._pending_divergence[0])
 
-    def _mark_diverged_and_stop(self, divergence: Divergence) -> None:
+    def _mark_diverged_and_stop(self, divergence: StateHashDivergence) -> None:
         if self._store.divergence is None:
             self._store.mark_diverged(divergence)
         exit_if_diverged(self._store)

@@ -182,12 +182,12 @@ def reconstruct_past_state(
 def _select_history_parts(query: PastStateQuery) -> list[HistoryPart]:
     """Return the part of the history in which the replay for a query starts, and all later parts."""
     first = query.since or query.upto
-    parts = History(Path(query.directory)).parts()
-    begun = sum(_is_entry_within_position(first, part.begin) for part in parts)
+    parts = History(Path(query.directory)).list_parts()
+    begun = sum(_is_entry_at_or_before(first, part.begin) for part in parts)
     return parts[begun - 1 :] if begun else []
 
 
-def _is_entry_within_position(place: LogMark, entry: LogMark) -> bool:
+def _is_entry_at_or_before(place: LogMark, entry: LogMark) -> bool:
     """Return whether ``entry`` is at or before the log position ``place``, by both its index and its timestamp.
 
     For a position that was given as a time, the index of ``place`` is only an upper bound.
@@ -205,7 +205,7 @@ def _collect_replay_events(
     Raise ``CorruptDataError`` if entries are missing or damaged.
     """
     events, at, about = list[ReplayEvent](), parts[0].begin, frozenset((query.project, CLUSTER))
-    for place, event in _iterate_log(query, parts, newer):
+    for place, event in _iterate_log_entries(query, parts, newer):
         if at.index == query.upto.index:
             break
         if place.index <= at.index:
@@ -213,7 +213,7 @@ def _collect_replay_events(
         if place.index != query.get_next_index(at.index):
             raise CorruptDataError(f"entry {query.get_next_index(at.index)} is not kept")
         following = LogMark(place.index, max(at.stamp_us, place.stamp_us))
-        if not _is_entry_within_position(query.upto, following):
+        if not _is_entry_at_or_before(query.upto, following):
             break
         at = following
         if isinstance(event, HistoryPart):
@@ -226,7 +226,7 @@ def _collect_replay_events(
     return events, at
 
 
-def _iterate_log(
+def _iterate_log_entries(
     query: PastStateQuery, parts: list[HistoryPart], newer: list[HistoryEntry]
 ) -> Iterator[tuple[LogMark, ReplayEvent | None]]:
     """Yield every log entry in the history ``parts`` and then in ``newer``, each with its position.
@@ -273,10 +273,10 @@ def _filter_items_by_project(items: Iterable[Item | Note], about: frozenset[str]
 
 
 def _iter_batch_idempotency_keys(entry: LogEntry) -> Iterator[LedgerKey]:
-    """Yield the project and idempotency key of each proposal in a log entry's batches, because such a proposal may
-    repeat an earlier operation.
+    """Yield the project and idempotency key of each batched proposal in a log entry.
 
-    A single proposal enters the log only if it changes something, but a batch enters as a whole.
+    Only batched proposals can repeat an earlier operation. A single proposal enters the log only if it changes
+    something, but a batch enters as a whole.
     """
     batches = (item for item in entry.items if isinstance(item, SignedBatchItem))
     for named in (_decode_project_and_key(each) for batch in batches for each in batch.proposals):
@@ -293,7 +293,7 @@ def _load_initial_state(part: HistoryPart, project: str, ledger: list[LedgerRow]
 
     Rows of ``ledger`` that were written after that state are left out.
     """
-    opening, rows = history.read_part_state(part, frozenset((project, CLUSTER)))
+    opening, rows = history.read_part_initial_state(part, frozenset((project, CLUSTER)))
     source = MemorySource((), opening.position)
     decoded = ((name, key, idempotency.decode_ledger_entry(row)) for name, key, row in ledger)
     earlier = tuple(each for each in decoded if each[2].index <= opening.position.index)
@@ -310,8 +310,9 @@ def _replay_events(
     ledger: list[LedgerRow],
     chart: Chart,
 ) -> ReconstructedState:
-    """Apply ``events`` to the state with which the history part ``begin`` starts, and return the project's
-    resulting state. ``at`` is the log position that the events lead to.
+    """Apply ``events`` to the initial state of the history part ``begin``, and return the project's resulting state.
+
+    ``at`` is the log position that the events lead to.
     """
 
     def start_replay(part: HistoryPart) -> LogReplay:
@@ -322,16 +323,16 @@ def _replay_events(
     replay, steps = start_replay(begin), list[ReplayedStep]()
     for event in events:
         place = event.begin if isinstance(event, HistoryPart) else LogMark(event[0], event[2].stamp_us)
-        is_asked = query.since is not None and not _is_entry_within_position(query.since, place)
+        is_asked = query.since is not None and not _is_entry_at_or_before(query.since, place)
         if isinstance(event, HistoryPart):
             before = replay.machine.project(query.project)
             replay = start_replay(event)
             if is_asked:
-                steps += _iter_restore_steps(before, replay.machine.project(query.project), place.index)
+                steps += _iter_cluster_restore_steps(before, replay.machine.project(query.project), place.index)
         else:
             index, term, entry = event
             if is_asked:
-                steps += _iter_entry_steps(replay.machine, Place(index, term, entry.stamp_us), entry, query.project)
+                steps += _preview_entry_steps(replay.machine, Place(index, term, entry.stamp_us), entry, query.project)
             replay.apply(index, term, log_entry.encode(entry))
         if query.since is not None and len(steps) >= query.steps_max:
             at = place
@@ -340,9 +341,9 @@ def _replay_events(
     return ReconstructedState(at, [] if project is None else list(state.iter_changed_rows(None, project)), steps)
 
 
-def _iter_entry_steps(machine: Machine, place: Place, entry: LogEntry, project: str) -> Iterator[ReplayedStep]:
+def _preview_entry_steps(machine: Machine, place: Place, entry: LogEntry, project: str) -> Iterator[ReplayedStep]:
     """Yield the steps by which a log entry will change a project, without applying the entry."""
-    layer = machine.pending.open_overlay()
+    layer = machine.pending.create_top_overlay()
     outcomes = layer.attach_field_changes(
         [outcome for item in entry.items for outcome in layer.evaluate_item(place, item)]
     )
@@ -353,7 +354,7 @@ def _iter_entry_steps(machine: Machine, place: Place, entry: LogEntry, project: 
             yield ReplayedStep(record.index, record.seq, record.transition_name, *who)
 
 
-def _iter_restore_steps(before: Project | None, after: Project | None, index: int) -> Iterator[ReplayedStep]:
+def _iter_cluster_restore_steps(before: Project | None, after: Project | None, index: int) -> Iterator[ReplayedStep]:
     """Yield the step by which the restore of a cluster changed a project. Only ``@cluster`` has such a step."""
     if before is not None and after is not None and before.seq != after.seq:
         last = after.regions.hlc_last

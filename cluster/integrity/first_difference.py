@@ -29,45 +29,46 @@ class ProjectHead(NamedTuple):
 EMPTY_PROJECT_HEAD = ProjectHead(0, "", "")
 
 
-class StateCopy(Protocol):
+class StateCopyReader(Protocol):
     """Reads one of the two copies of a cluster's state that are compared.
 
     The copy is in a running node, or in a store on disk.
     """
 
-    async def read_heads(self) -> tuple[int, Mapping[str, ProjectHead]]:
-        """Return the index of the last applied log entry, and the head of every project as of that entry or a later
-        entry.
+    async def read_project_heads(self) -> tuple[int, Mapping[str, ProjectHead]]:
+        """Return the index of the last applied log entry, and the head of every project.
+
+        A head may be newer than that entry.
         """
         ...
 
-    async def first_seq(self, project: str) -> int:
+    async def read_first_seq(self, project: str) -> int:
         """Return the sequence number of the project's oldest record that has not been removed."""
         ...
 
-    async def record(self, project: str, seq: int) -> RecordFields | None:
+    async def read_record_fields(self, project: str, seq: int) -> RecordFields | None:
         """Return the fields of the project's record with the sequence number ``seq``, or None if this copy lacks
         the record.
         """
         ...
 
 
-class StoredStateCopy:
+class StoredStateReader:
     """Reads the copy of a cluster's state from a store on which no node is running."""
 
     def __init__(self, store: Store) -> None:
         self.store = store
 
-    async def read_heads(self) -> tuple[int, Mapping[str, ProjectHead]]:
-        heads = ((project_id, self.store.head(project_id)) for project_id, _ in self.store.projects())
+    async def read_project_heads(self) -> tuple[int, Mapping[str, ProjectHead]]:
+        heads = ((project_id, self.store.read_project_head(project_id)) for project_id, _ in self.store.projects())
         ends = {name: ProjectHead(head.seq, head.wal_head, head.state_hash) for name, head in heads if head is not None}
         return self.store.position().index, ends
 
-    async def first_seq(self, project: str) -> int:
+    async def read_first_seq(self, project: str) -> int:
         return self.store.read_first_stored_seq(project)
 
-    async def record(self, project: str, seq: int) -> RecordFields | None:
-        data = self.store.record(project, seq)
+    async def read_record_fields(self, project: str, seq: int) -> RecordFields | None:
+        data = self.store.read_wal_record(project, seq)
         return None if data is None else msgspec.json.decode(data, type=RecordFields)
 
 
@@ -98,9 +99,9 @@ class CopyComparison(NamedTuple):
     not_compared: tuple[str, ...] = ()
 
 
-async def compare_state_copies(one: StateCopy, other: StateCopy) -> CopyComparison:
+async def compare_state_copies(one: StateCopyReader, other: StateCopyReader) -> CopyComparison:
     """Find the first difference between two copies of the state, as far as both have applied the log."""
-    (applied, ends), (others_applied, others_ends) = await one.read_heads(), await other.read_heads()
+    (applied, ends), (others_applied, others_ends) = await one.read_project_heads(), await other.read_project_heads()
     upto, differences = min(applied, others_applied), list[RecordDifference]()
     for project in sorted({*ends, *others_ends}):
         end, others_end = ends.get(project, EMPTY_PROJECT_HEAD), others_ends.get(project, EMPTY_PROJECT_HEAD)
@@ -116,16 +117,18 @@ def _get_entry_index(difference: RecordDifference) -> int:
     return difference.entry
 
 
-async def _find_first_difference(project: str, both_have: int, one: StateCopy, other: StateCopy) -> RecordDifference:
+async def _find_first_difference(
+    project: str, both_have: int, one: StateCopyReader, other: StateCopyReader
+) -> RecordDifference:
     """Find by binary search the first record of ``project`` that differs between two copies of the state.
 
     ``both_have`` is the highest sequence number that both copies have reached.
     """
 
     async def read_both(seq: int) -> tuple[RecordFields | None, RecordFields | None]:
-        return await one.record(project, seq), await other.record(project, seq)
+        return await one.read_record_fields(project, seq), await other.read_record_fields(project, seq)
 
-    oldest = max(await one.first_seq(project), await other.first_seq(project))
+    oldest = max(await one.read_first_seq(project), await other.read_first_seq(project))
     same, differs = oldest - 1, max(oldest, both_have + 1)
     probe = both_have  # most often, one side is only a little behind
     while differs - same > 1:

@@ -24,11 +24,11 @@ def update_history(directory: Path, limits: HistoryLimits | None, target: KeyVal
     Raise ``OSError`` if something cannot be written. The existing history is then kept.
     """
     history, store, first = History(directory), Store(target), read_first_log_index(target)
-    parts, upto = history.parts(), store.position()
-    if not parts or first > parts[-1].end.index + 1:
+    parts, upto = history.list_parts(), store.position()
+    if not parts or first > parts[-1].end_position.index + 1:
         earlier = None if base is None else Store(base)
         history.start_part(store if earlier is None or first > earlier.position().index + 1 else earlier)
-    after = history.parts()[-1].end.index
+    after = history.list_parts()[-1].end_position.index
     try:
         if after < upto.index:
             history.append_entries(read_log(target, after + 1, upto.index), upto)
@@ -36,11 +36,11 @@ def update_history(directory: Path, limits: HistoryLimits | None, target: KeyVal
             history.start_part(store)
     finally:  # on a full disk, too
         if limits is not None:
-            room = sum(part.size for part in history.parts()) + kv.measure_free_bytes(directory)
-            history.prune(min(limits.size, room // 2), _find_expiry_us(store, limits.age_us))
+            room = sum(part.size for part in history.list_parts()) + kv.measure_free_bytes(directory)
+            history.prune_old_parts(min(limits.size, room // 2), _compute_history_cutoff_us(store, limits.age_us))
 
 
-def _find_expiry_us(store: Store, age_us: int) -> int:
+def _compute_history_cutoff_us(store: Store, age_us: int) -> int:
     """Return the timestamp before which history entries are older than ``age_us``.
 
     Gaps in the log's time are treated as they are for the retention period of records.

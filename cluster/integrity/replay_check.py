@@ -1,7 +1,7 @@
 """Replays a log from the genesis or an earlier snapshot, and compares the result with what is stored.
 
-The replayed records must equal the stored records byte for byte, and the cluster hashes must be equal too. In an audit,
-every signer must also have been registered when its entry was appended.
+The replayed records must equal the stored records byte for byte, and the cluster hashes must be equal too. An audit
+also checks that every signer was registered when its entry was appended.
 """
 
 from __future__ import annotations
@@ -9,7 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from cluster.integrity.checkpoints import is_hash_report_due
-from cluster.integrity.stored import IntegrityFinding, StoreUnderCheck, decode_json_object, read_log, shorten_value
+from cluster.integrity.stored import (
+    IntegrityFinding,
+    StoreUnderCheck,
+    decode_json_object,
+    format_truncated_value,
+    read_log,
+)
 from cluster.storage.history import HistoryEntry
 from cluster.storage.store import Store
 from swoosh import entry as log_entry
@@ -39,7 +45,9 @@ def find_replay_differences(
         if audited:
             unregistered += _find_unregistered_signers(entry, replay.machine.registry)
         applied = replay.apply(*entry)
-        different = _compare_with_store(subject.store, applied) or _compare_with_checkpoints(replayed_hashes, applied)
+        different = _find_difference_from_store(subject.store, applied) or _find_checkpoint_mismatch(
+            replayed_hashes, applied
+        )
         if different is not None:
             return [*unregistered, different]
         if is_hash_report_due(applied):
@@ -72,7 +80,7 @@ def _find_unregistered_signers(entry: HistoryEntry, registry: SharedRegistry) ->
             yield IntegrityFinding("signature", f"index {index} item {number}", reason)
 
 
-def _compare_with_store(store: Store, applied: Applied) -> IntegrityFinding | None:
+def _find_difference_from_store(store: Store, applied: Applied) -> IntegrityFinding | None:
     accepted = {(project_id, key) for project_id, key, _ in applied.ledger}
     for outcome in applied.outcomes:
         if isinstance(outcome, Refused) and (outcome.project, outcome.idem_key) not in accepted:
@@ -83,25 +91,25 @@ def _compare_with_store(store: Store, applied: Applied) -> IntegrityFinding | No
                 return IntegrityFinding("replay", place, f"stored is that it was accepted, replay refuses it: {reason}")
     for (record, data), (decided, decided_data) in zip(applied.records, applied.decisions, strict=True):
         place = f"{record.project} seq {record.seq}, index {record.index}"
-        stored_data = store.record(record.project, record.seq)
+        stored_data = store.read_wal_record(record.project, record.seq)
         if stored_data is None and record.seq < store.read_first_stored_seq(record.project):
             continue  # the cluster hash at the end covers it
         if stored_data != data:
             return IntegrityFinding("replay", place, f"WAL record: {_describe_differences(stored_data, data)}")
-        stored_data = store.decision(decided.dr_id)
+        stored_data = store.read_decision_by_id(decided.dr_id)
         if stored_data != decided_data:
             return IntegrityFinding(
                 "replay", place, f"Decision Record {decided.dr_id}: {_describe_differences(stored_data, decided_data)}"
             )
     for seq, submitted in applied.submissions:
         place = f"{submitted.project} seq {seq}"
-        stored_data, data = store.submission(submitted.project, seq), submission.encode(submitted)
+        stored_data, data = store.read_submission_record(submitted.project, seq), submission.encode(submitted)
         if stored_data != data and seq >= store.read_first_stored_seq(submitted.project):
             return IntegrityFinding("replay", place, f"submission record: {_describe_differences(stored_data, data)}")
     return None
 
 
-def _compare_with_checkpoints(replayed_hashes: Mapping[int, str], applied: Applied) -> IntegrityFinding | None:
+def _find_checkpoint_mismatch(replayed_hashes: Mapping[int, str], applied: Applied) -> IntegrityFinding | None:
     """Return a finding if a checkpoint in this entry names another cluster hash than the replay gave."""
     for note in applied.notes:
         if isinstance(note, CheckpointItem) and note.cluster_hash:
@@ -119,7 +127,8 @@ def _describe_differences(stored_data: bytes | None, replayed_data: bytes) -> st
     stored, replayed = decode_json_object(stored_data), decode_json_object(replayed_data)
     names = [name for name in sorted({*stored, *replayed}) if stored.get(name) != replayed.get(name)]
     texts = [
-        f"{name} is {shorten_value(stored.get(name))}, replay gives {shorten_value(replayed.get(name))}"
+        f"{name} is {format_truncated_value(stored.get(name))}, "
+        f"replay gives {format_truncated_value(replayed.get(name))}"
         for name in names
     ]
     return "; ".join(texts) or "the same members in other bytes"

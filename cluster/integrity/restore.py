@@ -41,7 +41,7 @@ _KEY_UPPER_BOUND = b"\xff" * 9  # greater than every key
 
 
 @dataclass(frozen=True, slots=True)
-class RestoredState:
+class CopiedClusterState:
     """Holds the state of an earlier cluster, copied for a restore.
 
     ``store`` and ``history`` are copies that may be changed. ``chart_hash`` names the active statechart, and
@@ -55,7 +55,7 @@ class RestoredState:
     completeness: str
 
 
-StateLoader = Callable[[Path, Chart], RestoredState]
+StateLoader = Callable[[Path, Chart], CopiedClusterState]
 """Copies the state of an earlier cluster into a new directory.
 
 The function raises ``CorruptDataError`` with the reason if the state cannot be used, and ``OSError`` if the state
@@ -63,7 +63,7 @@ cannot be read or written.
 """
 
 
-def load_from_snapshot(path: Path, store: Path, chart: Chart) -> RestoredState:
+def load_from_snapshot(path: Path, store: Path, chart: Chart) -> CopiedClusterState:
     """Copy the state from a backup or from a snapshot's directory into ``store``. See ``StateLoader``."""
     store.mkdir()
     history = _get_history_beside_store(store)
@@ -79,14 +79,14 @@ def load_from_snapshot(path: Path, store: Path, chart: Chart) -> RestoredState:
         )
     completeness = f"complete up to index {manifest.last_applied_index}; later entries of that cluster are not in it"
     with _open_store_copy(path, store) as database:
-        return RestoredState(
-            store, history, verify_restore_origin(database, chart, manifest), manifest.chart_hash, completeness
+        return CopiedClusterState(
+            store, history, verify_state_and_build_origin(database, chart, manifest), manifest.chart_hash, completeness
         )
 
 
-def load_from_store(path: Path, store: Path, chart: Chart) -> RestoredState:
+def load_from_store(path: Path, store: Path, chart: Chart) -> CopiedClusterState:
     """Copy a stopped node's state into ``store``, and apply the rest of its log. See ``StateLoader``."""
-    source = _find_stopped_store(path)
+    source = _find_stopped_node_store(path)
     store.mkdir()
     _copy_store_files(source, store)
     history, left_out = _get_history_beside_store(store), ""
@@ -100,13 +100,13 @@ def load_from_store(path: Path, store: Path, chart: Chart) -> RestoredState:
         manifest = snapshot.build_manifest(
             stored.open_store_for_check(database, chart).create_machine(), Store(database).last_hlc
         )
-        completeness = _describe_completeness(committed, last) + left_out
-        return RestoredState(
-            store, history, verify_restore_origin(database, chart, manifest), manifest.chart_hash, completeness
+        completeness = _describe_restore_completeness(committed, last) + left_out
+        return CopiedClusterState(
+            store, history, verify_state_and_build_origin(database, chart, manifest), manifest.chart_hash, completeness
         )
 
 
-def load_from_most_advanced_store(paths: Sequence[Path], store: Path, chart: Chart) -> RestoredState:
+def load_from_most_advanced_store(paths: Sequence[Path], store: Path, chart: Chart) -> CopiedClusterState:
     """Copy the most advanced state among the stopped nodes at ``paths`` into ``store``.
 
     See ``StateLoader`` for the errors.
@@ -114,18 +114,18 @@ def load_from_most_advanced_store(paths: Sequence[Path], store: Path, chart: Cha
     The most advanced node is the node whose log ends with the newest entry. Its log has every entry that a majority has
     stored.
     """
-    return load_from_store(max(paths, key=_read_last_position), store, chart)
+    return load_from_store(max(paths, key=_read_last_term_and_index), store, chart)
 
 
-def _read_last_position(path: Path) -> tuple[int, int]:
+def _read_last_term_and_index(path: Path) -> tuple[int, int]:
     """Return the term and the index of the last entry in a stopped node's log."""
-    with closing(RocksKeyValue.open(_find_stopped_store(path))) as database:
+    with closing(RocksKeyValue.open(_find_stopped_node_store(path))) as database:
         last = stored.read_last_log_index(database)
         [(index, term, _)] = stored.read_log(database, last, last)
     return term, index
 
 
-def _find_stopped_store(path: Path) -> Path:
+def _find_stopped_node_store(path: Path) -> Path:
     source = find_current_store_path(path)
     if not (source / "CURRENT").exists():
         raise CorruptDataError(f"{path} is no node's directory: there is no store at {source}")
@@ -165,7 +165,7 @@ def apply_remaining_entries(database: KeyValue, chart: Chart) -> tuple[int, int]
     been acknowledged to callers, and no entry is left out.
     """
     subject = stored.open_store_for_check(database, chart)
-    _require_known_chart(subject.create_machine())
+    _require_supported_statechart(subject.create_machine())
     applied, last = subject.store.position().index, stored.read_last_log_index(database)
     committed = min(
         max(applied, decode_journal_meta(database.get(ColumnFamily.META, layout.RAFT_STATE_KEY)).commit),
@@ -173,11 +173,11 @@ def apply_remaining_entries(database: KeyValue, chart: Chart) -> tuple[int, int]
     )
     replay = subject.create_replay(subject.store)
     for entry in stored.read_log(database, applied + 1, last):
-        subject.store.commit(replay.apply(*entry))
+        subject.store.commit_applied_entry(replay.apply(*entry))
     return committed, max(committed, last)
 
 
-def _describe_completeness(committed: int, last: int) -> str:
+def _describe_restore_completeness(committed: int, last: int) -> str:
     if last == committed:
         return f"complete up to index {committed}; what the other nodes stored after it is missing"
     return (
@@ -186,23 +186,24 @@ def _describe_completeness(committed: int, last: int) -> str:
     )
 
 
-def verify_restore_origin(database: KeyValue, chart: Chart, manifest: SnapshotManifest) -> RestoreOrigin:
-    """Verify the earlier cluster's state in ``database`` against ``manifest``, and return the record that
-    identifies that state as the origin of the new cluster.
+def verify_state_and_build_origin(database: KeyValue, chart: Chart, manifest: SnapshotManifest) -> RestoreOrigin:
+    """Verify the earlier cluster's state in ``database`` against ``manifest``.
+
+    Return a record that names this state as the origin of the new cluster.
     """
     subject = stored.open_store_for_check(database, chart)
-    _require_known_chart(subject.create_machine())
+    _require_supported_statechart(subject.create_machine())
     if subject.store.divergence is not None:
         raise CorruptDataError(
             "the majority had computed another state than this node: use another node's store, or a backup"
         )
-    report = verify.verify_checkpoint(database, chart, manifest)
+    report = verify.verify_checkpoint_against_manifest(database, chart, manifest)
     for finding in report.findings:
         raise CorruptDataError(finding.reason)
     return RestoreOrigin(subject.genesis, manifest.last_applied_index, manifest.term, manifest.cluster_hash)
 
 
-def _require_known_chart(machine: Machine) -> None:
+def _require_supported_statechart(machine: Machine) -> None:
     if machine.lacking is not None:
         raise CorruptDataError(f"chart {machine.lacking} was in force, and this release lacks it: use a newer one")
 
@@ -211,7 +212,12 @@ def _require_known_chart(machine: Machine) -> None:
 
 
 def create_restored_stores(
-    nodes: Sequence[NodeConfig], earlier: RestoredState, genesis: Genesis, chart: Chart, entropy: Entropy, now_us: int
+    nodes: Sequence[NodeConfig],
+    earlier: CopiedClusterState,
+    genesis: Genesis,
+    chart: Chart,
+    entropy: Entropy,
+    now_us: int,
 ) -> None:
     """Create the stores of all ``nodes`` of the new cluster from the ``earlier`` state, and sync them to disk.
 
@@ -221,7 +227,7 @@ def create_restored_stores(
     written.
     """
     with closing(RocksKeyValue.open(earlier.store)) as database:
-        if earlier.history.parts():
+        if earlier.history.list_parts():
             update_history(
                 earlier.history.directory, None, database, None
             )  # each node's first check removes what is too much for it
@@ -244,15 +250,15 @@ def convert_to_new_cluster(database: KeyValue, genesis: Genesis, chart: Chart, n
     """Turn a copy of the earlier state into the first state of the new cluster, and return its position."""
     subject = stored.open_store_for_check(database, chart)
     applied = restore.build_restore_entry(subject.create_machine(), subject.store.last_hlc, genesis, now_us)
-    _remove_node_data(database)
+    _remove_node_local_data(database)
     at, documents = applied.position, {"genesis": genesis_document.encode(genesis)}
     before = Position(at.index - 1, at.term, at.stamp_us - 1)
-    Store.create(database, (), before, documents).commit(applied)
+    Store.create(database, (), before, documents).commit_applied_entry(applied)
     database.flush()
     return at
 
 
-def _remove_node_data(database: KeyValue) -> None:
+def _remove_node_local_data(database: KeyValue) -> None:
     """Remove from ``database`` everything that is not replicated state: the log, votes, members, refusals, snapshots,
     and the agreements of the old members.
 
@@ -279,6 +285,6 @@ def _take_snapshot(settings: NodeConfig, database: KeyValue, genesis: Genesis, c
     machine = Machine(chart, genesis_document.cluster_id(genesis), store)
     manifest, index = snapshot.build_manifest(machine, store.last_hlc), machine.position.index
     store.save_snapshot_manifest(index, snapshot.encode(manifest), oldest=index)
-    shelf.checkpoint(database, index)
-    shelf.finish_blocking(manifest)
+    shelf.create_checkpoint(database, index)
+    shelf.complete_snapshot_blocking(manifest)
     History(settings.history_path).start_part(store)

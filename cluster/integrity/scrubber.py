@@ -21,7 +21,7 @@ from typing import Any
 
 import structlog
 
-from cluster.integrity.chains import compute_initial_state_hashes, verify_project_chain
+from cluster.integrity.chains import compute_initial_state_hashes, verify_project_hash_chains
 from cluster.integrity.stored import StoreUnderCheck
 from cluster.raft import journal
 from cluster.runtime.clock import Clock
@@ -38,8 +38,9 @@ STEPS_PER_SLICE_MAX = 32
 SLICE_SECONDS = 0.002
 PAUSE_SECONDS_MAX = 0.5
 PAUSES_PER_PERIOD = 200
-"""A pause of the scrubber lasts at most the scrub period divided by this number, so that even the first pass fits
-into a short period.
+"""Limits the length of the scrubber's pauses, so that even the first pass fits into a short scrub period.
+
+A pause lasts at most the period divided by this number.
 """
 FIRST_PASS_DELAY_SECONDS = 15.0
 ROWS_PER_PAGE = 64
@@ -79,7 +80,7 @@ class StoreScrubber:
         await self._clock.sleep(min(FIRST_PASS_DELAY_SECONDS, self._period / 10))
         while True:
             started = self._clock.monotonic()
-            while not await self._run_pass():
+            while not await self._run_verification_pass():
                 pass
             took = self._clock.monotonic() - started
             if took > self._period / 2:
@@ -92,7 +93,7 @@ class StoreScrubber:
         """
         self._starts_over = True
 
-    async def _run_pass(self) -> bool:
+    async def _run_verification_pass(self) -> bool:
         """Verify the whole store once, with pauses. Return False if the pass was abandoned."""
         self.steps, in_slice, slice_began, self._starts_over = 0, 0, self._clock.monotonic(), False
         for _ in self.verify_whole_store():
@@ -107,10 +108,10 @@ class StoreScrubber:
         return True
 
     def _compute_pause_seconds(self) -> float:
-        """Return the pause between two slices of verification work, chosen so that a pass over the store ends within a
-        quarter of the scrub period.
+        """Return how long to pause between two slices of verification work.
 
-        The current pass is expected to have as many steps as the previous pass.
+        The pause is chosen so that a pass over the store ends within a quarter of the scrub period. The current pass is
+        expected to have as many steps as the previous pass.
         """
         slices = max(1, self._steps_expected // STEPS_PER_SLICE_MAX)
         return min(PAUSE_SECONDS_MAX, self._period / PAUSES_PER_PERIOD, self._period / 4 / slices)
@@ -140,13 +141,13 @@ class StoreScrubber:
             ColumnFamily, key=lambda each: each is not ColumnFamily.HEAD
         ):  # heads tell how much there is to read
             self.reading = family.value
-            yield from self._verify_family(family)
+            yield from self._verify_column_family(family)
         for project_id in self._machine.project_ids():
             self.reading = project_id
-            yield from self._store.verify_project(project_id)
-            yield from verify_project_chain(self._store, project_id, self._initial_hashes)
+            yield from self._store.verify_project_in_steps(project_id)
+            yield from verify_project_hash_chains(self._store, project_id, self._initial_hashes)
 
-    def _verify_family(self, family: ColumnFamily) -> Iterator[None]:
+    def _verify_column_family(self, family: ColumnFamily) -> Iterator[None]:
         start = b""
         while page := list(islice(self._store.kv.iterate(family, start), ROWS_PER_PAGE)):
             for key, row in page:
@@ -162,7 +163,7 @@ class StoreScrubber:
         if (
             family is ColumnFamily.HEAD
             and not self.passes
-            and (head := self._store.head(*layout.split_key(key))) is not None
+            and (head := self._store.read_project_head(*layout.split_key_parts(key))) is not None
         ):
             self._steps_expected += STEPS_PER_RECORD * head.seq
         if family is ColumnFamily.REGISTRY:
@@ -174,8 +175,8 @@ class StoreScrubber:
         If they differ, read the stored fact again before reporting damage, because a newer fact may have arrived since
         ``data`` was read.
         """
-        fact = self._machine.registry.facts.get(*layout.split_key(key))
+        fact = self._machine.registry.facts.get(*layout.split_key_parts(key))
         in_memory = None if fact is None else canonical.encode(fact)
-        stored = data if data == in_memory else self._store.fact(key)
+        stored = data if data == in_memory else self._store.read_encoded_fact(key)
         if stored != in_memory:
             raise CorruptDataError(f"fact {key!r} is stored as {stored!r}, in memory it is {in_memory!r}")

@@ -17,8 +17,9 @@ from swoosh.quorum import extract_votes
 
 
 def verify_signatures(entries: Iterable[HistoryEntry], subject: StoreUnderCheck) -> Iterator[IntegrityFinding]:
-    """Verify every signature in the log ``entries`` again, with the checks that their items passed before they
-    entered the log. Yield a finding for each error.
+    """Verify every signature in the log ``entries`` again, and yield a finding for each error.
+
+    The checks are the same that the items had to pass before they entered the log.
     """
     for index, _, data in entries:
         if data is None:
@@ -42,7 +43,7 @@ def _find_signature_errors(item: Item | Note, subject: StoreUnderCheck) -> Itera
             case ProposalItem():
                 yield from _find_proposal_errors(item, subject)
             case SignedBatchItem(signer=signer, signature=signature, proposals=members):
-                covered = signing.build_batch_preimage(
+                covered = signing.build_batch_bytes_to_sign(
                     [decode_json_object(member.sent) for member in members], subject.cluster_id
                 )
                 if not _is_valid_signature(signer, covered, signature):
@@ -51,7 +52,7 @@ def _find_signature_errors(item: Item | Note, subject: StoreUnderCheck) -> Itera
                     yield from _find_batch_member_errors(member, signer, subject)
             case FactItem(sent=sent):
                 fact = facts.decode_fact(sent)
-                covered = signing.build_fact_preimage(decode_json_object(sent), subject.cluster_id)
+                covered = signing.build_fact_bytes_to_sign(decode_json_object(sent), subject.cluster_id)
                 if not _is_valid_signature(fact.provider, covered, fact.signature or ""):
                     yield f"the fact is not signed by {fact.provider}"
     except (Malformed, CorruptDataError) as error:
@@ -92,4 +93,4 @@ def _find_vote_errors(item: ProposalItem, subject: StoreUnderCheck) -> Iterator[
 
 def _is_valid_signature(signer: str, covered: bytes, signature: str) -> bool:
     key = principal.parse_public_key(signer)
-    return key is not None and signing.verify(key, covered, signature)
+    return key is not None and signing.is_signature_valid(key, covered, signature)

@@ -32,7 +32,7 @@ from cluster.storage.purge import mark_directory_cleaned, read_cleaned_marker
 from cluster.storage.snapshot_install import CURRENT_STORE_FILE_NAME, INCOMING_DIRECTORY_NAME, READY_MARKER_FILE_NAME
 from cluster.storage.snapshots import is_snapshot_directory
 from cluster.storage.store import INITIAL_POSITION, Store
-from cluster.storage.sync_marker import FileWitness
+from cluster.storage.sync_marker import FileSyncMarker
 from swoosh import genesis as genesis_document
 from swoosh import restore
 from swoosh.chart import Chart
@@ -78,7 +78,7 @@ def create_store(
     if not genesis.origin:  # the genesis of a restored cluster does not hold its state
         History(settings.history_path).start_part(store)
     kv.close()
-    chown_store_files_to_owner(settings)
+    chown_store_to_directory_owner(settings)
     sync_directory(settings.data_dir)
 
 
@@ -89,21 +89,21 @@ def create_journal(
 
     The keyword arguments are passed to ``Journal.create``.
     """
-    with closing(FileWitness.create(settings.witness_path)) as witness:
+    with closing(FileSyncMarker.create(settings.witness_path)) as witness:
         Journal.create(
             kv,
             witness,
             cluster_id=settings.cluster_id,
             node=settings.node_id,
-            incarnation=entropy.token(INCARNATION_BYTES),
+            incarnation=entropy.generate_token_bytes(INCARNATION_BYTES),
             rejoining=rejoining,
             index=index,
             term=term,
         )
 
 
-def chown_store_files_to_owner(settings: NodeConfig) -> None:
-    """Give the store's files that this process has created as root to the owner of the data directory.
+def chown_store_to_directory_owner(settings: NodeConfig) -> None:
+    """Make the owner of the data directory the owner of the store's files, if this process has created them as root.
 
     Call this only while the store is closed.
     """
@@ -145,17 +145,17 @@ def diagnose_store(settings: NodeConfig, chart: Chart | None = None) -> StoreCon
     """
     try:
         with ExitStack() as stack:
-            stack.callback(chown_store_files_to_owner, settings)
+            stack.callback(chown_store_to_directory_owner, settings)
             stack.enter_context(exits.raise_instead_of_exiting())
             exit_if_store_is_inaccessible(settings)
             kv = stack.enter_context(closing(RocksKeyValue.open(settings.store_path)))
-            witness = stack.enter_context(closing(FileWitness.open(settings.witness_path)))
+            witness = stack.enter_context(closing(FileSyncMarker.open(settings.witness_path)))
             journal = Journal.open_read_only(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id)
-            if not journal.continues_from(Store(kv).position().index):
+            if not journal.continues_from_index(Store(kv).position().index):
                 return StoreCondition(ExitCode.DAMAGED, "the log does not reach the state")
             if chart is not None and (findings := verify.verify_store(kv, chart).findings):
                 return StoreCondition(ExitCode.DAMAGED, str(findings[0]))
-            return StoreCondition(None, "the store is healthy", journal.rejoining)
+            return StoreCondition(None, "the store is healthy", journal.is_rejoining)
     except exits.FatalExit as stop:
         return StoreCondition(stop.code, stop.reason)
     except (StoreMissing, FileNotFoundError, CorruptDataError) as error:
@@ -167,7 +167,7 @@ def is_snapshot_install_pending(settings: NodeConfig) -> bool:
     return (settings.data_dir / READY_MARKER_FILE_NAME).exists()
 
 
-def set_store_aside(settings: NodeConfig) -> list[Path]:
+def move_store_aside(settings: NodeConfig) -> list[Path]:
     """Rename the node's store, its witness file, its snapshots and any unfinished snapshot install to
     `<name>.damaged-<n>`. Return the new paths.
 
@@ -177,18 +177,18 @@ def set_store_aside(settings: NodeConfig) -> list[Path]:
     installing = [
         settings.data_dir / name for name in (CURRENT_STORE_FILE_NAME, INCOMING_DIRECTORY_NAME, READY_MARKER_FILE_NAME)
     ]
-    return _move_aside(
+    return _rename_with_damaged_suffix(
         settings, [settings.store_path, settings.witness_path, *_list_snapshot_directories(settings), *installing]
     )
 
 
-def set_snapshots_aside(settings: NodeConfig) -> list[Path]:
+def move_snapshots_aside(settings: NodeConfig) -> list[Path]:
     """Move the node's snapshots and history aside, but not its store. Return the new paths.
 
     If the node's state is wrong, its snapshots and history may hold the wrong state too, and peers could install those
     snapshots.
     """
-    return _move_aside(settings, [*_list_snapshot_directories(settings), settings.history_path])
+    return _rename_with_damaged_suffix(settings, [*_list_snapshot_directories(settings), settings.history_path])
 
 
 def _list_snapshot_directories(settings: NodeConfig) -> list[Path]:
@@ -201,19 +201,19 @@ def _list_snapshot_directories(settings: NodeConfig) -> list[Path]:
     )
 
 
-def _move_aside(settings: NodeConfig, paths: list[Path]) -> list[Path]:
+def _rename_with_damaged_suffix(settings: NodeConfig, paths: list[Path]) -> list[Path]:
     number, cleaned = 1, read_cleaned_marker(settings.store_path)
-    while any(_build_damaged_path(path, number).exists() for path in paths):
+    while any(_add_damaged_suffix(path, number).exists() for path in paths):
         number += 1
     moved = []
     for path in paths:
         if path.exists():
-            moved.append(path.rename(_build_damaged_path(path, number)))
+            moved.append(path.rename(_add_damaged_suffix(path, number)))
             sync_directory(path.parent)
             if path.name != INCOMING_DIRECTORY_NAME:  # that came from a peer, which may not have cleaned up
                 mark_directory_cleaned(moved[-1], cleaned)
     return moved
 
 
-def _build_damaged_path(path: Path, number: int) -> Path:
+def _add_damaged_suffix(path: Path, number: int) -> Path:
     return path.with_name(f"{path.name}.damaged-{number}")

@@ -13,7 +13,7 @@ from cluster.raft.replica import extract_entry_payload
 from cluster.storage.history import HistoryEntry
 from cluster.storage.kv import KeyValue
 from cluster.storage.store import INITIAL_POSITION, Store
-from cluster.storage.sync_marker import MemoryWitness
+from cluster.storage.sync_marker import MemorySyncMarker
 from swoosh import genesis
 from swoosh.chart import Chart
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
@@ -60,7 +60,7 @@ def open_store_for_check(kv: KeyValue, chart: Chart) -> StoreUnderCheck:
     Raise ``CorruptDataError`` if the store holds no state or no genesis.
     """
     store = Store(kv)
-    document = store.meta("genesis")
+    document = store.read_meta_document("genesis")
     if document is None:
         raise CorruptDataError("the store holds no genesis document")
     return StoreUnderCheck(store, chart, genesis.decode_genesis(document))
@@ -98,7 +98,7 @@ def _open_journal(kv: KeyValue) -> Journal:
 
     The journal gets a placeholder for its Raft term and vote, which is never used because nothing is written.
     """
-    return Journal(kv, MemoryWitness(), JournalMeta("", "", b"", boots=0, sequence=0, term=0, vote=None, commit=0))
+    return Journal(kv, MemorySyncMarker(), JournalMeta("", "", b"", boots=0, sequence=0, term=0, vote=None, commit=0))
 
 
 def decode_json_object(sent: bytes) -> dict[str, Any]:
@@ -109,7 +109,7 @@ def decode_json_object(sent: bytes) -> dict[str, Any]:
         raise CorruptDataError(f"object does not decode: {error}") from None
 
 
-def shorten_value(value: object) -> str:
+def format_truncated_value(value: object) -> str:
     """Convert a value to text for a finding, cut off after 200 characters."""
     text = value.decode(errors="replace") if isinstance(value, bytes) else str(value)
     return text if len(text) <= 200 else text[:200] + "…"

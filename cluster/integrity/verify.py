@@ -13,7 +13,7 @@ from itertools import islice
 
 import msgspec
 
-from cluster.integrity.chains import verify_chains, verify_state
+from cluster.integrity.chains import verify_all_hash_chains, verify_project_states
 from cluster.integrity.replay_check import find_replay_differences
 from cluster.integrity.signatures import verify_signatures
 from cluster.integrity.stored import (
@@ -54,7 +54,7 @@ def verify_store(kv: KeyValue, chart: Chart) -> IntegrityReport:
     try:
         subject = open_store_for_check(kv, chart)
         upto, first = subject.store.position().index, max(read_first_log_index(kv), 1)
-        findings = [*verify_state(subject), *islice(verify_chains(subject), FINDINGS_MAX)]
+        findings = [*verify_project_states(subject), *islice(verify_all_hash_chains(subject), FINDINGS_MAX)]
         findings += islice(verify_signatures(read_log(kv, first, upto), subject), FINDINGS_MAX)
     except (CorruptDataError, Malformed) as error:
         return IntegrityReport(0, (IntegrityFinding("state", "store", str(error)),))
@@ -77,11 +77,11 @@ def verify_by_replay(
             subject.store.position().index,
             INITIAL_POSITION.index if earlier is None else earlier.position().index,
         )
-        obstacle = _find_replay_obstacle(subject, earlier, after)
+        obstacle = _explain_why_replay_cannot_start(subject, earlier, after)
         if obstacle is not None:
             return IntegrityReport(upto, (), (f"replay: {obstacle}",))
         try:
-            findings = [*verify_state(subject), *find_replay_differences(subject, earlier, audited=audited)]
+            findings = [*verify_project_states(subject), *find_replay_differences(subject, earlier, audited=audited)]
         except ChartError as error:
             return IntegrityReport(upto, (), (f"replay: {error}",))
     except (CorruptDataError, Malformed) as error:
@@ -89,16 +89,16 @@ def verify_by_replay(
     return IntegrityReport(upto, tuple(findings[:FINDINGS_MAX]), replay_start=after)
 
 
-def verify_projects(kv: KeyValue, chart: Chart) -> IntegrityReport:
+def verify_snapshot_project_hashes(kv: KeyValue, chart: Chart) -> IntegrityReport:
     """Verify that each project in a snapshot matches its hash, and that all together match the manifest."""
     try:
         subject = open_store_for_check(kv, chart)
-        return IntegrityReport(subject.store.position().index, tuple(verify_state(subject)[:FINDINGS_MAX]))
+        return IntegrityReport(subject.store.position().index, tuple(verify_project_states(subject)[:FINDINGS_MAX]))
     except (CorruptDataError, Malformed) as error:
         return IntegrityReport(0, (IntegrityFinding("state", "store", str(error)),))
 
 
-def verify_checkpoint(kv: KeyValue, chart: Chart, manifest: SnapshotManifest) -> IntegrityReport:
+def verify_checkpoint_against_manifest(kv: KeyValue, chart: Chart, manifest: SnapshotManifest) -> IntegrityReport:
     """Check that the store checkpoint ``kv`` holds the state that ``manifest`` describes.
 
     Every project is loaded and hashed, the log must reach that state, and every other row must pass its checksum.
@@ -118,7 +118,7 @@ def verify_checkpoint(kv: KeyValue, chart: Chart, manifest: SnapshotManifest) ->
     return IntegrityReport(index, ())
 
 
-def _find_replay_obstacle(subject: StoreUnderCheck, earlier: Store | None, after: int) -> str | None:
+def _explain_why_replay_cannot_start(subject: StoreUnderCheck, earlier: Store | None, after: int) -> str | None:
     """Return why a replay of the log cannot start after the index ``after``, or None if it can.
 
     The log may lack entries, or this build may lack the genesis's statechart.

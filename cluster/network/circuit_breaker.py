@@ -32,7 +32,7 @@ class CircuitBreaker:
         self._open_until = self._busy_until = float("-inf")
         self._busy = 0.0
 
-    def get_open_reason(self) -> str | None:
+    def explain_why_open(self) -> str | None:
         """Return why the breaker is open and allows no call now, or None if a call is allowed.
 
         This method changes nothing, so call `record_call_start` before making the call.

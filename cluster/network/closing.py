@@ -3,7 +3,7 @@
 import asyncio
 
 
-async def close_port(server: asyncio.Server) -> None:
+async def close_listening_port(server: asyncio.Server) -> None:
     """Close the server's listening port.
 
     On return, every connection that was already accepted has been passed to its protocol.

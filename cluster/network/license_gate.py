@@ -1,10 +1,12 @@
 """Blocks outbound traffic unless the committed state shows a valid license (Brief §9, §11).
 
-The node sends nothing until some project has been licensed, and nothing while the license is neither active nor in its
-grace period. Nothing is sent for a project whose own license region is in the phase NONE or EXPIRED. A terminated
-project is exempt from that rule, because its license region never changes again, and its last records still have to be
-delivered. Two kinds of traffic are never blocked: calls between members, and calls to the license authority, without
-which the license could not become valid again.
+The node sends nothing until some project has been licensed. It also sends nothing while the license is neither active
+nor in its grace period. Nothing is sent for a project whose own license region is in the phase NONE or EXPIRED. A
+terminated project is exempt from that rule, because its license region never changes again, and its last records still
+have to be delivered.
+
+Two kinds of traffic are never blocked: calls between members, and calls to the license authority. Without the latter,
+the license could not become valid again.
 
 The current time is the timestamp that a log entry would get now, so traffic is blocked on an idle cluster too. This
 module must read committed state only.
@@ -40,8 +42,9 @@ class LicenseGate:
         """Whether some project was ever licensed; a project never leaves LICENSED again. None until first asked."""
 
     def on_applied(self, applied: Applied) -> None:
-        """Remember when an applied entry grants the cluster's first project license, so that the projects need not
-        be searched for a license again.
+        """Remember whether the ``applied`` entry grants a project license.
+
+        Once one is granted, the projects need not be searched for a license again.
         """
         if not self._was_licensed and any(
             record.transition_name == _LICENSE_GRANTED_TRANSITION for record, _ in applied.records
@@ -66,7 +69,7 @@ class LicenseGate:
         can start with it.
         """
         registry = self._machine.registry
-        return is_license_active(registry.fact("license", registry.cluster_id), self._now_ms)
+        return is_license_active(registry.get_newest_fact("license", registry.cluster_id), self._now_ms)
 
     def describe_license_problem(self) -> str | None:
         """Describe the problem with the cluster's license.
@@ -112,7 +115,7 @@ class LicenseGate:
         """
         registry = self._machine.registry
         earlier = (registry.facts.get("license", each) for each in self._earlier)
-        return registry.fact("license", registry.cluster_id) or next(filter(None, earlier), None)
+        return registry.get_newest_fact("license", registry.cluster_id) or next(filter(None, earlier), None)
 
     @property
     def _grace_ms(self) -> int:

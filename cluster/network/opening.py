@@ -14,7 +14,7 @@ begins, and would consider a busy node dead.
 ACCEPTORS_PER_SOCKET = 16
 
 
-async def open_port(
+async def open_listening_port(
     protocol: Callable[[], asyncio.BaseProtocol], host: str | None, port: int, **options: Any
 ) -> asyncio.Server:
     """Bind to ``host`` and ``port``, and start listening.
@@ -29,7 +29,7 @@ async def open_listening_sockets(host: str, port: int) -> list[socket.socket]:
 
     Raise OSError if the address cannot be bound.
     """
-    server = await open_port(asyncio.Protocol, host, port, start_serving=False)
+    server = await open_listening_port(asyncio.Protocol, host, port, start_serving=False)
     sockets = [socket.fromfd(each.fileno(), each.family, each.type, each.proto) for each in server.sockets]
     server.close()
     for each in sockets:

@@ -90,7 +90,7 @@ class PeerHttpClient:
         self._addresses = addresses
         self._sockets: WeakSet[socket.socket] = WeakSet()
         context = create_client_context(credentials, HTTP_ALPN_PROTOCOL)
-        context.on_withdrawal.append(self._end_connections)
+        context.on_withdrawal.append(self._shut_down_peer_sockets)
         connector = aiohttp.TCPConnector(
             ssl=context,
             socket_factory=self._create_tracked_socket,
@@ -110,7 +110,7 @@ class PeerHttpClient:
         self._sockets.add(made)
         return made
 
-    def _end_connections(self) -> None:
+    def _shut_down_peer_sockets(self) -> None:
         """End all connections to peers, whether they are pooled, in use, or in their handshake.
 
         The sockets are shut down directly, because closing the HTTP session would cancel the requests in flight.
@@ -213,7 +213,7 @@ class OutboundCall(NamedTuple):
 class OutboundGateway(Protocol):
     """Lets providers reach outside systems. The simulation has its own implementation."""
 
-    async def request(self, call: OutboundCall) -> Reply:
+    async def send_request(self, call: OutboundCall) -> Reply:
         """Send a request and wait for the complete response.
 
         Raises:
@@ -223,7 +223,7 @@ class OutboundGateway(Protocol):
         """
         ...
 
-    def permit(self, system: str, url: str, project: str | None = None) -> None:
+    def raise_if_blocked(self, system: str, url: str, project: str | None = None) -> None:
         """Raise ``OutboundBlocked`` unless the outbound rules allow sending to ``system`` at ``url``."""
         ...
 
@@ -264,7 +264,7 @@ class OutboundRules:
         """Allow exactly these addresses from now on. For a URL, only its host and port count."""
         self._allowed = frozenset(address.lower().rpartition("/")[2] for address in addresses)
 
-    def allow_agents(self, urls: Iterable[str]) -> None:
+    def set_discovered_agents(self, urls: Iterable[str]) -> None:
         """Replace the set of discovered agents that this node may call with the agents at ``urls``.
 
         Agents that match a configured address pattern stay allowed.
@@ -273,7 +273,7 @@ class OutboundRules:
         for address in before - self._discovered:  # the next agent at this address has not failed
             self._breakers.pop((_AGENTS_SYSTEM_NAME, address), None)
 
-    def permit(self, system: str, url: str, project: str | None = None) -> None:
+    def raise_if_blocked(self, system: str, url: str, project: str | None = None) -> None:
         """Raise ``OutboundBlocked`` unless the rules allow sending to ``system`` at ``url``. Count each blocked
         call.
         """
@@ -282,11 +282,11 @@ class OutboundRules:
             self.counts[system, "blocked"] += 1
             raise OutboundBlocked(f"{system}: {reason}")
 
-    def check_proxied_request(self, system: str, url: str) -> None:
-        """Raise ``OutboundBlocked`` unless the list of addresses and the license allow passing a caller's request on to
-        ``url``.
+    def raise_if_proxying_blocked(self, system: str, url: str) -> None:
+        """Raise ``OutboundBlocked`` if a caller's request may not be passed on to ``url``.
 
-        Unlike `permit`, allow the request even while the system's circuit breaker is open.
+        Only the list of addresses and the license are checked. Unlike `raise_if_blocked`, allow the request even while
+        the system's circuit breaker is open.
         """
         reason = self._explain_unlisted_address(system, extract_host_and_port(url)) or self._get_license_block_reason(
             None
@@ -318,7 +318,7 @@ class OutboundRules:
     def list_open_breakers(self) -> dict[str, str]:
         """Return the reason for each open breaker, keyed by "<system> at <host:port>"."""
         found = (
-            (f"{system} at {address}", breaker.get_open_reason())
+            (f"{system} at {address}", breaker.explain_why_open())
             for (system, address), breaker in self._breakers.items()
         )
         return {name: reason for name, reason in found if reason is not None}
@@ -328,7 +328,7 @@ class OutboundRules:
             return unlisted
         closed = None if system in _LICENSE_EXEMPT_SYSTEMS else self._get_license_block_reason(project)
         breaker = self.get_breaker(system, url)
-        return closed or breaker.get_open_reason() or breaker.get_pause_reason()
+        return closed or breaker.explain_why_open() or breaker.get_pause_reason()
 
     def _explain_unlisted_address(self, system: str, address: str) -> str | None:
         if system == _AGENTS_SYSTEM_NAME:
@@ -366,14 +366,14 @@ class OutboundClient:
     ) -> None:
         self._rules, self._send, self._look_up = rules, send, look_up
 
-    def allow_agents(self, urls: Iterable[str]) -> None:
+    def set_discovered_agents(self, urls: Iterable[str]) -> None:
         """Replace the set of discovered agents that this node may call with the agents at ``urls``.
 
         Agents that match a configured address pattern stay allowed.
         """
-        self._rules.allow_agents(urls)
+        self._rules.set_discovered_agents(urls)
 
-    async def resolve(self, address: str) -> list[str]:
+    async def resolve_address(self, address: str) -> list[str]:
         """Resolve ``address``, which has the form ``host:port``, to all of its ``ip:port`` addresses.
 
         Use IPv6 addresses only if the host has no IPv4 address, so that no server is listed twice.
@@ -395,16 +395,16 @@ class OutboundClient:
             raise (HostNotFoundError if is_final else UnreachableError)(error.strerror or str(error)) from None
         return [_format_host_and_port(each, int(port)) for each in [each for each in found if ":" not in each] or found]
 
-    def permit(self, system: str, url: str, project: str | None = None) -> None:
+    def raise_if_blocked(self, system: str, url: str, project: str | None = None) -> None:
         """Raise ``OutboundBlocked`` unless the outbound rules allow sending to ``system`` at ``url``."""
-        self._rules.permit(system, url, project)
+        self._rules.raise_if_blocked(system, url, project)
 
-    async def request(self, call: OutboundCall) -> Reply:
-        """Send a request as `OutboundGateway.request` describes.
+    async def send_request(self, call: OutboundCall) -> Reply:
+        """Send a request as `OutboundGateway.send_request` describes.
 
         Any reply that does not ask for a pause counts as a success for the breaker, whatever its status.
         """
-        self.permit(call.system, call.url, call.project)
+        self.raise_if_blocked(call.system, call.url, call.project)
         breaker = self._rules.get_breaker(call.system, call.url)
         breaker.record_call_start()
         timeout_seconds = self._rules.compute_timeout_seconds(call)
@@ -429,8 +429,9 @@ class OutboundClient:
 
 
 def is_busy_reply(reply: Reply) -> bool:
-    """Return whether ``reply`` asks for fewer requests, which a 429 does, and a 503 with `Retry-After` (RFC 9110
-    §15.6.4).
+    """Return whether ``reply`` asks for fewer requests.
+
+    A 429 does so, and so does a 503 with `Retry-After` (RFC 9110 §15.6.4).
     """
     return reply.status == 429 or (reply.status == 503 and "retry-after" in reply.headers)
 

@@ -56,9 +56,9 @@ class PeerCall(Generic[RequestT, ResponseT]):
         """
         if self.question is None:
             return await self._send_and_decode(peers, peer, f"{self.path}?{question}" if question else self.path, None)
-        return await self.send_once_connected(peers, peer, lambda: question)
+        return await self.connect_then_build_and_send(peers, peer, lambda: question)
 
-    async def send_once_connected(
+    async def connect_then_build_and_send(
         self, peers: PeerConnections, peer: str, question: Callable[[], RequestT]
     ) -> ResponseT:
         """Send a request to the member ``peer``, and return its response.

@@ -17,7 +17,7 @@ from typing import cast
 import structlog
 from aiohttp import web
 
-from cluster.network.opening import open_port
+from cluster.network.opening import open_listening_port
 from cluster.security.tls import PeerNameError, PeerPortTlsContext, extract_peer_name
 
 HANDSHAKE_TIMEOUT_SECONDS = 3.0
@@ -28,7 +28,7 @@ ProtocolFactory = Callable[[], asyncio.BaseProtocol]
 _log = structlog.get_logger(__name__)
 
 
-class PeerPort:
+class PeerPortListener:
     """Listens for connections from other members, authenticates them, and hands each connection to the protocol that it
     asks for.
 
@@ -61,7 +61,7 @@ class PeerPort:
 
         Port 0 picks a free port. Raise OSError if the address cannot be bound.
         """
-        self._server = await open_port(
+        self._server = await open_listening_port(
             lambda: _ProtocolSelector(self),
             host,
             port,
@@ -109,11 +109,12 @@ class PeerPort:
 
 
 class _ProtocolSelector(asyncio.Protocol):
-    """Receives a peer connection when its TLS handshake ends, and at once passes it to the protocol that the
-    ``PeerPort`` selects, or closes it.
+    """Receives a peer connection when its TLS handshake ends.
+
+    It at once passes the connection to the protocol that the ``PeerPortListener`` selects, or closes it.
     """
 
-    def __init__(self, port: PeerPort) -> None:
+    def __init__(self, port: PeerPortListener) -> None:
         self._port = port
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:

@@ -11,8 +11,9 @@ from cluster.runtime import system
 
 _LOOPBACK_HOSTS = ("127.0.0.1", "::1", "localhost")
 _FIRST_UNPRIVILEGED_PORT = 1024
-"""Only root may bind a port below this number, so ``is_port_in_use``, which tries to bind the port, cannot test
-such ports.
+"""Only root may bind a port below this number.
+
+``is_port_in_use`` works by binding the port, so it cannot test such ports.
 """
 
 
@@ -29,7 +30,7 @@ def is_port_in_use(address: tuple[str, int]) -> bool:
     except ValueError:  # the name of a host
         return False
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    return any(_is_bind_address_in_use(family, each, port) for each in system.list_hosts_to_probe(host))
+    return any(_is_bind_address_in_use(family, each, port) for each in system.list_hosts_for_bind_test(host))
 
 
 def is_closed_local_port(url: str) -> bool:

@@ -32,9 +32,9 @@ def sanitize_text(value: str) -> str:
 
 
 def _limit_combining_marks(value: str) -> Iterator[str]:
-    """Yield the characters of ``value``, without the combining marks after the thirtieth on one letter (UAX #15, D3).
+    """Yield the characters of ``value``, keeping at most 30 combining marks on each letter (UAX #15, D3).
 
-    The limit is needed because the time that Unicode normalisation takes to sort the marks grows with the square of
+    Unicode normalisation sorts these marks. The limit is needed because the time for that grows with the square of
     their number.
     """
     marks = 0

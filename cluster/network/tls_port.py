@@ -24,14 +24,14 @@ TLS_HANDSHAKE_FIRST_BYTE = b"\x16"
 HANDSHAKE_TIMEOUT_SECONDS = 10.0
 ACCEPTS_PER_ITERATION = 64
 ACCEPT_RETRY_SECONDS = 0.1
-"""The port accepts no connection for this many seconds after the operating system has lacked the resources to
-accept a connection.
+"""If the operating system lacks the resources to accept a connection, the port stops accepting for this many
+seconds.
 """
 
 _log = structlog.get_logger(__name__)
 
 
-class TlsPort:
+class TlsAndPlaintextListener:
     """Listens, completes TLS handshakes, and hands connections over to their protocols.
 
     Args:

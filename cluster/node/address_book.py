@@ -8,7 +8,7 @@ from cluster.config import Address, NodeConfig
 from swoosh.state import MembersRegion
 
 
-class AddressBook(Mapping[str, Address]):
+class PeerAddressBook(Mapping[str, Address]):
     """Maps the names of the other nodes to their addresses.
 
     The state has the addresses of nodes that were added, and `[members]` in the configuration overrides them.
@@ -20,9 +20,9 @@ class AddressBook(Mapping[str, Address]):
         self._me, self._configured = config.node_id, config.members
         self.names: set[str] = set()
         """Every node that may connect. That includes removed nodes, so that they can learn of their removal."""
-        self.update(MembersRegion())
+        self.update_from_members(MembersRegion())
 
-    def update(self, members: MembersRegion) -> None:
+    def update_from_members(self, members: MembersRegion) -> None:
         """Update the names and addresses from the members in the replicated state."""
         adding, retired = members.change.adding if members.change else {}, members.retired or {}
         known = {name: (each.host, each.port) for name, each in members.nodes.items() if each.host and each.port}

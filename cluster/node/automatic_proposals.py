@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 
 from cluster.node.automatic_votes import build_council_inputs, is_agent_present
 from cluster.providers.environment import is_from_effect_receiver
-from cluster.providers.provider import Leadership
+from cluster.providers.provider import LeaderTermContext
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from cluster.runtime.clock import WakeupSignal
 from swoosh import log_time
@@ -50,7 +50,7 @@ no agent could reach it.
 """
 
 
-class ProjectSummary(NamedTuple):
+class ProjectConditionSummary(NamedTuple):
     """Holds the few values of a project that show cheaply whether an automatic transition may be due.
 
     ``health`` is the status in the newest health fact, or None if no such fact applies to the project's environment.
@@ -68,7 +68,7 @@ class AutomaticTransition(NamedTuple):
     """
 
     transition: str
-    may_be_due: Callable[[ProjectSummary], bool]
+    may_be_due: Callable[[ProjectConditionSummary], bool]
     inputs: Callable[[ProjectRegions, Machine], dict[str, Any]]
 
 
@@ -76,11 +76,11 @@ def _build_empty_inputs(_: ProjectRegions, __: Machine) -> dict[str, Any]:
     return {}
 
 
-def _should_mark_healthy(summary: ProjectSummary) -> bool:
-    """Return whether the transition ENVIRONMENT_HEALTHY may be due, because it would change the environment's phase, or
-    the content hash for which the environment counts as healthy.
+def _should_mark_healthy(summary: ProjectConditionSummary) -> bool:
+    """Return whether the transition ENVIRONMENT_HEALTHY may be due.
 
-    Return False for an environment that an operator has taken out of service.
+    It may be due if it would change the environment's phase, or the content hash for which the environment counts as
+    healthy. Return False for an environment that an operator has taken out of service.
     """
     environment, pinned = summary.regions.environment, summary.regions.ingestion.content_hash
     if not pinned or environment.withdrawn_by:
@@ -93,11 +93,11 @@ def _should_mark_healthy(summary: ProjectSummary) -> bool:
     return summary.health == "green" and in_phase
 
 
-def _is_council_seated(summary: ProjectSummary) -> bool:
+def _is_council_seated(summary: ProjectConditionSummary) -> bool:
     return summary.regions.lifecycle.phase == "EXECUTION" and bool(summary.regions.council.members)
 
 
-def _is_council_requested(summary: ProjectSummary) -> bool:
+def _is_council_requested(summary: ProjectConditionSummary) -> bool:
     wanted, phases = summary.regions.meta.formation, (summary.regions.lifecycle.phase, summary.regions.council.phase)
     return wanted is not None and phases == ("PROJECT_LIFECYCLE", "PLAN_ROLES")
 
@@ -156,7 +156,7 @@ class AutomaticProposer:
 
     def __init__(
         self,
-        leadership: Leadership,
+        leadership: LeaderTermContext,
         *,
         boots_default: bool,
         rejoining_stores: Callable[[], Mapping[str, str]] = dict,
@@ -191,7 +191,7 @@ class AutomaticProposer:
         while True:
             if not self._changed_projects:
                 await self._bell.wait_for_wakeup(self._clock, sweep_at - self._clock.monotonic())
-            self._detect_suspension()
+            self._detect_process_freeze()
             changed, self._changed_projects = self._changed_projects, {}
             projects = list(changed)
             if self._clock.monotonic() >= sweep_at:
@@ -206,7 +206,7 @@ class AutomaticProposer:
     async def _collect_due_proposals(self, projects: Iterable[str]) -> list[Item]:
         items: list[Item] = []
         registry = self._machine.registry
-        licensed = is_license_active(registry.fact("license", registry.cluster_id), self._leadership.now_ms)
+        licensed = is_license_active(registry.get_newest_fact("license", registry.cluster_id), self._leadership.now_ms)
         for number, project_id in enumerate(projects, 1):
             if len(items) >= BATCH_PROPOSALS_MAX:
                 self._changed_projects[project_id] = None
@@ -236,32 +236,38 @@ class AutomaticProposer:
             return
         if not isinstance(project.regions, ProjectRegions):
             if (change := project.regions.members.change) and change.sealed_at:
-                yield from self._sign_if_acceptable(project, FINISHED, {"begun_at": change.begun_at})
+                yield from self._sign_proposal_if_acceptable(project, FINISHED, {"begun_at": change.begun_at})
             for node, incarnation in sorted(self._rejoining_stores().items()):
-                yield from self._sign_if_acceptable(
+                yield from self._sign_proposal_if_acceptable(
                     project, "MEMBER_REJOINED", {"node": node, "incarnation": incarnation}
                 )
             return
         if project.regions.lifecycle.phase == "TERMINATED":
             return
-        self._track_project_hold(project)
-        summary = ProjectSummary(project.regions, licensed, self._get_health_status(project_id, project.regions))
+        self._track_whether_project_on_hold(project)
+        summary = ProjectConditionSummary(
+            project.regions, licensed, self._get_health_status(project_id, project.regions)
+        )
         for automatic in AUTOMATIC_TRANSITIONS:
             if automatic.may_be_due(summary) and (
-                self._boots_default or not self._is_default_boot(project_id, automatic)
+                self._boots_default or not self._is_boot_of_default_project(project_id, automatic)
             ):
                 inputs = automatic.inputs(summary.regions, self._machine)
-                yield from self._sign_if_acceptable(project, automatic.transition, inputs)
+                yield from self._sign_proposal_if_acceptable(project, automatic.transition, inputs)
         for name, behalf in self._find_expired_plan_tasks(project_id, summary.regions):
-            yield from self._sign_if_acceptable(project, "EXECUTION_TASK_RELEASED", {"task": name}, behalf=behalf)
+            yield from self._sign_proposal_if_acceptable(
+                project, "EXECUTION_TASK_RELEASED", {"task": name}, behalf=behalf
+            )
         for name, task in self._find_expired_board_claims(project_id, summary.regions):
             behalf = task.owner if task.owner.startswith(WHOOSH_PRINCIPAL_PREFIX) else None
             inputs = {"task": name, "reason": f"{task.agent} was not heard in time", **self._build_lost_lease_inputs()}
-            yield from self._sign_if_acceptable(project, "TASK_RETURNED", inputs, behalf=behalf)
-        for inputs in self._find_elections_to_restart(summary.regions):
-            yield from self._sign_if_acceptable(project, "COUNCIL_PROFILES_LOADED", inputs)
+            yield from self._sign_proposal_if_acceptable(project, "TASK_RETURNED", inputs, behalf=behalf)
+        for inputs in self._yield_election_restart_inputs(summary.regions):
+            yield from self._sign_proposal_if_acceptable(project, "COUNCIL_PROFILES_LOADED", inputs)
         for role, claimant in self._find_abandoned_role_claims(summary.regions):
-            yield from self._sign_if_acceptable(project, "COUNCIL_ROLE_RELEASED", {"role": role}, behalf=claimant)
+            yield from self._sign_proposal_if_acceptable(
+                project, "COUNCIL_ROLE_RELEASED", {"role": role}, behalf=claimant
+            )
 
     def _get_health_status(self, project_id: str, regions: ProjectRegions) -> str | None:
         """Return the status in the project's newest health fact, or None if there is no such fact.
@@ -269,12 +275,12 @@ class AutomaticProposer:
         A health fact from the system that receives the environment's effects is ignored if the project has no assets.
         """
         registry = self._machine.registry
-        fact = registry.fact("health", project_id)
+        fact = registry.get_newest_fact("health", project_id)
         if fact is None or (not regions.environment.assets and is_from_effect_receiver(registry, fact)):
             return None
         return str(fact.body["status"])
 
-    def _is_default_boot(self, project_id: str, automatic: AutomaticTransition) -> bool:
+    def _is_boot_of_default_project(self, project_id: str, automatic: AutomaticTransition) -> bool:
         """Return whether ``automatic`` is a boot transition of the project ``default``.
 
         A development cluster does not propose these transitions, because its first caller boots that project, as the
@@ -282,7 +288,7 @@ class AutomaticProposer:
         """
         return project_id == DEFAULT_PROJECT and automatic.transition.startswith("BOOT_")
 
-    def _sign_if_acceptable(
+    def _sign_proposal_if_acceptable(
         self, project: Project, transition: str, inputs: dict[str, Any], *, behalf: str | None = None
     ) -> Iterator[Item]:
         shape = self._machine.chart.get_statechart(project.id).transitions.get(transition)
@@ -299,8 +305,10 @@ class AutomaticProposer:
             yield item
 
     def _find_expired_plan_tasks(self, project_id: str, regions: ProjectRegions) -> Iterator[tuple[str, str | None]]:
-        """Yield the names of the council's tasks whose claim may have expired, or whose agent has no key of its own and
-        has stopped reporting.
+        """Yield the names of the council's tasks whose claims may have to be released.
+
+        A task is yielded if its claim may have expired. It is also yielded if its agent has no key of its own and has
+        stopped reporting.
 
         Each name is paired with the agent on whose behalf the task is released, or with None if the node releases the
         task on its own behalf.
@@ -311,7 +319,7 @@ class AutomaticProposer:
         for name, task in regions.execution.tasks.items():
             if task.state == "CLAIMED" and self._has_agent_timed_out(task.owner):
                 yield name, task.owner
-            elif _may_claim_be_expired(task, now_ms) and self._had_agent_chance_to_report(project_id, 0):
+            elif _may_claim_be_expired(task, now_ms) and self._could_agent_have_reported(project_id, 0):
                 yield name, None
 
     def _find_expired_board_claims(self, project_id: str, regions: ProjectRegions) -> Iterator[tuple[str, BoardTask]]:
@@ -319,7 +327,7 @@ class AutomaticProposer:
         reporting."""
         now_ms = self._leadership.now_ms
         for name, task in regions.tasks.entries.iter_matching(_is_claimed):
-            has_ended = task.expires_ms <= now_ms and self._had_agent_chance_to_report(project_id, task.since_ms)
+            has_ended = task.expires_ms <= now_ms and self._could_agent_have_reported(project_id, task.since_ms)
             if has_ended or self._has_agent_timed_out(task.owner):
                 yield name, task
 
@@ -332,12 +340,13 @@ class AutomaticProposer:
             return {"failed": True}
         return {"outcome": AttemptOutcome.INTERRUPTED.value, "cause": AttemptCause.LEASE.value}
 
-    def _find_elections_to_restart(self, regions: ProjectRegions) -> Iterator[dict[str, Any]]:
-        """Yield the inputs for a new council election, if the electors are the cluster's nodes and the current election
-        is outdated.
+    def _yield_election_restart_inputs(self, regions: ProjectRegions) -> Iterator[dict[str, Any]]:
+        """Yield the inputs for a new council election if the current election is outdated.
 
-        An election is outdated if too few of its electors still exist, as after a restore, or if a change of members
-        has removed one of its electors.
+        Only elections among the cluster's nodes are restarted.
+
+        An election is outdated if too few of its electors still exist, as after a restore. It is also outdated if a
+        change of members has removed one of its electors.
         """
         council, registry = regions.council, self._machine.registry
         if council.phase != "ELECT" or council.formation is None:
@@ -365,10 +374,10 @@ class AutomaticProposer:
             self._machine.registry, principal, self._leadership.now_ms
         ):
             return False
-        fact = self._machine.registry.fact("agent", principal)
-        return self._had_agent_chance_to_report("", 0 if fact is None else fact.observed_at)
+        fact = self._machine.registry.get_newest_fact("agent", principal)
+        return self._could_agent_have_reported("", 0 if fact is None else fact.observed_at)
 
-    def _track_project_hold(self, project: Project) -> None:
+    def _track_whether_project_on_hold(self, project: Project) -> None:
         """Track whether a project is on hold, because its agents cannot renew their claims during that time."""
         shape = self._machine.chart.get_statechart(project.id).transitions.get("TASK_RETURNED")
         if shape is not None and any(holds(shape, project)):
@@ -376,7 +385,7 @@ class AutomaticProposer:
         elif self._hold_ended_ms.get(project.id) == inf:
             self._hold_ended_ms[project.id] = self._leadership.now_ms
 
-    def _detect_suspension(self) -> None:
+    def _detect_process_freeze(self) -> None:
         """Detect whether this node's process was frozen or asleep, and if so give the agents time to report again.
 
         The agents get as much time as the suspension lasted, up to `CLAIM_RENEWAL_GRACE_MS`. With a fixed time, a busy
@@ -388,13 +397,13 @@ class AutomaticProposer:
             self._gap_ended_ms = now_ms
             self._gap_grace_ends_ms = max(self._gap_grace_ends_ms, now_ms + min(gap_ms, CLAIM_RENEWAL_GRACE_MS))
 
-    def _had_agent_chance_to_report(self, project_id: str, last_ms: int) -> bool:
+    def _could_agent_have_reported(self, project_id: str, last_ms: int) -> bool:
         """Return whether an agent that last reported at ``last_ms`` has had the chance to report again.
 
         No agent can report while there is no leader, while the leader is frozen or asleep, or while the project is on
         hold.
         """
-        self._detect_suspension()  # the node may have been frozen in the middle of this sweep
+        self._detect_process_freeze()  # the node may have been frozen in the middle of this sweep
         if last_ms < self._gap_ended_ms and self._awake_ms < self._gap_grace_ends_ms:
             return False
         since_ms = max(self._began_ms, self._hold_ended_ms.get(project_id, 0))

@@ -69,7 +69,7 @@ def build_formation_inputs(formation: Formation) -> dict[str, Any]:
 
 def is_agent_present(registry: SharedRegistry, principal: str, now_ms: int) -> bool:
     """Return whether an agent is registered, either with a key of its own or by a fact that has not expired."""
-    identity, fact = registry.identity(principal), registry.fact("agent", principal)
+    identity, fact = registry.get_active_identity(principal), registry.get_newest_fact("agent", principal)
     return (identity is not None and "agent" in identity.roles) or (fact is not None and now_ms < fact.expires_at)
 
 
@@ -93,7 +93,7 @@ class AutomaticCouncilVoter:
         """Vote on each council that is being formed once its roles are filled, until cancelled."""
         self._watched.mark_active(self._machine.project_ids())
         while True:
-            for number, project_id in enumerate(self._watched.start_pass(), 1):
+            for number, project_id in enumerate(self._watched.select_projects_for_pass(), 1):
                 await self._vote_if_due(project_id)
                 if number % PROJECTS_BETWEEN_PAUSES == 0:
                     await self._clock.sleep(0)

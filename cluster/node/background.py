@@ -16,14 +16,14 @@ class BackgroundTasks:
         self._tasks: dict[asyncio.Task[None], None] = {}
         """This is not a set, because the simulation needs the tasks to be cancelled in the same order in every run."""
 
-    def spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+    def spawn_task(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         """Run a coroutine as a background task. If it raises an exception, the process ends."""
         task = asyncio.get_running_loop().create_task(work)
         self._tasks[task] = None
         task.add_done_callback(self._on_task_done)
         return task
 
-    def cancel(self) -> None:
+    def cancel_all(self) -> None:
         """Cancel all tasks."""
         for task in self._tasks:
             task.cancel()

@@ -72,7 +72,7 @@ class BoardVersionCache:
         for key in [key for key in self._earlier if key[0] == project_id]:
             del self._earlier[key]
 
-    def find(self, project: Project, version: str) -> Tasks | None:
+    def find_board_at_version(self, project: Project, version: str) -> Tasks | None:
         """Return the project's board as it was at a version, or None if this node does not have that version."""
         self.record_version(project)
         if version == get_board_version(project):
@@ -92,7 +92,7 @@ class IndexedBoardCache:
         """Drop the cached tasks of a project's board."""
         self._latest.pop(project_id, None)
 
-    def build_snapshot(
+    def build_snapshot_in_steps(
         self, project: Project, council: BoardCouncil | None = None, *, keep: bool = True
     ) -> Generator[None, None, FullBoardSnapshot]:
         """Build a snapshot of the project's board, and yield between steps so that the caller can do other work.
@@ -121,7 +121,7 @@ def _update_indexed_tasks(
     Return None if the index must be rebuilt instead, because there are many changes or ``entries`` is older than
     ``before``.
     """
-    changes = dict(islice(entries.changes_since(before), TASKS_PER_SLICE + 1))
+    changes = dict(islice(entries.iter_changes_since(before), TASKS_PER_SLICE + 1))
     if len(changes) > TASKS_PER_SLICE or None in changes.values():
         return None
     return tasks.with_changes(sort_by_task_number(changes)) if changes else tasks
@@ -142,7 +142,7 @@ def _build_task_index(entries: MerkleMap[BoardTask]) -> Generator[None, None, In
     return tasks
 
 
-class ProjectsWithBoards:
+class BoardProjectTracker:
     """Tracks which projects have a task board.
 
     A node loads a project only when it is needed, so the existing boards are found by scanning a few projects at a
@@ -154,14 +154,14 @@ class ProjectsWithBoards:
         self._unexamined: list[str] | None = None
 
     @property
-    def names(self) -> list[str]:
+    def project_ids(self) -> list[str]:
         """Return the ids of the projects with a board that were found so far, beginning with the project whose
         board changed last.
         """
         return list(reversed(self._names))
 
     @property
-    def is_complete(self) -> bool:
+    def is_scan_complete(self) -> bool:
         """Return whether all projects have been scanned for a board."""
         return self._unexamined == []
 

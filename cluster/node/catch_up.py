@@ -14,7 +14,7 @@ from msgspec.msgpack import Decoder
 
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import PeerCall, PeerConnections
-from cluster.node.greetings import GreetingExchange
+from cluster.node.greetings import PeerGreetingExchange
 from cluster.raft.driver import Raft
 from cluster.raft.install import SnapshotInstaller
 from cluster.raft.journal import RaftEntry
@@ -46,14 +46,14 @@ Its request holds the last log index that the requesting node has applied.
 """
 
 
-class LogCatchUp:
+class CommittedLogFetcher:
     """Fetches committed log entries from other nodes outside of Raft, and serves such requests from other nodes."""
 
     def __init__(
         self,
         raft: Raft,
         machine: Machine,
-        greetings: GreetingExchange,
+        greetings: PeerGreetingExchange,
         installer: SnapshotInstaller,
         peers: PeerConnections,
         clock: Clock,
@@ -70,12 +70,12 @@ class LogCatchUp:
         members, raft = self._members, self._raft
         last = (members.retired or {}).get(peer, raft.applied_index)
         next_seal = next((seal for seal in members.seals or () if seal > applied), last)
-        return FetchedEntries(raft.read_committed(applied, min(last, next_seal)), raft.first_index)
+        return FetchedEntries(raft.read_committed_entries(applied, min(last, next_seal)), raft.first_index)
 
     async def run(self) -> None:
         """Fetch log entries whenever another node can provide them, until cancelled."""
         while True:
-            if not await self._fetch_batch():
+            if not await self._fetch_and_apply_batch():
                 await self._greetings.bell.wait_for_wakeup(
                     self._clock, POLL_SECONDS if self._list_source_nodes() else IDLE_POLL_SECONDS
                 )
@@ -87,12 +87,12 @@ class LogCatchUp:
         """
         members, greetings = self._members, self._greetings.received
         retired, min_epoch = members.retired or {}, members.config_epoch + self._raft.is_voter
-        if self._raft.me in retired or self._raft.suspended is not None or self._raft.stalled_s is not None:
+        if self._raft.me in retired or self._raft.suspended is not None or self._raft.disk_stall_seconds is not None:
             return []
         sources = [peer for peer, greeting in greetings.items() if greeting.epoch >= min_epoch and peer not in retired]
         return sorted(sources, key=lambda peer: (greetings[peer].applied, peer in members.nodes, peer), reverse=True)
 
-    async def _fetch_batch(self) -> bool:
+    async def _fetch_and_apply_batch(self) -> bool:
         """Fetch and apply one batch of entries from the first node that has it.
 
         Return whether to fetch again at once.
@@ -118,5 +118,5 @@ class LogCatchUp:
             if fetched.first_index > applied:
                 cut_at.append(fetched.first_index)
         if cut_at and not self._greetings.is_removed:
-            self._installer.request("", min(cut_at))
+            self._installer.request_install("", min(cut_at))
         return False

@@ -10,14 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
-from cluster.node.greetings import Greeting, GreetingFailure, GreetingResponse
+from cluster.node.greetings import GreetingFailure, GreetingResponse, NodeStatusGreeting
 from cluster.proposals.chart_support import (
     CHART_ACTIVATION_TRANSITION,
     LeaderObjection,
     extract_cluster_commands,
-    supports_chart,
+    member_supports_chart,
 )
-from cluster.raft.wire import Hello
+from cluster.raft.wire import PeerHello
 from swoosh.entry import Item
 from swoosh.hlc import duration_text
 from swoosh.machine import Machine
@@ -30,20 +30,21 @@ MEMBERS_READY_GUARD = "members_ready"
 def explain_unready_member(
     node: str, answer: GreetingResponse | GreetingFailure, change: MemberChange, skew_max_us: int
 ) -> str | None:
-    """Return why ``node``, a member of the new configuration, is not ready for ``change`` to be sealed.
+    """Return why ``node`` is not ready for a change of members, or None if it is ready.
 
-    Return None if it is ready.
-
-    ``answer`` is the result of the last greeting sent to that node.
+    ``node`` is a member of the configuration that ``change`` leads to. ``answer`` is the result of the last greeting
+    sent to that node.
     """
     return (
         answer.reason
         if isinstance(answer, GreetingFailure)
-        else next(_list_obstacles(node, answer, change, skew_max_us), None)
+        else next(_list_reasons_member_is_unready(node, answer, change, skew_max_us), None)
     )
 
 
-def _list_obstacles(node: str, answer: GreetingResponse, change: MemberChange, skew_max_us: int) -> Iterator[str]:
+def _list_reasons_member_is_unready(
+    node: str, answer: GreetingResponse, change: MemberChange, skew_max_us: int
+) -> Iterator[str]:
     greeting, new = answer.greeting, change.adding.get(node)
     if greeting.trouble is not None:
         yield f"cannot work as a member: {greeting.trouble}"
@@ -61,19 +62,20 @@ def _list_obstacles(node: str, answer: GreetingResponse, change: MemberChange, s
         yield f"reports that {other} {reason}"
 
 
-class MemberChangeReadiness:
-    """Decides whether the members of the new configuration are ready for a change of members, from their responses to
-    this node's greetings.
+class MemberChangeReadinessChecker:
+    """Decides whether the members of the new configuration are ready for a change of members.
 
-    ``answer_of`` returns the result of the last greeting to a node (`Greetings.last_result`). ``builds`` returns what
-    each member has reported about its build, or None for a member that is out of reach.
+    It judges by their responses to this node's greetings, which are status reports outside of Raft.
+
+    ``answer_of`` returns the result of the last greeting to a node. ``builds`` returns what each member has reported
+    about its build, or None for a member that is out of reach.
     """
 
     def __init__(
         self,
         machine: Machine,
         answer_of: Callable[[str], GreetingResponse | GreetingFailure],
-        builds: Callable[[], Mapping[str, Hello | None]],
+        builds: Callable[[], Mapping[str, PeerHello | None]],
         skew_max_us: int,
     ) -> None:
         self._machine, self._answer_of, self._builds, self._skew_max_us = machine, answer_of, builds, skew_max_us
@@ -124,20 +126,23 @@ class MemberChangeReadiness:
                 yield f"this cluster has had a change of members, which statechart {chart.version} does not know"
 
     def _find_outdated_members(self) -> dict[str, str]:
-        """Return the members that were downgraded to a release which lacks the active statechart, each with a
-        reason to show to the operator.
+        """Return the members that were downgraded to a release without the active statechart.
+
+        Each comes with a reason for the operator.
         """
         in_force = self._machine.registry.cluster.chart.chart_hash
         older = [
-            node for node, hello in self._builds().items() if hello is not None and not supports_chart(hello, in_force)
+            node
+            for node, hello in self._builds().items()
+            if hello is not None and not member_supports_chart(hello, in_force)
         ]
         return dict.fromkeys(sorted(older), "runs an older release; upgrade it")
 
     def _find_unready_members(self, change: MemberChange) -> dict[str, str]:
         """Return the members of the new configuration that are not ready for ``change``, each with the reason.
 
-        If some nodes do not respond, only those nodes and outdated members are listed, since the other nodes would
-        mostly report that they cannot reach them.
+        If some nodes do not respond, list only those nodes and the outdated members. The remaining nodes would mostly
+        just report that they cannot reach the silent ones.
         """
         answers = {node: self._answer_of(node) for node in change.members}
         silent = {node: answer.reason for node, answer in answers.items() if isinstance(answer, GreetingFailure)}
@@ -148,7 +153,7 @@ class MemberChangeReadiness:
             silent or {node: reason for node, reason in obstacles.items() if reason}
         ) | self._find_outdated_members()
 
-    def _collect_greetings(self, nodes: Iterable[str]) -> list[tuple[str, Greeting]]:
+    def _collect_greetings(self, nodes: Iterable[str]) -> list[tuple[str, NodeStatusGreeting]]:
         answers = {node: self._answer_of(node) for node in sorted(nodes)}
         return [(node, answer.greeting) for node, answer in answers.items() if isinstance(answer, GreetingResponse)]
 

@@ -42,7 +42,9 @@ from swoosh.machine import Applied, Machine
 ENTRIES_AFTER_ERASURE = 2
 POLL_SECONDS = 0.1
 LAGGING_PEER_WAIT_SECONDS = 10.0
-"""A leader waits this many seconds before it cuts its log, if connected peers do not have the erasure's entry yet.
+"""A leader waits this many seconds for connected peers to receive the log entry of an erasure.
+
+It then deletes the older part of its log.
 
 Peers that still lack the entry must then install a snapshot.
 """
@@ -126,7 +128,7 @@ class ErasureCleanup:
         self._machine, self._store, self._purger, self._clock = machine, store, purger, clock
         self._raft, self._proposals, self._snapshots = raft, proposals, snapshots
         self._installer, self._scrubber, self._disk = installer, scrubber, disk
-        self._cleaned, self._stage = purger.read_cleaned_index(), CleanupStage.WAITING
+        self._cleaned, self._stage = purger.read_last_cleaned_erasure_index(), CleanupStage.WAITING
         self._error: str | None = None
         self._needs_free_bytes: int | None = None
         self._erased = WakeupSignal()
@@ -148,7 +150,7 @@ class ErasureCleanup:
         """Clean up after each erasure, until cancelled."""
         while True:
             if self.progress.is_pending:
-                await self._clean_up(self._store.erased_at)
+                await self._remove_erased_data(self._store.erased_at)
             else:
                 await self._erased.wait_for_wakeup(self._clock, IDLE_SECONDS)
 
@@ -159,7 +161,7 @@ class ErasureCleanup:
         """
         await self._purger.wait_until_idle()
 
-    async def _clean_up(self, erased_at: int) -> None:
+    async def _remove_erased_data(self, erased_at: int) -> None:
         began = self._clock.monotonic()
         _log.info("cleaning up after an erasure", index=erased_at)
         self._enter_stage(CleanupStage.WAITING)
@@ -169,21 +171,23 @@ class ErasureCleanup:
 
         self._enter_stage(CleanupStage.SNAPSHOT)
         async with self._snapshots.replace_all_snapshots(self._machine):
-            await self._purger.remove_history(erased_at)
+            await self._purger.remove_history_before_erasure(erased_at)
 
         self._enter_stage(CleanupStage.LOG)
-        await self._cut_log(erased_at + 1)
-        await self._wait_until(lambda: self._raft.stalled_s is None)
+        await self._delete_log_entries_before(erased_at + 1)
+        await self._wait_until(lambda: self._raft.disk_stall_seconds is None)
         self._store.delete_all_refusals()
 
         self._enter_stage(CleanupStage.COMPACTING)
-        await self._retry_until_done(
-            partial(self._purger.compact, await self._find_erased_projects(), self._require_free_disk_space)
+        await self._retry_until_success(
+            partial(
+                self._purger.compact_erased_projects, await self._find_erased_projects(), self._require_free_disk_space
+            )
         )
 
         self._enter_stage(CleanupStage.FILES)
         await self._delete_files(erased_at)
-        await self._purger.mark_cleaned(erased_at)
+        await self._purger.mark_erasure_cleaned(erased_at)
         self._cleaned, self._stage = erased_at, CleanupStage.WAITING
         _log.info("cleaned up after an erasure", index=erased_at, took_s=round(self._clock.monotonic() - began, 3))
 
@@ -201,7 +205,7 @@ class ErasureCleanup:
             self._is_adding_entry = True
             self._proposals.enqueue_note(HashRequestItem(), on_done)
 
-    async def _cut_log(self, first: int) -> None:
+    async def _delete_log_entries_before(self, first: int) -> None:
         """Delete the log entries before the index ``first``.
 
         Wait until the deletion is written to the store, so that a later compaction drops those entries from the files.
@@ -209,14 +213,14 @@ class ErasureCleanup:
         raft, deadline = self._raft, self._clock.monotonic() + LAGGING_PEER_WAIT_SECONDS
 
         def may_cut() -> bool:
-            is_needed = any(peer.reachable and peer.match_index < first for peer in raft.peers())
+            is_needed = any(peer.reachable and peer.match_index < first for peer in raft.list_peer_statuses())
             return raft.role is not Role.LEADER or not is_needed or self._clock.monotonic() >= deadline
 
         if raft.first_index < first:
             await self._wait_until(may_cut)
-            raft.cut_before(first)
+            raft.delete_entries_before(first)
         await self._wait_until(
-            lambda: next(self._store.kv.iterate(ColumnFamily.LOG, end=layout.encode_number(first)), None) is None
+            lambda: next(self._store.kv.iterate(ColumnFamily.LOG, end=layout.encode_number_key(first)), None) is None
         )
 
     async def _find_erased_projects(self) -> list[str]:
@@ -245,9 +249,9 @@ class ErasureCleanup:
             oldest_clean = self._machine.position.index
         exits.failpoint("cleanup.replaced")
         await self._installer.discard_partial_download()
-        await self._retry_until_done(partial(self._purger.remove_leftovers, erased_at, oldest_clean))
+        await self._retry_until_success(partial(self._purger.remove_leftover_files, erased_at, oldest_clean))
 
-    async def _retry_until_done(self, work: Callable[[], Awaitable[None]]) -> None:
+    async def _retry_until_success(self, work: Callable[[], Awaitable[None]]) -> None:
         """Repeat an operation on files until it succeeds. Meanwhile the node keeps serving, and reports the error."""
         while True:
             try:

@@ -47,9 +47,7 @@ class DiskTrend(StrEnum):
 class DiskSpaceForecaster:
     """Holds the last measured usage of a node's disk, and forecasts when the disk will be full.
 
-    Reading these values does not access the disk.
-
-    The disk counts as full if fewer than ``min_free_bytes`` are free.
+    Reading these values does not access the disk. The disk counts as full if fewer than ``min_free_bytes`` are free.
     """
 
     def __init__(self, clock: Clock, *, min_free_bytes: int) -> None:
@@ -72,7 +70,7 @@ class DiskSpaceForecaster:
                 max(MEASURE_INTERVAL_SECONDS, (self._clock.monotonic() - began) / MEASURING_TIME_SHARE_MAX)
             )
 
-    def add_sample(self, free_bytes: int) -> None:
+    def record_free_space(self, free_bytes: int) -> None:
         """Add the current free space to the forecast. Call this several times a minute."""
         self._low = free_bytes if self._low is None else min(self._low, free_bytes)
         if (late := self._clock.monotonic() - self._minute_ends) < 0:
@@ -113,19 +111,20 @@ class DiskSpaceForecaster:
 
 
 def _estimate_fill_rate(lows: Sequence[int]) -> float:
-    """Estimate the bytes per second by which the free disk space shrinks, from ``lows``, the lowest free space of
-    each minute. Return 0 if the space does not shrink.
+    """Estimate how fast the free disk space shrinks, in bytes per second. Return 0 if it does not shrink.
+
+    ``lows`` holds the lowest free space of each minute.
     """
     hour, before = lows[-HOUR_MINUTES:], lows[:-HOUR_MINUTES]
     is_new_low = min(hour) < min(before, default=0)
-    return max(_measure_decline(lows), _measure_decline(hour) if is_new_low else 0.0)
+    return max(_compute_free_space_decline(lows), _compute_free_space_decline(hour) if is_new_low else 0.0)
 
 
-def _measure_decline(lows: Sequence[int]) -> float:
-    """Split the per-minute samples of free space into thirds, and return the slower of the two declines between the
-    thirds' low points.
+def _compute_free_space_decline(lows: Sequence[int]) -> float:
+    """Return how fast the free space has been falling, in bytes per second.
 
-    The result is in bytes per second, and is 0 unless each low point is below the previous low point.
+    Split the samples in ``lows``, one per minute, into thirds, and take the lowest sample of each third. Return the
+    slower of the two declines between these three values. Return 0 unless each value is below the previous one.
     """
     borders = [len(lows) * third // 3 for third in range(4)]
     lowest = [lows.index(min(lows[start:end]), start) for start, end in pairwise(borders)]

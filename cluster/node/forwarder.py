@@ -22,13 +22,13 @@ from msgspec.msgpack import Decoder
 
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import PeerCall, PeerConnections
-from cluster.proposals.ranks import FairRanks, extract_item_signer
+from cluster.proposals.ranks import RoundRobinRanker, extract_item_signer
 from cluster.proposals.wait_estimate import QueueWaitEstimator
 from cluster.providers.hmmm_votes import TallyResult
-from cluster.runtime.clock import Clock, run_with_timeout, wait_until_deadline
+from cluster.runtime.clock import Clock, run_with_timeout, wait_for_future_or_deadline
 from swoosh import limits
-from swoosh.entry import Item, count_item_outcomes, measure_item_bytes, pack_items
-from swoosh.outcome import Answer, Code, Unavailable, build_not_admitted, build_unknown_outcome
+from swoosh.entry import Item, count_proposals_and_facts, measure_item_bytes, pack_items
+from swoosh.outcome import Answer, Code, Unavailable, build_not_admitted_response, build_unknown_outcome_response
 from swoosh.quorum import SubmittedVote
 
 MESSAGES_IN_FLIGHT_MAX = 4
@@ -47,8 +47,10 @@ TURN_CALLS_IN_FLIGHT_MAX = 96
 Further such calls are sent as ordinary calls.
 """
 TURN_RESPONSE_MARGIN_SECONDS = 1.0
-"""The leader answers a forwarded call with `Prefer: turn` this many seconds before the caller's deadline, so that
-the answer arrives in time. The margin is at most half of the caller's remaining time.
+"""The leader answers a forwarded call with `Prefer: turn` this many seconds before the caller's deadline, so that the
+answer arrives in time.
+
+The margin is at most half of the caller's remaining time.
 """
 LATE_ANSWER_SECONDS = 1.0
 """A message to the leader stays open for this many seconds after its callers' deadlines.
@@ -111,21 +113,21 @@ class ForwardedCall:
     @property
     def size(self) -> int:
         """Return the number of answers that the call expects, which is one per proposal or fact."""
-        return sum(map(count_item_outcomes, self.items))
+        return sum(map(count_proposals_and_facts, self.items))
 
     def set_answers(self, answers: list[Answer]) -> None:
         """Give the caller its answers, unless it already has them."""
         if not self.answers.done():
             self.answers.set_result(answers)
 
-    def fail(self, reason: str) -> None:
+    def answer_with_failure(self, reason: str) -> None:
         """Answer a call to which the leader did not respond.
 
         The answer is "unknown" if the call may have arrived and changed something, and otherwise "not admitted".
         """
-        lost: Unavailable = build_not_admitted(Code.NO_LEADER, reason)
+        lost: Unavailable = build_not_admitted_response(Code.NO_LEADER, reason)
         if self.sent and not self.dry_run:
-            lost = build_unknown_outcome(reason)
+            lost = build_unknown_outcome_response(reason)
         self.set_answers([lost] * self.size)
 
 
@@ -144,11 +146,11 @@ class ForwardedCallQueue:
     messages: dict[asyncio.Task[None], None] = field(default_factory=dict)
 
     @property
-    def can_send(self) -> bool:
+    def can_send_message(self) -> bool:
         """Return whether another message may be sent without exceeding the limit of messages in flight."""
         return len(self.messages) < self.messages_max
 
-    def take_batch(self) -> list[ForwardedCall]:
+    def pop_calls_for_message(self) -> list[ForwardedCall]:
         """Remove and return the next waiting calls that fit into one message to the leader.
 
         The first call is taken whatever its size.
@@ -168,7 +170,7 @@ class ForwardedCallQueue:
         return batch
 
 
-class Forwarder:
+class LeaderForwarder:
     """Forwards proposals, facts and votes from this node to the leader."""
 
     def __init__(self, peers: PeerConnections, clock: Clock) -> None:
@@ -206,33 +208,35 @@ class Forwarder:
             in_turn=in_turn,
         )
         channel = self._get_channel(leader)
-        refusal = channel.check_overload(call.caller)
+        refusal = channel.find_overload_refusal(call.caller)
         if refusal is not None:
             return [refusal] * call.size
-        channel.enqueue(call)
+        channel.enqueue_call(call)
         try:
-            if not await wait_until_deadline(self._clock, deadline, call.answers):
-                call.fail(f"{leader}, the leader, did not answer in time")
+            if not await wait_for_future_or_deadline(self._clock, deadline, call.answers):
+                call.answer_with_failure(f"{leader}, the leader, did not answer in time")
             return call.answers.result()
         finally:
             call.answers.cancel()  # removes a caller that left from messages not yet sent
             channel.on_call_finished(call)
 
-    def check_overload(self, leader: str, caller: str) -> Unavailable | None:
+    def find_overload_refusal(self, leader: str, caller: str) -> Unavailable | None:
         """Return a refusal if too many calls already wait for ``leader`` to accept another call from ``caller``.
 
         Otherwise, return None.
 
         The check is cheap, so that it can be made before a request is read.
         """
-        return self._get_channel(leader).check_overload(caller)
+        return self._get_channel(leader).find_overload_refusal(caller)
 
     def _get_channel(self, leader: str) -> LeaderChannel:
         if leader not in self._channels:
             self._channels[leader] = LeaderChannel(leader, self._peers, self._clock)
         return self._channels[leader]
 
-    async def tally_votes(self, leader: str, project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
+    async def forward_vote_and_fetch_tally(
+        self, leader: str, project: str, vote: SubmittedVote | None, deadline: float
+    ) -> TallyResult:
         """Fetch the leader's votes on a project's council, and pass on `vote` if one is given.
 
         If the leader does not respond, it is unknown whether the vote arrived.
@@ -242,7 +246,7 @@ class Forwarder:
         try:
             return await run_with_timeout(self._clock, left, request)
         except (UnreachableError, TimeoutError) as error:
-            return build_unknown_outcome(f"{leader}, the leader: {error}")
+            return build_unknown_outcome_response(f"{leader}, the leader: {error}")
 
     def stop(self) -> None:
         """Cancel all messages to the leader.
@@ -260,9 +264,9 @@ class LeaderChannel:
         self._leader, self._given_up = leader, f"forwarding to {leader} was given up"
         self._peers = peers
         self._clock = clock
-        self._ranks, self._numbers = FairRanks(), count()
+        self._ranks, self._numbers = RoundRobinRanker(), count()
         self._light = ForwardedCallQueue(MESSAGES_IN_FLIGHT_MAX, MESSAGE_ITEMS_MAX)
-        self._busy = ForwardedCallQueue(BUSY_MESSAGES, BUSY_ITEMS_MAX, self._ranks.on_served)
+        self._busy = ForwardedCallQueue(BUSY_MESSAGES, BUSY_ITEMS_MAX, self._ranks.record_served_rank)
         """Only these calls advance the round. Otherwise one fast caller would make a flood of many keys look light."""
         self._turns = ForwardedCallQueue(TURN_CALLS_IN_FLIGHT_MAX, 1)
         self._is_flush_scheduled = False
@@ -271,57 +275,57 @@ class LeaderChannel:
         """This leaves out calls with `Prefer: turn`, because their wait depends on their project and not on the
         load."""
 
-    def check_overload(self, caller: str) -> Unavailable | None:
+    def find_overload_refusal(self, caller: str) -> Unavailable | None:
         """Return a refusal if another call of this caller would wait too long, and otherwise None."""
-        return self._wait_estimate.check_overload(self._count_ahead(caller))
+        return self._wait_estimate.find_overload_refusal(self._estimate_calls_ahead(caller))
 
-    def _count_ahead(self, caller: str) -> int:
-        return min(self._unanswered, self._ranks.count_ahead(caller))
+    def _estimate_calls_ahead(self, caller: str) -> int:
+        return min(self._unanswered, self._ranks.estimate_items_ahead(caller))
 
     def on_call_finished(self, call: ForwardedCall) -> None:
         """Stop counting a call that has been answered, or whose caller has gone."""
         if not call.in_turn:
             self._unanswered -= 1
-            self._ranks.leave(call.caller)
+            self._ranks.remove_waiting_item(call.caller)
             self._wait_estimate.record_wait(call.since, call.ahead)
 
-    def enqueue(self, call: ForwardedCall) -> None:
+    def enqueue_call(self, call: ForwardedCall) -> None:
         """Queue a call for the leader.
 
         The call is sent together with the other calls that arrive in the same iteration of the event loop, or later
         when a message in flight has finished. A call with `Prefer: turn` is sent alone.
         """
-        rank = self._ranks.next_rank(call.caller)
+        rank = self._ranks.peek_next_rank(call.caller)
         is_busy = call.size >= BUSY_ITEMS_MAX or (
             rank >= self._ranks.current_round and call.caller in self._ranks.waiting
         )
         if not call.in_turn:
-            call.since, call.ahead = self._clock.monotonic(), self._count_ahead(call.caller)
+            call.since, call.ahead = self._clock.monotonic(), self._estimate_calls_ahead(call.caller)
             self._unanswered += 1
-            self._ranks.join(call.caller)
-        if call.in_turn and self._turns.can_send:
+            self._ranks.add_waiting_item(call.caller)
+        if call.in_turn and self._turns.can_send_message:
             self._start_message(self._turns, [call], SUBMIT_IN_TURN_CALL)
             return
         queue = self._busy if is_busy else self._light
         heapq.heappush(queue.waiting, (rank, next(self._numbers), call))
         if not self._is_flush_scheduled:
             self._is_flush_scheduled = True
-            self._clock.call_later(0, self._flush_queues)
+            self._clock.call_later(0, self._send_queued_calls)
 
     def stop(self) -> None:
         """Answer all calls: those not yet sent as "not admitted", and those in flight as "unknown"."""
         for queue in (self._light, self._busy, self._turns):
             waiting, queue.waiting = queue.waiting, []
             for *_, call in waiting:
-                call.fail(self._given_up)
+                call.answer_with_failure(self._given_up)
             for message in queue.messages:
                 message.cancel()
 
-    def _flush_queues(self) -> None:
+    def _send_queued_calls(self) -> None:
         self._is_flush_scheduled = False
         for queue in (self._light, self._busy):
-            while queue.waiting and queue.can_send:
-                self._start_message(queue, queue.take_batch(), SUBMIT_CALL)
+            while queue.waiting and queue.can_send_message:
+                self._start_message(queue, queue.pop_calls_for_message(), SUBMIT_CALL)
 
     def _start_message(self, queue: ForwardedCallQueue, calls: list[ForwardedCall], peer_call: SubmitPeerCall) -> None:
         message = asyncio.ensure_future(self._send_message(calls, peer_call))
@@ -334,20 +338,20 @@ class LeaderChannel:
         del queue.messages[message]
         if message.cancelled():
             for call in calls:  # `_send_message` may not have started
-                call.fail(self._given_up)
+                call.answer_with_failure(self._given_up)
         else:
-            self._flush_queues()
+            self._send_queued_calls()
             message.result()
 
     async def _send_message(self, calls: list[ForwardedCall], peer_call: SubmitPeerCall) -> None:
         live: list[ForwardedCall] = []
         reason = self._given_up
         request = asyncio.ensure_future(
-            peer_call.send_once_connected(self._peers, self._leader, lambda: self._build_message(calls, live))
+            peer_call.connect_then_build_and_send(self._peers, self._leader, lambda: self._build_message(calls, live))
         )
         try:
             last = max((call.deadline for call in calls), default=0.0)
-            if await wait_until_deadline(self._clock, last + LATE_ANSWER_SECONDS, request):
+            if await wait_for_future_or_deadline(self._clock, last + LATE_ANSWER_SECONDS, request):
                 answers = request.result()
                 if [len(group) for group in answers] != [call.size for call in live]:
                     raise UnreachableError("the leader's answers do not match the forwarded items")
@@ -358,7 +362,7 @@ class LeaderChannel:
         finally:
             request.cancel()
             for call in calls:
-                call.fail(reason)
+                call.answer_with_failure(reason)
 
     def _build_message(self, calls: list[ForwardedCall], live: list[ForwardedCall]) -> list[ForwardedItems]:
         """Build the message for the leader, just before its first byte is sent.

@@ -16,7 +16,7 @@ from msgspec.msgpack import Decoder
 
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConnections
-from cluster.node.address_book import AddressBook
+from cluster.node.address_book import PeerAddressBook
 from cluster.node.shared_settings import JoiningSettingsComparer, MemberSettingDigests
 from cluster.raft.driver import Raft
 from cluster.raft.install import SnapshotInstaller
@@ -31,7 +31,7 @@ members have changed.
 """
 
 
-class Greeting(msgspec.Struct, frozen=True, kw_only=True):
+class NodeStatusGreeting(msgspec.Struct, frozen=True, kw_only=True):
     """Holds the status that a node reports to another node outside of Raft, both as a request and as a response.
 
     - ``epoch``: Numbers the newest membership configuration that the sender knows.
@@ -60,7 +60,9 @@ class Greeting(msgspec.Struct, frozen=True, kw_only=True):
     differing: tuple[str, ...] | None = None
 
 
-GREETING_CALL = PeerCall[Greeting, Greeting]("/peer/members/greet", Decoder(Greeting), Decoder(Greeting), 16 << 10)
+GREETING_CALL = PeerCall[NodeStatusGreeting, NodeStatusGreeting](
+    "/peer/members/greet", Decoder(NodeStatusGreeting), Decoder(NodeStatusGreeting), 16 << 10
+)
 
 
 class GreetingResponse(NamedTuple):
@@ -70,7 +72,7 @@ class GreetingResponse(NamedTuple):
     still lacks. ``skew_us`` is a lower bound for the difference between the two nodes' clocks.
     """
 
-    greeting: Greeting
+    greeting: NodeStatusGreeting
     lag: int = 0
     skew_us: int = 0
 
@@ -84,7 +86,7 @@ class GreetingFailure(NamedTuple):
 NO_GREETING_RESPONSE_YET = GreetingFailure("has not answered yet")
 
 
-class GreetingExchange:
+class PeerGreetingExchange:
     """Exchanges greetings, which are status reports outside of Raft, with the other nodes.
 
     It remembers the newest greeting from each node.
@@ -98,7 +100,7 @@ class GreetingExchange:
         raft: Raft,
         machine: Machine,
         installer: SnapshotInstaller,
-        addresses: AddressBook,
+        addresses: PeerAddressBook,
         peers: PeerConnections,
         clock: Clock,
         *,
@@ -115,7 +117,7 @@ class GreetingExchange:
         self._applied_when_asked: dict[str, int] = {}
         self._leader_heard_at = clock.monotonic()
         self._is_dismissed = False
-        self.received: dict[str, Greeting] = {}
+        self.received: dict[str, NodeStatusGreeting] = {}
         """The newest greeting from each node, whether it came as a request or as a response."""
         self.bell = WakeupSignal()
         """This rings whenever a greeting is received."""
@@ -142,16 +144,16 @@ class GreetingExchange:
     async def run(self) -> None:
         """Greet the other nodes while members change or this node has no leader, until cancelled."""
         while True:
-            self._greet_if_needed()
+            self._greet_peers_if_needed()
             await self._clock.sleep(GREET_SECONDS)
 
-    def _greet_if_needed(self) -> None:
+    def _greet_peers_if_needed(self) -> None:
         now, members = self._clock.monotonic(), self._members
         if self._raft.has_recent_leader():
             self._leader_heard_at = now
         is_lost = not self._raft.is_voter or now - self._leader_heard_at >= LEADERLESS_SECONDS
         if (members.change or is_lost) and self._raft.me not in (members.retired or {}):
-            self._greet_all()
+            self._greet_all_peers()
 
     def on_member_change(self) -> None:
         """Greet all other nodes at once, because a change of members has begun or was sealed.
@@ -161,21 +163,21 @@ class GreetingExchange:
         """
         self._results.clear()
         self._applied_when_asked.clear()
-        self._greet_all()
+        self._greet_all_peers()
 
-    def on_greeting(self, peer: str, greeting: Greeting) -> Greeting:
+    def on_greeting(self, peer: str, greeting: NodeStatusGreeting) -> NodeStatusGreeting:
         """Record another node's greeting, and return this node's greeting as the response."""
         self._record_greeting(peer, greeting)
         return self._build_greeting(peer)
 
-    def _greet_all(self) -> None:
+    def _greet_all_peers(self) -> None:
         change = self._members.change
         for peer in (*self._addresses.others, *(change.removing if change else ())):
             if peer not in self._in_flight and peer != self._raft.me:
                 self._in_flight.add(peer)
-                self._spawn(self._greet(peer))
+                self._spawn(self._greet_peer(peer))
 
-    async def _greet(self, peer: str) -> None:
+    async def _greet_peer(self, peer: str) -> None:
         own = self._build_greeting(peer)
         expected, self._applied_when_asked[peer] = self._applied_when_asked.get(peer, own.applied), own.applied
         try:
@@ -193,22 +195,22 @@ class GreetingExchange:
         finally:
             self._in_flight.discard(peer)
 
-    def _record_greeting(self, peer: str, greeting: Greeting) -> None:
+    def _record_greeting(self, peer: str, greeting: NodeStatusGreeting) -> None:
         if peer not in self._addresses.others:
             return  # greetings from a removed node are ignored
         self.received[peer] = greeting
         self._is_dismissed |= greeting.dismisses
         if greeting.installing is not None:
-            self._raft.retention.grant_lease(peer, greeting.installing)
+            self._raft.retention.retain_log_for_peer(peer, greeting.installing)
         self.bell.wake()
 
-    def _build_greeting(self, receiver: str) -> Greeting:
+    def _build_greeting(self, receiver: str) -> NodeStatusGreeting:
         members, hello, progress = self._members, self._raft.build_local_hello(), self._installer.progress
         others = [node for node in members.change.members if node != hello.node] if members.change else []
         answers = {node: self._results.get(node, NO_GREETING_RESPONSE_YET) for node in others}
         is_member, is_dismissed = hello.node in members.nodes, receiver in (members.retired or {})
         known = [each.settings for node, each in self.received.items() if each.settings and node in members.nodes]
-        return Greeting(
+        return NodeStatusGreeting(
             epoch=members.config_epoch,
             applied=self._machine.position.index,
             incarnation=hello.incarnation,
@@ -219,6 +221,8 @@ class GreetingExchange:
             trouble=self._problem(),
             unreached={node: answer.reason for node, answer in answers.items() if isinstance(answer, GreetingFailure)},
             dismisses=is_dismissed,
-            settings=self._settings.build_manifest() if members.change and is_member and not is_dismissed else None,
-            differing=self._settings.find_differences(known) if known and not is_member else None,
+            settings=self._settings.build_setting_digests()
+            if members.change and is_member and not is_dismissed
+            else None,
+            differing=self._settings.find_differing_settings(known) if known and not is_member else None,
         )

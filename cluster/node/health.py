@@ -9,8 +9,8 @@ from collections.abc import Callable
 
 import structlog
 
-from cluster.node.health_log import HealthLog
-from cluster.node.peer_checks import PeerChecker
+from cluster.node.health_log import HealthChangeLogger
+from cluster.node.peer_checks import PeerConnectivityChecker
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.raft.driver import NoQuorum, NotLeader, Raft
 from cluster.raft.install import SnapshotInstaller
@@ -41,7 +41,7 @@ class NodeHealthTracker:
         raft: Raft,
         disk: DiskMonitor,
         installer: SnapshotInstaller,
-        checks: PeerChecker,
+        checks: PeerConnectivityChecker,
         clock: Clock,
         *,
         election_max: float,
@@ -51,7 +51,7 @@ class NodeHealthTracker:
         self._leaderless_max_s = LEADERLESS_ELECTION_TIMEOUTS_MAX * election_max
         self._majority_at = self._current_at = self._leader_at = float("-inf")
         self._caught_up = False
-        self._health_log = HealthLog(clock)
+        self._health_log = HealthChangeLogger(clock)
         self.stopping = False
         """Whether the node was told to stop and is shutting down."""
         self.is_removed: Callable[[], bool] = lambda: False
@@ -61,18 +61,18 @@ class NodeHealthTracker:
         self.warnings: list[Callable[[], str | None]] = []
         """Each returns a problem that does not keep the node from serving, such as an expiring certificate, or None."""
 
-    async def catch_up(self, started_at: float) -> None:
+    async def wait_until_caught_up(self, started_at: float) -> None:
         """Wait until the node has applied everything that the leader has committed, and report it ready from then on.
 
         ``started_at`` is when the node started, in monotonic seconds.
         """
         while not self._caught_up:
-            if self._raft.rejoining or not self._raft.is_voter:
+            if self._raft.is_rejoining or not self._raft.is_voter:
                 await self._clock.sleep(VOTER_POLL_SECONDS)
                 continue
             asked_at = self._read_uptime_seconds()
             try:
-                await self._raft.reads.catch_up(self._clock.monotonic() + CATCH_UP_TIMEOUT_SECONDS)
+                await self._raft.reads.wait_until_caught_up(self._clock.monotonic() + CATCH_UP_TIMEOUT_SECONDS)
                 self._caught_up = True
                 self._majority_at = self._current_at = self._leader_at = asked_at  # a leader has confirmed since then
                 self.recovery_s = self._clock.monotonic() - started_at
@@ -83,8 +83,8 @@ class NodeHealthTracker:
     def check(self) -> None:
         """Remember when the node was last up to date and in contact with a majority, and log problems that last."""
         self.compute_staleness_seconds()
-        self._seconds_without_leader()
-        self._health_log.update(self.reason)
+        self._compute_seconds_without_leader()
+        self._health_log.record_health(self.reason)
 
     @property
     def unready_reasons(self) -> list[str]:
@@ -100,15 +100,15 @@ class NodeHealthTracker:
             reasons.append(self._raft.suspended)
         if self._installer.progress is not None:
             reasons.append("installing a snapshot")
-        if self._raft.rejoining:
+        if self._raft.is_rejoining:
             reasons.append("its new store is not accepted yet: swoosh member replace " + self._raft.me)
         elif not self._caught_up:
             reasons.append("catching up with the leader's commit index")
         if self._disk.is_stalled:
             reasons.append(self._disk.problem or "")
-        if self._seconds_without_majority() > self._silence_max_s:
+        if self._compute_seconds_without_majority() > self._silence_max_s:
             reasons.append("no majority heard")
-        elif self._caught_up and self._seconds_without_leader() > self._leaderless_max_s:
+        elif self._caught_up and self._compute_seconds_without_leader() > self._leaderless_max_s:
             reasons.append("no leader heard")
         if (leader := self._raft.leader) and (why := self._checks.unreachable.get(leader)):
             reasons.append(f"cannot forward to the leader, {leader}: {why}")
@@ -123,7 +123,7 @@ class NodeHealthTracker:
         return "; ".join(self.unready_reasons) or None
 
     @property
-    def caught_up(self) -> bool:
+    def has_caught_up(self) -> bool:
         """Return whether the node has caught up with the leader at least once since its start, and still applies
         log entries.
         """
@@ -139,19 +139,20 @@ class NodeHealthTracker:
         return "; ".join(dict.fromkeys(filter(None, problems))) or None
 
     def compute_staleness_seconds(self) -> float:
-        """Return how stale a local read may be, as the seconds since this node was last known to have applied every
-        committed log entry.
+        """Return how stale a local read may be, in seconds.
+
+        This is the time since the node was last known to have applied every committed log entry.
         """
         if self._raft.is_state_current():
-            self._current_at = max(self._current_at, self._raft.get_state_current_time())
+            self._current_at = max(self._current_at, self._raft.get_last_up_to_date_time())
         return self._read_uptime_seconds() - self._current_at
 
-    def _seconds_without_majority(self) -> float:
+    def _compute_seconds_without_majority(self) -> float:
         """Return the seconds since this node last had contact with a majority."""
         self._majority_at = max(self._majority_at, self._raft.get_last_majority_contact_time())
         return self._read_uptime_seconds() - self._majority_at
 
-    def _seconds_without_leader(self) -> float:
+    def _compute_seconds_without_leader(self) -> float:
         """Return the seconds since this node was last the leader or had contact with a leader."""
         if self._raft.has_recent_leader():
             self._leader_at = self._read_uptime_seconds()

@@ -12,13 +12,13 @@ UNHEALTHY_SECONDS = 3.0
 _log = structlog.get_logger(__name__)
 
 
-class HealthLog:
+class HealthChangeLogger:
     """Logs when the node has been unhealthy for a few seconds, and when it recovers. Call `update` regularly."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock, self._healthy_at, self._logged = clock, clock.monotonic(), False
 
-    def update(self, reason: str | None) -> None:
+    def record_health(self, reason: str | None) -> None:
         """Record the node's current problem ``reason``, which is None if the node is healthy.
 
         Log a problem once it has lasted for a few seconds, and log its end.

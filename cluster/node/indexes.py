@@ -40,7 +40,7 @@ SortKeyT = TypeVar("SortKeyT", bound=str | tuple[Any, ...])
 class LazyProjectIndex(ABC):
     """Keeps an in-memory index over the projects that callers have created, and updates it on demand.
 
-    Read the index right after ``refresh``, with no await in between.
+    Read the index right after ``reindex_changed_projects``, with no await in between.
     """
 
     def __init__(self, machine: Machine, clock: Clock) -> None:
@@ -55,7 +55,7 @@ class LazyProjectIndex(ABC):
         """Mark the projects that a log entry has changed, so that the next refresh indexes them again."""
         self._changed.update(record.project for record, _ in applied.records)
 
-    async def refresh(self) -> None:
+    async def reindex_changed_projects(self) -> None:
         """Update the index with everything that was applied before this call. Other requests are served in between."""
         async with self._lock:
             await self._finish_pending_work()  # finish the work of an earlier caller that has disconnected
@@ -65,7 +65,7 @@ class LazyProjectIndex(ABC):
             )
             await self._finish_pending_work()
 
-    def regions(self, project_id: str) -> ProjectRegions:
+    def get_indexed_regions(self, project_id: str) -> ProjectRegions:
         """Return a project's state as it was when the project was last indexed."""
         return as_project(self._projects[project_id].regions)
 
@@ -77,7 +77,7 @@ class LazyProjectIndex(ABC):
     def _reindex_projects(self, project_ids: list[str]) -> Iterator[None]:
         for project_id in project_ids:
             if (project := self._machine.project(project_id)) is not None:
-                before = self._projects.get(project_id) or state.build_absent_project(project_id)
+                before = self._projects.get(project_id) or state.build_uncreated_project_state(project_id)
                 self._projects[project_id] = project
                 yield from self._update_for_project(before, project)
 
@@ -133,7 +133,7 @@ class TaskLocation(IntEnum):
     BOARD = 1
     RESULTS = 2
 
-    def tasks(self, regions: ProjectRegions) -> MerkleMap[Any]:
+    def get_tasks(self, regions: ProjectRegions) -> MerkleMap[Any]:
         """Return the tasks that a project holds in this location."""
         return (regions.execution.tasks, regions.tasks.entries, regions.results.entries)[self]
 
@@ -170,7 +170,7 @@ class TaskStatusIndex(LazyProjectIndex):
 
     def get_task(self, key: TaskKey) -> AnyTask:
         """Return the task for a key that this index lists."""
-        task = _find_task(self.regions(key.project), key)
+        task = _find_task(self.get_indexed_regions(key.project), key)
         assert task is not None, "it is listed"
         return task
 
@@ -178,20 +178,20 @@ class TaskStatusIndex(LazyProjectIndex):
         old, new = as_project(before.regions), as_project(after.regions)
         self.removed += new.results.removed - old.results.removed
         for location in TaskLocation:
-            tasks = location.tasks(new)
-            keys = {TaskKey(after.id, name, location) for name, _ in tasks.changes_since(location.tasks(old))}
+            tasks = location.get_tasks(new)
+            keys = {TaskKey(after.id, name, location) for name, _ in tasks.iter_changes_since(location.get_tasks(old))}
             if not (tasks or keys):
                 continue
             keys.update(*(self._dependents.get(key, ()) for key in keys))
-            takes_claims = self._accepts_claims(after, location)
-            if takes_claims != self._accepts_claims(before, location):
-                keys.update(TaskKey(after.id, name, location) for name, _ in tasks.iter_matching(_is_open))
+            takes_claims = self._are_tasks_claimable_in(after, location)
+            if takes_claims != self._are_tasks_claimable_in(before, location):
+                keys.update(TaskKey(after.id, name, location) for name, _ in tasks.iter_matching(_is_task_open))
             for key in sorted(keys):
                 self._reindex_task(key, old, new, takes_claims=takes_claims)
                 yield
         yield
 
-    def _accepts_claims(self, project: Project, location: TaskLocation) -> bool:
+    def _are_tasks_claimable_in(self, project: Project, location: TaskLocation) -> bool:
         transitions = self._machine.chart.project.transitions
         return location in _CLAIM_TRANSITION_BY_LOCATION and not any(
             holds(transitions[_CLAIM_TRANSITION_BY_LOCATION[location]], project)
@@ -199,8 +199,8 @@ class TaskStatusIndex(LazyProjectIndex):
 
     def _reindex_task(self, key: TaskKey, old: ProjectRegions, new: ProjectRegions, *, takes_claims: bool) -> None:
         previous, task = _find_task(old, key), _find_task(new, key)
-        self.removed += _is_removed(task) - _is_removed(previous)
-        previous, task = (None if _is_removed(each) else each for each in (previous, task))
+        self.removed += _is_task_removed(task) - _is_task_removed(previous)
+        previous, task = (None if _is_task_removed(each) else each for each in (previous, task))
         _insert_or_remove_key(self.all, key, task is not None)
         if previous is not None:
             _insert_or_remove_key(self.by_status[_get_whoosh_status(previous)], key, False)
@@ -211,25 +211,25 @@ class TaskStatusIndex(LazyProjectIndex):
         if task is not None:
             waits = isinstance(task, BoardTask) and task.list_blocking_dependencies(new.tasks.entries)
             _insert_or_remove_key(
-                self.by_status[_get_whoosh_status(task)], key, not _is_open(task) or (takes_claims and not waits)
+                self.by_status[_get_whoosh_status(task)], key, not _is_task_open(task) or (takes_claims and not waits)
             )
             for other in _list_open_task_dependencies(key, task):
                 self._dependents.setdefault(other, set()).add(key)
 
 
 def _find_task(regions: ProjectRegions, key: TaskKey) -> AnyTask | None:
-    return key.place.tasks(regions).get(key.name)
+    return key.place.get_tasks(regions).get(key.name)
 
 
 def _get_whoosh_status(task: AnyTask) -> str:
     return STATUS[task.task.state if isinstance(task, FinishedTask) else task.state]
 
 
-def _is_removed(task: AnyTask | None) -> bool:
+def _is_task_removed(task: AnyTask | None) -> bool:
     return isinstance(task, BoardTask) and bool(task.removed)
 
 
-def _is_open(task: AnyTask) -> bool:
+def _is_task_open(task: AnyTask) -> bool:
     return _get_whoosh_status(task) == "open"
 
 
@@ -238,7 +238,11 @@ def _list_open_task_dependencies(key: TaskKey, task: AnyTask) -> set[TaskKey]:
 
     Return an empty set for any other task.
     """
-    return {key._replace(name=name) for name in task.after} if isinstance(task, BoardTask) and _is_open(task) else set()
+    return (
+        {key._replace(name=name) for name in task.after}
+        if isinstance(task, BoardTask) and _is_task_open(task)
+        else set()
+    )
 
 
 def _insert_or_remove_key(keys: list[SortKeyT], key: SortKeyT, is_included: bool) -> None:

@@ -53,7 +53,7 @@ def list_configured_addresses(config: NodeConfig) -> list[str]:
     return [*config.outbound.allow, *map(extract_host_and_port, urls)]
 
 
-def open_http_client(config: NodeConfig) -> OutboundHttpTransport:
+def open_outbound_http_client(config: NodeConfig) -> OutboundHttpTransport:
     """Open the HTTP client that carries all requests to outside systems. This needs a running event loop."""
     authorities = config.outbound.authorities
     context = ssl.create_default_context(cafile=authorities) if authorities else None
@@ -90,10 +90,10 @@ def create_providers(
     if config.whoosh != DISABLED_WHOOSH_SETTINGS:
         yield AgentInviter(config.whoosh, outside, entropy, scanner.redact)
     yield PolicyFactProvider(scanner)
-    yield _create_remover(store, configured, differences)
+    yield _create_expired_data_remover(store, configured, differences)
 
 
-def _create_remover(
+def _create_expired_data_remover(
     store: Store, configured: list[Provider], differences: Callable[[], Collection[str]]
 ) -> ExpiredDataRemover:
     archiver = next((each for each in configured if isinstance(each, Archiver)), None)

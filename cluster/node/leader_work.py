@@ -12,7 +12,7 @@ from typing import Any
 import structlog
 
 from cluster.node.automatic_proposals import AutomaticProposer
-from cluster.providers.provider import Leadership, Provider
+from cluster.providers.provider import LeaderTermContext, Provider
 from cluster.runtime.clock import Clock
 from swoosh.errors import CorruptDataError
 from swoosh.machine import Applied
@@ -23,7 +23,7 @@ PROVIDER_RESTART_PAUSE_SECONDS = 5.0
 _log = structlog.get_logger(__name__)
 
 
-class LeaderWork:
+class LeaderBackgroundWork:
     """Starts and stops the providers and the automatic proposals, which run only while this node is the leader.
 
     ``spawn`` runs a coroutine in the background. ``rejoining_stores`` returns the new stores that wait to be accepted
@@ -40,12 +40,12 @@ class LeaderWork:
     ) -> None:
         self._clock, self._spawn, self._rejoining_stores = clock, spawn, rejoining_stores
         self._boots_default = boots_default
-        self._leadership: Leadership | None = None
+        self._leadership: LeaderTermContext | None = None
         self._tasks: list[asyncio.Task[None]] = []
         self._ending: list[asyncio.Task[None]] = []
         """Cancelled tasks that may not have ended yet."""
 
-    def start(self, leadership: Leadership, providers: Sequence[Provider]) -> None:
+    def start(self, leadership: LeaderTermContext, providers: Sequence[Provider]) -> None:
         """Start the leader's providers and automatic proposals for a new term.
 
         If they are already running, restart them with the given ``providers`` and ``leadership``.
@@ -71,11 +71,11 @@ class LeaderWork:
         """Return whether the leader's providers and automatic proposals have been started and not stopped since."""
         return self._leadership is not None
 
-    def listeners(self) -> Iterator[Callable[[Applied], None]]:
+    def iter_applied_entry_callbacks(self) -> Iterator[Callable[[Applied], None]]:
         """Yield the callbacks of the current term that must be called with each applied entry."""
         yield from () if self._leadership is None else self._leadership.on_applied
 
-    async def _run_provider(self, provider: Provider, leadership: Leadership) -> None:
+    async def _run_provider(self, provider: Provider, leadership: LeaderTermContext) -> None:
         """Run ``provider``, and restart it if it fails. A failure affects only the provider, never the node.
 
         First wait for the cancelled tasks of an earlier start to end, since such a task may still be running the same

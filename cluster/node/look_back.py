@@ -27,13 +27,13 @@ from cluster.integrity.earlier_state import (
     StateNotKept,
 )
 from cluster.raft.driver import Raft
-from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget, build_python_command
-from cluster.runtime.clock import Clock, wait_until_deadline
+from cluster.runtime.children import ChildProcess, ProcessGroupMode, StdioTarget, build_python_command
+from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from cluster.storage.history import FRAME_LENGTH_BYTES, History, LogMark, encode_frame
 from cluster.storage.store import Store
 from swoosh import idempotency, limits, state, wal
 from swoosh.genesis import Genesis, RestoreOrigin, cluster_id, iter_genesis_lineage
-from swoosh.outcome import Code, Unavailable, build_not_admitted
+from swoosh.outcome import Code, Unavailable, build_not_admitted_response
 from swoosh.state import Project, Row
 
 ROWS_PER_SLICE = 64
@@ -68,9 +68,9 @@ class PastStateReader:
         """Return the log index of the project's oldest state that can be reconstructed, or None if the node has no
         history yet.
         """
-        removed = self._store.read_removed_records(project)
+        removed = self._store.read_removed_records_summary(project)
         lower_bound = max(self._store.erased_at, removed.index if removed else 0)
-        return next((max(part.begin.index, lower_bound) for part in self.history.parts()), None)
+        return next((max(part.begin.index, lower_bound) for part in self.history.list_parts()), None)
 
     async def read_past_state(
         self, project: str, upto: LogMark, deadline: float, *, since: LogMark | None = None, steps_max: int = 0
@@ -80,28 +80,28 @@ class PastStateReader:
         With ``since``, also return up to ``steps_max`` of the steps that led from the position ``since`` to that state.
         """
         if (since or upto).index < self._store.erased_at:
-            return StateNotKept(self._erasure_reason)
+            return StateNotKept(self._erasure_explanation)
         directory = str(self.history.directory.absolute())
         question = PastStateQuery(directory, self._cluster_id, project, upto, since, steps_max, self._earlier)
-        work = asyncio.ensure_future(self._compute_and_verify(question))
+        work = asyncio.ensure_future(self._reconstruct_and_verify_state(question))
         try:
-            if await wait_until_deadline(self._clock, deadline, work):
+            if await wait_for_future_or_deadline(self._clock, deadline, work):
                 return work.result()
         finally:
             work.cancel()
-        return build_not_admitted(Code.OVERLOADED, "the earlier state could not be computed in time")
+        return build_not_admitted_response(Code.OVERLOADED, "the earlier state could not be computed in time")
 
-    async def _compute_and_verify(self, question: PastStateQuery) -> PastState | StateNotKept:
+    async def _reconstruct_and_verify_state(self, question: PastStateQuery) -> PastState | StateNotKept:
         async with self._semaphore:
             answer = await self._run_child_process(question)
         if answer == StateNotKept(TOO_OLD_REASON) and self._store.erased_at:
-            return StateNotKept(f"{TOO_OLD_REASON}; {self._erasure_reason}")
+            return StateNotKept(f"{TOO_OLD_REASON}; {self._erasure_explanation}")
         if isinstance(answer, StateNotKept):
             return answer
-        project = await self._assemble_project(question.project, answer.rows) if answer.rows else None
-        if project is not None and (refusal := self._refuse_if_removed(project, answer)):
+        project = await self._load_project_from_rows(question.project, answer.rows) if answer.rows else None
+        if project is not None and (refusal := self._refuse_if_data_was_removed(project, answer)):
             return refusal
-        if project is not None and project.seq and not self._matches_records(project):
+        if project is not None and project.seq and not self._matches_stored_wal_record(project):
             _log.error("an earlier state contradicts the records", project=project.id, seq=project.seq, at=answer.at)
             return StateNotKept("replaying this node's log does not give the recorded state; ask another node")
         return PastState(answer.at.index, project, answer.steps)
@@ -113,7 +113,7 @@ class PastStateReader:
             stdin=StdioTarget.PIPE,
             stdout=StdioTarget.PIPE,
             stderr=StdioTarget.INHERITED,
-            group=ProcessGroup.INHERITED,
+            group=ProcessGroupMode.INHERITED,
         )
         async with AsyncExitStack() as stack:
             try:
@@ -130,10 +130,10 @@ class PastStateReader:
     async def _exchange_with_child(self, process: Process, question: PastStateQuery) -> PastStateResult:
         assert process.stdin is not None and process.stdout is not None
         process.stdin.write(encode_frame(question))
-        parts = self.history.parts()
-        index = parts[-1].end.index + 1 if parts else LATEST_LOG_POSITION
+        parts = self.history.list_parts()
+        index = parts[-1].end_position.index + 1 if parts else LATEST_LOG_POSITION
         while index <= min(question.upto.index, self._raft.applied_index) and (
-            entries := self._raft.read_payloads(index)
+            entries := self._raft.read_entry_payloads(index)
         ):
             process.stdin.write(encode_frame(entries))
             await process.stdin.drain()
@@ -156,7 +156,7 @@ class PastStateReader:
                 entries.append((project, key, idempotency.encode(entry)))
         return entries
 
-    async def _assemble_project(self, project: str, rows: list[Row]) -> Project:
+    async def _load_project_from_rows(self, project: str, rows: list[Row]) -> Project:
         steps = state.load_project_in_steps(project, [(path, data) for path, data in rows if data is not None])
         while True:
             try:
@@ -168,28 +168,28 @@ class PastStateReader:
             await self._clock.sleep(0)
 
     @property
-    def _erasure_reason(self) -> str:
+    def _erasure_explanation(self) -> str:
         return f"entry {self._store.erased_at} has erased a project, and with it all earlier states"
 
-    def _refuse_if_removed(self, project: Project, answer: ReconstructedState) -> StateNotKept | None:
+    def _refuse_if_data_was_removed(self, project: Project, answer: ReconstructedState) -> StateNotKept | None:
         """Return a refusal if the reconstructed ``answer`` would show data from before an erasure, or from records
         that were removed. Otherwise, return None.
         """
         erased_at, step = self._store.erased_at, next(iter(answer.steps), None)
         if answer.at.index < erased_at or (step and step.index <= erased_at):  # that step's changes show what it erased
-            return StateNotKept(self._erasure_reason)
-        removed = self._store.read_removed_records(project.id)
+            return StateNotKept(self._erasure_explanation)
+        removed = self._store.read_removed_records_summary(project.id)
         if removed and (project.seq < removed.seq or (step and step.seq <= removed.seq)):
             return StateNotKept(f"records 1 to {removed.seq} of {project.id} were removed")
         return None
 
-    def _matches_records(self, project: Project) -> bool:
-        """Return whether the reconstructed ``project`` has the same hashes as the stored WAL record with its
+    def _matches_stored_wal_record(self, project: Project) -> bool:
+        """Return whether the hashes of the reconstructed ``project`` match the stored WAL record that has the same
         sequence number.
         """
-        if (removed := self._store.read_removed_records(project.id)) and removed.seq == project.seq:
+        if (removed := self._store.read_removed_records_summary(project.id)) and removed.seq == project.seq:
             return (removed.record_hash, removed.state_hash) == (project.wal_head, project.state_hash)
-        record = self._store.record(project.id, project.seq)
+        record = self._store.read_wal_record(project.id, project.seq)
         if record is None or wal.compute_record_hash(record) != project.wal_head:
             return False
         return wal.decode_wal_record(record).state_post_hash == project.state_hash

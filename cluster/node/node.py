@@ -13,60 +13,60 @@ from functools import partial
 import structlog
 
 from cluster.config import BYTES_PER_MIB, Misconfigured, NodeConfig
-from cluster.integrity.checkpoints import Checkpointer, exit_if_diverged
+from cluster.integrity.checkpoints import StateHashComparer, exit_if_diverged
 from cluster.integrity.scrubber import StoreScrubber
 from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import OutboundClient, OutboundRules
 from cluster.network.peer_calls import PeerConnections
 from cluster.node import integrations_setup
-from cluster.node.address_book import AddressBook
+from cluster.node.address_book import PeerAddressBook
 from cluster.node.automatic_votes import AutomaticCouncilVoter
 from cluster.node.background import BackgroundTasks
-from cluster.node.catch_up import LogCatchUp
-from cluster.node.change_readiness import MemberChangeReadiness
+from cluster.node.catch_up import CommittedLogFetcher
+from cluster.node.change_readiness import MemberChangeReadinessChecker
 from cluster.node.cleanup import ErasureCleanup
 from cluster.node.disk_space import DiskSpaceForecaster
 from cluster.node.election_log import ElectionLog
-from cluster.node.forwarder import Forwarder
-from cluster.node.greetings import GreetingExchange
+from cluster.node.forwarder import LeaderForwarder
+from cluster.node.greetings import PeerGreetingExchange
 from cluster.node.health import HEALTH_CHECK_INTERVAL_SECONDS, NodeHealthTracker
 from cluster.node.identity import build_cluster_identity
-from cluster.node.leader_work import LeaderWork
-from cluster.node.log_clock import LogClock
+from cluster.node.leader_work import LeaderBackgroundWork
+from cluster.node.log_clock import LogTimestampSource
 from cluster.node.look_back import PastStateReader
 from cluster.node.parts import DEFAULT_INTERVALS, NodeDependencies, NodeIntervals
-from cluster.node.peer_checks import PeerChecker
+from cluster.node.peer_checks import PeerConnectivityChecker
 from cluster.node.plugin import NodePlugin
 from cluster.node.reader import ReadBarrier
 from cluster.node.refusal_log import RefusalLog
 from cluster.node.shared_settings import JoiningSettingsComparer
 from cluster.node.signing_key import find_signing_key_problem
-from cluster.node.submitter import Submitter
+from cluster.node.submitter import ProposalSubmitter
 from cluster.node.unfit_leader import LeaderFitnessMonitor
 from cluster.proposals import chart_support
 from cluster.proposals.admission import AdmissionChecker
-from cluster.proposals.batch_limit import BatchLimit
+from cluster.proposals.batch_limit import ConcurrentBatchLimiter
 from cluster.proposals.chart_support import LeaderObjection
 from cluster.proposals.disk_check import DiskMonitor
-from cluster.proposals.gap_check import find_gap_objection
+from cluster.proposals.gap_check import find_unknown_time_gap_objection
 from cluster.proposals.project_quota import ProjectQuota
 from cluster.proposals.queue import ProposalQueue
-from cluster.proposals.secret_check import SecretCheck
+from cluster.proposals.secret_check import RequestSecretChecker
 from cluster.proposals.turns import TurnScheduler
 from cluster.providers.hmmm_votes import VoteCollector
-from cluster.providers.provider import Leadership, NodeSigner, Provider
+from cluster.providers.provider import LeaderTermContext, NodeSigner, Provider
 from cluster.providers.time_observer import TimeObserver
 from cluster.raft.driver import Raft, Role
 from cluster.raft.install import SnapshotInstaller
 from cluster.raft.journal import Journal
-from cluster.raft.wire import Hello
+from cluster.raft.wire import PeerHello
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock, TimerHandle
 from cluster.runtime.file_watch import FileWatch
 from cluster.security.node_key import NodeKey
 from cluster.shhh.scanner import Scanner
 from cluster.storage.snapshot_install import SnapshotInbox
-from cluster.storage.snapshot_server import SnapshotDonor
+from cluster.storage.snapshot_server import SnapshotServer
 from cluster.storage.snapshot_turns import SnapshotSchedule as SnapshotTurns
 from cluster.storage.snapshots import SnapshotTaker
 from cluster.storage.store import Store
@@ -122,7 +122,7 @@ class Node:
         self.started_ms = clock.wall_us() // 1000
         """When this process built the node. Whoever sees another value knows that it has restarted."""
         self._background = BackgroundTasks()
-        self.spawn = self._background.spawn
+        self.spawn = self._background.spawn_task
         self._check_timer: TimerHandle | None = None
 
         store = self.store = Store(parts.kv)
@@ -142,43 +142,45 @@ class Node:
 
         quota = self._quota = ProjectQuota(chart, store.iterate_first_records(), config.file.projects_per_signer)
         self._genesis, self._members = genesis, machine.registry.cluster.members
-        self.addresses = AddressBook(config) if parts.addresses is None else parts.addresses
+        self.addresses = PeerAddressBook(config) if parts.addresses is None else parts.addresses
         self.installer = create_snapshot_installer(config, (), parts.place, parts.peers, clock)
-        self.peer_checks = PeerChecker(config, parts.peers, clock, parts.entropy, self.spawn)
-        self._forwarder = Forwarder(self.peer_checks, clock)
+        self.peer_checks = PeerConnectivityChecker(config, parts.peers, clock, parts.entropy, self.spawn)
+        self._forwarder = LeaderForwarder(self.peer_checks, clock)
         self.raft = self._create_raft(genesis, chart, quota, pace)
-        self.checkpoints = Checkpointer(
+        self.checkpoints = StateHashComparer(
             *(self.raft, machine, store, self._proposals, clock),
             every=pace.checkpoint_entries,
             handover_timeout=2 * config.timing.election_max,
         )
-        self.donor = SnapshotDonor(config.node_id, parts.shelf, clock)
+        self.donor = SnapshotServer(config.node_id, parts.shelf, clock)
         self.snapshots = self._create_snapshot_taker(chart, pace)
         self.scrubber = StoreScrubber(machine, store, chart, genesis, clock, config.file.scrub_seconds)
         self.look_back = None
         if parts.history is not None:
             self.look_back = PastStateReader(parts.history, genesis, store, self.raft, clock)
         self.disk = DiskMonitor(
-            lambda: self.raft.stalled_s,
+            lambda: self.raft.disk_stall_seconds,
             parts.free_bytes,
             min_free_bytes=config.file.disk.free_min_mib * BYTES_PER_MIB,
             stall_timeout=config.timing.election_min,
         )
-        self.cleanup = self._create_cleanup()
+        self.cleanup = self._create_erasure_cleanup()
         self.disk_space = DiskSpaceForecaster(clock, min_free_bytes=config.file.disk.free_min_mib * BYTES_PER_MIB)
-        self.refusals = RefusalLog(store.record_refusal, clock, lambda: self.raft.stalled_s is None)
-        self._create_member_change_parts()
-        self.health = self._create_health(gate)
+        self.refusals = RefusalLog(store.record_refusal, clock, lambda: self.raft.disk_stall_seconds is None)
+        self._create_member_change_components()
+        self.health = self._create_health_tracker(gate)
         self.reader = ReadBarrier(self.raft, self.checkpoints, self.disk)
-        self.submitter, self.batch_limit = self._create_submitter(), BatchLimit(clock)
-        self.secret_check = SecretCheck(scanner, self.signer, self.reader.read, self.submitter.submit)
-        self._add_listeners(gate, quota)
+        self.submitter, self.batch_limit = self._create_submitter(), ConcurrentBatchLimiter(clock)
+        self.secret_check = RequestSecretChecker(scanner, self.signer, self.reader.read, self.submitter.submit)
+        self._create_event_listeners(gate, quota)
 
     def _create_raft(self, genesis: Genesis, chart: Chart, quota: ProjectQuota, pace: NodeIntervals) -> Raft:
         config, parts, machine = self.config, self._parts, self.machine
 
         def make_queue(raft: Raft) -> ProposalQueue:
-            self._proposals = ProposalQueue(raft, machine, quota, self.clock, self.spawn, self._find_objection)
+            self._proposals = ProposalQueue(
+                raft, machine, quota, self.clock, self.spawn, self._find_objection_to_append
+            )
             return self._proposals
 
         return Raft(
@@ -195,15 +197,17 @@ class Node:
             transport=parts.transport,
             machine=self,
             make_queue=make_queue,
-            log_time=LogClock(machine, self.clock),
+            log_time=LogTimestampSource(machine, self.clock),
             clock=self.clock,
             entropy=parts.entropy,
             timing=config.timing,
             identity=build_cluster_identity(genesis, chart, self.store),
             applied=machine.position.index,
             keep=config.keep,
-            install=self.installer.request,
-            may_lead=lambda hello: chart_support.supports_chart(hello, machine.registry.cluster.chart.chart_hash),
+            install=self.installer.request_install,
+            may_lead=lambda hello: chart_support.member_supports_chart(
+                hello, machine.registry.cluster.chart.chart_hash
+            ),
         )
 
     def _create_snapshot_taker(self, chart: Chart, pace: NodeIntervals) -> SnapshotTaker:
@@ -218,12 +222,12 @@ class Node:
             apart=pace.snapshots_apart_seconds,
             check=self._parts.check_snapshot,
             on_contradiction=self.checkpoints.compare_hashes_and_exit,
-            is_lent=self.donor.is_lent,
-            recall=self.donor.cancel_loan,
-            may_write=lambda: self.raft.stalled_s is None,
+            is_lent=self.donor.is_being_downloaded,
+            recall=self.donor.cancel_download,
+            may_write=lambda: self.raft.disk_stall_seconds is None,
         )
 
-    def _create_cleanup(self) -> ErasureCleanup:
+    def _create_erasure_cleanup(self) -> ErasureCleanup:
         return ErasureCleanup(
             *(self.machine, self.store, self._parts.purger, self.clock),
             raft=self.raft,
@@ -234,11 +238,11 @@ class Node:
             disk=self.disk,
         )
 
-    def _create_member_change_parts(self) -> None:
+    def _create_member_change_components(self) -> None:
         """Build the parts that a change of members needs, which talk to nodes outside of this node's Raft group."""
         raft, machine, peers, clock = self.raft, self.machine, self._parts.peers, self.clock
         self._joining_settings = JoiningSettingsComparer(self.config, self._parts.entropy)
-        self.greetings = GreetingExchange(
+        self.greetings = PeerGreetingExchange(
             *(raft, machine, self.installer, self.addresses, peers, clock),
             spawn=self.spawn,
             principal=lambda: self._key.principal,
@@ -246,13 +250,13 @@ class Node:
             problem=lambda: raft.suspended or (self.disk.slow_sync_problem if raft.is_voter else self.disk.problem),
             settings=self._joining_settings,
         )
-        self.catch_up = LogCatchUp(raft, machine, self.greetings, self.installer, peers, clock)
+        self.catch_up = CommittedLogFetcher(raft, machine, self.greetings, self.installer, peers, clock)
         skew_max_us = self.config.timing.skew_max_us
-        self.member_change = MemberChangeReadiness(
+        self.member_change = MemberChangeReadinessChecker(
             machine, self.greetings.get_last_greeting_result, self._collect_member_builds, skew_max_us
         )
 
-    def _create_health(self, gate: LicenseGate) -> NodeHealthTracker:
+    def _create_health_tracker(self, gate: LicenseGate) -> NodeHealthTracker:
         election_max = self.config.timing.election_max
         health = NodeHealthTracker(
             self.raft, self.disk, self.installer, self.peer_checks, self.clock, election_max=election_max
@@ -262,18 +266,18 @@ class Node:
             lambda: (
                 self.raft.clock_problem or gate.describe_license_problem()
             ),  # a wrong clock lets every license look expired
-            lambda: None if self.certificate is None else self.certificate.describe_problem(),
+            lambda: None if self.certificate is None else self.certificate.describe_certificate_problem(),
             lambda: (
                 find_signing_key_problem(self._key.principal, self.machine.registry, self.config)
-                if health.caught_up
+                if health.has_caught_up
                 else None
             ),
-            lambda: self.peer_checks.describe_problem(self.raft.leader),
+            lambda: self.peer_checks.describe_forwarding_problem(self.raft.leader),
         ]
         return health
 
-    def _create_submitter(self) -> Submitter:
-        return Submitter(
+    def _create_submitter(self) -> ProposalSubmitter:
+        return ProposalSubmitter(
             raft=self.raft,
             proposals=self._proposals,
             turns=TurnScheduler(self.machine, self.clock, partial(self._proposals.submit, dry_run=False)),
@@ -290,14 +294,16 @@ class Node:
             forward_wait=self.config.file.http.forward_wait_ms / 1000,
         )
 
-    def _add_listeners(self, gate: LicenseGate, quota: ProjectQuota) -> None:
+    def _create_event_listeners(self, gate: LicenseGate, quota: ProjectQuota) -> None:
         """Build the parts that react to applied entries and to changes of leader."""
         raft, config, clock = self.raft, self.config, self.clock
         self._unfit = LeaderFitnessMonitor(
             config.node_id, self.disk, gate, lambda: self.providers, self.peer_checks, clock
         )
-        self._work = LeaderWork(clock, self.spawn, raft.rejoining_stores, boots_default=not self.insecure)
-        self._automatic_votes = AutomaticCouncilVoter(self.signer, self.submitter.tally_votes)
+        self._work = LeaderBackgroundWork(
+            clock, self.spawn, raft.get_rejoining_store_ids, boots_default=not self.insecure
+        )
+        self._automatic_votes = AutomaticCouncilVoter(self.signer, self.submitter.send_vote_and_get_tally)
         self.on_leader: list[Callable[[], None]] = []
         """These are called when this node's role, its term or its known leader has changed."""
         self.on_applied: list[Callable[[Applied], None]] = [
@@ -306,7 +312,7 @@ class Node:
         ]
         self._providers = self._create_providers(config)
         self._suspend_if_chart_unsupported()
-        self._propagate_members()
+        self._distribute_member_info()
 
     @property
     def chart(self) -> Chart:
@@ -321,13 +327,13 @@ class Node:
         """
         started_at = self.clock.monotonic()
         await self.raft.start()
-        self._check_regularly()
+        self._run_checks_and_reschedule()
         jobs = (
-            self.health.catch_up(started_at),
+            self.health.wait_until_caught_up(started_at),
             self.snapshots.run(self.machine),
             self._compact_log_regularly(),
             self.greetings.run(),
-            self.peer_checks.run(self.raft.hellos),
+            self.peer_checks.run(self.raft.get_peer_hello_messages),
             self.catch_up.run(),
             self.installer.run(lambda: self.raft.applied_index),
             self.scrubber.run(),
@@ -342,12 +348,12 @@ class Node:
         if self._parts.measure_disk is not None:
             _ = self.spawn(self.disk_space.run(self._parts.measure_disk))
 
-    def watch_files(self, files: FileWatch) -> None:
+    def reload_files_on_change(self, files: FileWatch) -> None:
         """Reload the watched files when they change, and report errors in them as health warnings."""
         self.health.warnings.append(lambda: files.reload_problem)
         _ = self.spawn(files.run())
 
-    def reconfigure(self, config: NodeConfig) -> bool:
+    def apply_reloaded_config(self, config: NodeConfig) -> bool:
         """Switch to a reloaded configuration. Return whether it differs from the previous one."""
         if config == self.config:
             return False
@@ -398,7 +404,7 @@ class Node:
         commits the proposals in flight, and all other proposals wait for the next leader.
         """
         self.health.stopping = True
-        self._proposals.refuse_queued("this node is shutting down")
+        self._proposals.refuse_queued_items("this node is shutting down")
         if not self.raft.is_voter:
             return
         led = self.raft.role is Role.LEADER
@@ -415,12 +421,12 @@ class Node:
         The caller that opened the store must sync and close it.
         """
         self.health.stopping = True
-        self._proposals.refuse_queued("this node is shutting down")
+        self._proposals.refuse_queued_items("this node is shutting down")
         await self.raft.transfer_leadership(None)
         self.submitter.stop_waiting_for_leader()
         if self._check_timer is not None:
             self._check_timer.cancel()
-        self._background.cancel()
+        self._background.cancel_all()
         await self.snapshots.wait_until_idle()
         await self.cleanup.wait_until_idle()
         await self.raft.stop()
@@ -434,27 +440,27 @@ class Node:
         while True:
             await self.clock.sleep(LOG_COMPACTION_INTERVAL_SECONDS)
             if self.raft.retention.needs_snapshot():
-                self.snapshots.request()
-            self.raft.compact(self.snapshots.verified)
+                self.snapshots.request_snapshot()
+            self.raft.compact_log(self.snapshots.verified)
 
-    def _check_regularly(self) -> None:
+    def _run_checks_and_reschedule(self) -> None:
         try:
             self._run_periodic_checks()
         except Exception as error:
             exits.exit_on_unhandled_error("the node's periodic check raised an unexpected exception", error)
-        self._check_timer = self.clock.call_later(HEALTH_CHECK_INTERVAL_SECONDS, self._check_regularly)
+        self._check_timer = self.clock.call_later(HEALTH_CHECK_INTERVAL_SECONDS, self._run_checks_and_reschedule)
 
     def _run_periodic_checks(self) -> None:
         """Check the checkpoints, the disk, the leader's fitness and the node's health. This runs twice a second."""
         self.checkpoints.tick()
-        self.disk.refresh()
-        self.disk_space.add_sample(self.disk.free_bytes)
+        self.disk.refresh_free_space()
+        self.disk_space.record_free_space(self.disk.free_bytes)
         if self.disk.is_stalled:
-            self._proposals.refuse_queued(self.disk.problem or "", Code.DISK_SLOW)
+            self._proposals.refuse_queued_items(self.disk.problem or "", Code.DISK_SLOW)
         if successor := self._unfit.choose_successor(self.raft.role is Role.LEADER, self.raft.list_possible_successors):
             _ = self.spawn(self._transfer_leadership_to(successor))
         self.health.check()
-        self.refusals.flush()
+        self.refusals.write_buffered_refusals()
 
     async def _transfer_leadership_to(self, successor: str) -> None:
         await self.raft.transfer_leadership(successor)
@@ -464,12 +470,12 @@ class Node:
     def apply(self, index: int, term: int, payload: bytes | None) -> Applied:
         """Apply one committed entry to the machine, the store and the listeners. An exception here ends the process."""
         applied = self.machine.apply(index, term, payload)
-        self._proposals.answer_applied(applied)
-        self.store.commit(applied)  # listeners read the store, so it comes first
+        self._proposals.answer_callers_of_applied_entry(applied)
+        self.store.commit_applied_entry(applied)  # listeners read the store, so it comes first
         exits.failpoint("applied")
         self.checkpoints.on_applied(applied)
         self._suspend_if_chart_unsupported()
-        for listener in (*self.on_applied, *self._work.listeners()):
+        for listener in (*self.on_applied, *self._work.iter_applied_entry_callbacks()):
             listener(applied)
         self._handle_member_changes()
         if payload is None and not self._work.is_running:
@@ -483,21 +489,21 @@ class Node:
             return
         self._members = members
         if members.config_epoch != before.config_epoch:
-            self.raft.seal(
+            self.raft.end_membership_configuration(
                 build_cluster_identity(self._genesis, self.machine.build, self.store), tuple(sorted(members.nodes))
             )
-        self._propagate_members()
+        self._distribute_member_info()
         if members.change and members.change != before.change:
             if not members.change.sealed_at:
-                self.raft.sync()  # after a crash, the new nodes may be the only ones left to ask
+                self.raft.sync_to_disk()  # after a crash, the new nodes may be the only ones left to ask
             self.greetings.on_member_change()
 
-    def _propagate_members(self) -> None:
+    def _distribute_member_info(self) -> None:
         """Tell the node's parts who the cluster's members are, what the members' addresses are, and which store is
         accepted for each member.
         """
         members, me = self._members, self.config.node_id
-        self.addresses.update(members)
+        self.addresses.update_from_members(members)
         self.installer.others = self.addresses.others
         names = sorted({me, *members.nodes})
         self.snapshots.turns = self.snapshots.turns._replace(place=names.index(me), members=len(names))
@@ -505,7 +511,7 @@ class Node:
         if self.greetings.is_removed:
             self.submitter.stop_waiting_for_leader()
 
-    def on_role(self, role: Role, term: int, leader: str | None) -> None:
+    def on_role_changed(self, role: Role, term: int, leader: str | None) -> None:
         """React to a new role, term or leader: drop uncommitted state, and wake the callers that wait for a leader."""
         self.elections.record_leader(term, leader)
         self.machine.pending.clear()
@@ -527,7 +533,7 @@ class Node:
             return
         if self._members.change and self.machine.position.term != self.raft.term:
             return  # its log may hold a seal; `apply` begins the work once it is known that it does not
-        leadership = Leadership(
+        leadership = LeaderTermContext(
             *(self.raft.term, self.machine, self.clock, self._key, self.submitter.submit_as_leader),
             enqueue_note=self._proposals.enqueue_note,
             scanner=self.secret_check.scanner,
@@ -538,17 +544,17 @@ class Node:
     def _suspend_if_chart_unsupported(self) -> None:
         reason = chart_support.describe_missing_chart(self.machine)
         if reason is not None:
-            self.raft.suspend(reason)
+            self.raft.suspend_applying_and_serving(reason)
 
-    def _find_objection(self, item: Item) -> LeaderObjection | None:
+    def _find_objection_to_append(self, item: Item) -> LeaderObjection | None:
         return (
-            chart_support.find_chart_objection(item, self.machine, self._collect_member_builds)
+            chart_support.find_chart_activation_objection(item, self.machine, self._collect_member_builds)
             or self.member_change.find_objection(item)
-            or find_gap_objection(item, self.chart, self.time_observer)
+            or find_unknown_time_gap_objection(item, self.chart, self.time_observer)
             or next(filter(None, (plugin.find_objection(item) for plugin in self.plugins)), None)
         )
 
-    def _collect_member_builds(self) -> dict[str, Hello | None]:
+    def _collect_member_builds(self) -> dict[str, PeerHello | None]:
         """Return what each member has reported about its build, or None for a member that cannot be reached."""
         me = {self.config.node_id: self.raft.build_local_hello()}
-        return dict.fromkeys(self.raft.peer_ids) | self.raft.hellos() | me
+        return dict.fromkeys(self.raft.peer_ids) | self.raft.get_peer_hello_messages() | me

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from cluster.network.outbound import CallSender
 from cluster.network.peer_calls import PeerConnections
-from cluster.node.address_book import AddressBook
+from cluster.node.address_book import PeerAddressBook
 from cluster.raft.driver import RaftTransport
 from cluster.raft.journal import CACHED_ENTRIES_MAX
 from cluster.runtime.clock import Clock
@@ -77,7 +77,7 @@ class NodeDependencies:
     certificate: NodeCertificateReloader | None = None
     caller_certificate: CallerCertificateReloader | None = None
     archive: ArchiveFolderOpener = DiskArchiveFolder
-    addresses: AddressBook | None = None
+    addresses: PeerAddressBook | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

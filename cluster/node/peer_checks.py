@@ -37,7 +37,7 @@ A leader that responds more slowly loses its leadership anyway.
 UNREACHABLE_AFTER_FAILURES = 3
 """A member is unreachable after this many failed checks in a row."""
 PEER_REPORT_VALID_SECONDS = 3 * EVERY_SECONDS
-"""Another member's list of the members that it cannot reach is valid for this many seconds."""
+"""A peer reports which members it cannot reach. Such a report is valid for this many seconds."""
 
 _log = structlog.get_logger(__name__)
 
@@ -82,11 +82,11 @@ class _PeerStatus:
     differing: tuple[str, ...] = ()
 
 
-class PeerChecker:
+class PeerConnectivityChecker:
     """Checks regularly that this node can forward proposals to the other members, and that their settings match this
     node's settings.
 
-    Forward proposals through `send`, so that their responses count as successful checks too.
+    Forward proposals through `send_request`, so that their responses count as successful checks too.
     """
 
     def __init__(
@@ -99,7 +99,7 @@ class PeerChecker:
     ) -> None:
         self._me, self._peers, self._clock, self._spawn = config.node_id, peers, clock, spawn
         self._answer_seconds = CHECK_ELECTION_TIMEOUTS * config.timing.election_max
-        self._key = entropy.token(DIGEST_KEY_BYTES)
+        self._key = entropy.generate_token_bytes(DIGEST_KEY_BYTES)
         self._statuses: dict[str, _PeerStatus] = {}
         self.set_config(config)
 
@@ -123,8 +123,8 @@ class PeerChecker:
                 self._spawn(self._check_peer(name, peer))
 
     async def send(self, peer: str, path: str, body: AsyncIterable[bytes] | None) -> tuple[int, bytes]:
-        """Send a request to the member ``peer`` as `PeerConnections.send` does, and record that the member has
-        responded.
+        """Send a request to the member ``peer`` as `PeerConnections.send_request` does, and record that the member
+        has responded.
         """
         reply = await self._peers.send(peer, path, body)
         if status := self._statuses.get(peer):
@@ -147,7 +147,7 @@ class PeerChecker:
             if peer.failures == UNREACHABLE_AFTER_FAILURES:
                 _log.warning("member unreachable for forwarding", peer=name, reason=peer.failure)
         else:
-            self._record_report(name, answer.unreachable, answer.differing)
+            self._record_peer_report(name, answer.unreachable, answer.differing)
         peer.is_asked = False
         peer.due_at = began if peer.failures else began + EVERY_SECONDS
 
@@ -156,11 +156,11 @@ class PeerChecker:
 
         Respond with the members that this node cannot reach, and with the settings in which the two nodes differ.
         """
-        differing = self._digests.find_differences(check.key, check.digests)
-        self._record_report(name, check.unreachable, differing)
+        differing = self._digests.find_differing_settings(check.key, check.digests)
+        self._record_peer_report(name, check.unreachable, differing)
         return PeerCheckResponse(tuple(self.unreachable), differing)
 
-    def _record_report(self, name: str, unreachable: Collection[str], differing: tuple[str, ...]) -> None:
+    def _record_peer_report(self, name: str, unreachable: Collection[str], differing: tuple[str, ...]) -> None:
         if (peer := self._statuses.get(name)) is None:
             return
         if differing and differing != peer.differing:
@@ -189,18 +189,17 @@ class PeerChecker:
         return sorted(name for name, unreachable in reports.items() if member in unreachable)
 
     def find_better_leaders(self) -> list[str]:
-        """Return the reachable members that would be better leaders, because more members can forward proposals to them
-        than to this node. The best comes first.
+        """Return the reachable members that would be better leaders than this node, the best first.
 
-        Each transfer of leadership to such a member leaves fewer members cut off, so leadership cannot go round in
-        circles.
+        A member is better if more members can forward proposals to it. Each transfer of leadership to such a member
+        leaves fewer members cut off, so leadership cannot go round in circles.
         """
         reached = (name for name, peer in self._statuses.items() if peer.has_answered and not peer.failures)
         cut_off = {name: len(self.list_members_unable_to_reach(name)) for name in reached}
         own = len(self.list_members_unable_to_reach(self._me))
         return sorted((name for name in cut_off if cut_off[name] < own), key=cut_off.__getitem__)
 
-    def describe_problem(self, leader: str | None) -> str | None:
+    def describe_forwarding_problem(self, leader: str | None) -> str | None:
         """Describe what is wrong with forwarding between this node and its peers, or return None.
 
         An unreachable ``leader`` is left out, because it is reported separately as a reason why the node is not ready.
@@ -218,7 +217,9 @@ class PeerChecker:
         The list is empty if no member differs.
         """
         statuses = self._statuses.items()
-        return {each: [name for name, peer in statuses if each in peer.differing] for each in self._digests.names}
+        return {
+            each: [name for name, peer in statuses if each in peer.differing] for each in self._digests.setting_names
+        }
 
     def differing_settings(self) -> Mapping[str, list[str]]:
         """Return the shared settings for which some members have another value, each with those members."""

@@ -34,6 +34,6 @@ class NodePlugin(Protocol):
         """Do the plugin's background work on this node, until cancelled."""
         ...
 
-    def add_to_app(self, app: Any) -> None:
+    def add_to_web_app(self, app: Any) -> None:
         """Add the plugin's routes, middleware and metrics to the public web application."""
         ...

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from cluster.integrity.checkpoints import Checkpointer
-from cluster.node.wait_limit import TooManyWaitingCallers, WaitLimit
+from cluster.integrity.checkpoints import StateHashComparer
+from cluster.node.wait_limit import TooManyWaitingCallers, WaitingCallerLimit
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.raft.driver import NoQuorum, NotLeader, Raft
-from swoosh.outcome import Code, Unavailable, build_not_admitted
+from swoosh.outcome import Code, Unavailable, build_not_admitted_response
 
 READS_WAITING_MAX = 512
 INDEX_WAITERS_MAX = 128
@@ -20,10 +20,10 @@ wait until their deadline.
 class ReadBarrier:
     """Delays reads until this node's state is recent enough. The caller then reads from the machine or the store."""
 
-    def __init__(self, raft: Raft, checkpoints: Checkpointer, disk: DiskMonitor) -> None:
+    def __init__(self, raft: Raft, checkpoints: StateHashComparer, disk: DiskMonitor) -> None:
         self._raft, self._checkpoints, self._disk = raft, checkpoints, disk
-        self._reads = WaitLimit(READS_WAITING_MAX, "linearizable reads")
-        self._index_waits = WaitLimit(INDEX_WAITERS_MAX, "readers with min_index")
+        self._reads = WaitingCallerLimit(READS_WAITING_MAX, "linearizable reads")
+        self._index_waits = WaitingCallerLimit(INDEX_WAITERS_MAX, "readers with min_index")
 
     async def read(self, consistency: str, deadline: float, *, min_index: int = 0) -> Unavailable | None:
         """Wait until this node's state is recent enough for a read. Return None once it is, or else a refusal.
@@ -34,24 +34,24 @@ class ReadBarrier:
         """
         halted = self._checkpoints.halted
         if consistency == "linearizable" and halted is not None:
-            return build_not_admitted(Code.HALTED, f"{halted}; consistency=local answers what this node has")
+            return build_not_admitted_response(Code.HALTED, f"{halted}; consistency=local answers what this node has")
         code, reads = Code.NO_QUORUM, self._raft.reads
         try:
             if consistency == "linearizable":
                 with self._reads.slot():
-                    await self._raft.reads.catch_up(deadline)
+                    await self._raft.reads.wait_until_caught_up(deadline)
             if min_index > self._raft.applied_index:
                 code = Code.STALE_READ
                 with self._index_waits.slot():
-                    await self._raft.reads.wait_applied(min_index, deadline)
+                    await self._raft.reads.wait_until_applied(min_index, deadline)
         except TooManyWaitingCallers as error:
-            return build_not_admitted(Code.OVERLOADED, str(error))
+            return build_not_admitted_response(Code.OVERLOADED, str(error))
         except NotLeader as error:
             if self._raft.reads is not reads and self._raft.is_voter:  # the members have changed: ask the new ones
                 return await self.read(consistency, deadline, min_index=min_index)
-            return build_not_admitted(Code.NO_LEADER, str(error))
+            return build_not_admitted_response(Code.NO_LEADER, str(error))
         except NoQuorum as error:
             if self._disk.is_stalled:
-                return build_not_admitted(Code.DISK_SLOW, self._disk.problem or str(error))
-            return build_not_admitted(code, f"{error}; this node has applied index {self._raft.applied_index}")
+                return build_not_admitted_response(Code.DISK_SLOW, self._disk.problem or str(error))
+            return build_not_admitted_response(code, f"{error}; this node has applied index {self._raft.applied_index}")
         return None

@@ -26,10 +26,10 @@ class RefusalLog:
         self._store, self._clock, self._may_write = store, clock, may_write
         self._buffer: deque[tuple[Refused, int, str]] = deque(maxlen=BUFFERED_REFUSALS_MAX)
 
-    def add(self, refused: Refused, signer: str) -> None:
+    def record_refusal(self, refused: Refused, signer: str) -> None:
         """Record the refusal of a proposal that ``signer`` has signed."""
         self._buffer.append((refused, self._clock.wall_us(), signer))
-        self.flush()
+        self.write_buffered_refusals()
 
     def record_refusals(self, items: Sequence[Item], answers: Sequence[Answer]) -> None:
         """Record each refusal among ``answers``, which are the outcomes of ``items``."""
@@ -38,9 +38,9 @@ class RefusalLog:
         signers = (signer for item in items for signer in list_item_signers(item))
         for signer, answer in zip(signers, answers, strict=True):
             if isinstance(answer, Refused):
-                self.add(answer, signer)
+                self.record_refusal(answer, signer)
 
-    def flush(self) -> None:
+    def write_buffered_refusals(self) -> None:
         """Write the buffered refusals to the store, unless the disk is stalled."""
         while self._buffer and self._may_write():
             self._store(*self._buffer.popleft())

@@ -15,13 +15,15 @@ from cluster.runtime.file_watch import FileWatch
 _log = structlog.get_logger(__name__)
 
 
-def watch_config(
+def create_config_file_watch(
     path: Path, current_config: Callable[[], NodeConfig], reconfigure: Callable[[NodeConfig], bool], clock: Clock
 ) -> FileWatch:
-    """Create a watch that reloads the configuration when the file at ``path``, or a file that it names, changes.
+    """Create a watch that reloads the configuration when its files change.
+
+    The watch covers the file at ``path`` and the files named in it.
 
     ``current_config`` returns the configuration that the node runs with. ``reconfigure`` applies a reloaded
-    configuration (`Node.reconfigure`), and returns whether it differs from the previous configuration.
+    configuration (`Node.apply_reloaded_config`), and returns whether it differs from the previous configuration.
     """
 
     def reload() -> None:

@@ -17,9 +17,9 @@ from typing import Any
 import msgspec
 
 from cluster.config import NodeConfig
-from cluster.providers.system import SystemSettings
+from cluster.providers.system import OutsideSystemSettings
 from cluster.runtime.randomness import Entropy
-from swoosh.hashing import digest_bytes
+from swoosh.hashing import compute_raw_sha256
 
 DIGEST_KEY_BYTES = 32
 
@@ -52,13 +52,13 @@ def collect_shared_settings(config: NodeConfig) -> dict[str, Any]:
         "whoosh.roles": list(whoosh.profiles.values()),  # a council's roles keep this order
         "issues.label": issues.label,
         "issues.authors": sorted(set(issues.authors)),
-        **{f"issues.{forge}_secret": str(secret) for forge, secret in issues.secrets.items()},
+        **{f"issues.{forge}_secret": str(secret) for forge, secret in issues.secrets_by_forge.items()},
         # Addresses and credentials of outside systems may differ. But whichever node leads must use the same systems.
-        **{name: table != type(table)() for name, table in tables.items() if isinstance(table, SystemSettings)},
+        **{name: table != type(table)() for name, table in tables.items() if isinstance(table, OutsideSystemSettings)},
     }
 
 
-def list_joining_settings(config: NodeConfig) -> dict[str, Any]:
+def collect_settings_required_to_join(config: NodeConfig) -> dict[str, Any]:
     """Return the settings in which a joining node must equal the members.
 
     These are the settings that all nodes share, and those that say how callers may connect.
@@ -76,11 +76,11 @@ class SettingDigests:
     ) -> None:
         values = select(config).items()
         self._hashes = {
-            name: digest_bytes(msgspec.json.encode((name, value), order="sorted")) for name, value in values
+            name: compute_raw_sha256(msgspec.json.encode((name, value), order="sorted")) for name, value in values
         }
 
     @property
-    def names(self) -> list[str]:
+    def setting_names(self) -> list[str]:
         """Return the names of the settings that are compared between nodes."""
         return list(self._hashes)
 
@@ -88,9 +88,11 @@ class SettingDigests:
         """Return the HMAC of each setting's value under ``key``, by the setting's name."""
         return {name: hmac.digest(key, hashed, "sha256") for name, hashed in self._hashes.items()}
 
-    def find_differences(self, key: bytes, theirs: Mapping[str, bytes]) -> tuple[str, ...]:
-        """Return the names of the settings for which another node's digests ``theirs``, which were made with
-        ``key``, differ from this node's digests.
+    def find_differing_settings(self, key: bytes, theirs: Mapping[str, bytes]) -> tuple[str, ...]:
+        """Compare this node's settings with another node's digests ``theirs``, and return the names of the settings
+        that differ.
+
+        ``key`` is the key with which the other node made its digests.
         """
         return tuple(
             name
@@ -100,8 +102,9 @@ class SettingDigests:
 
 
 class MemberSettingDigests(msgspec.Struct, frozen=True):
-    """Holds the description of its settings that a member sends to joining nodes: the keyed digests of the
-    settings, and the names of the settings that hold secrets.
+    """Describes a member's settings to joining nodes.
+
+    It holds the keyed digests of the settings, and the names of the settings that hold secrets.
     """
 
     key: bytes
@@ -118,20 +121,23 @@ class JoiningSettingsComparer:
 
     def set_config(self, config: NodeConfig) -> None:
         """Use the settings of ``config`` for all comparisons from now on."""
-        self._digests, self._secrets = SettingDigests(config, list_joining_settings), tuple(sorted(config.secret_keys))
+        self._digests, self._secrets = (
+            SettingDigests(config, collect_settings_required_to_join),
+            tuple(sorted(config.secret_keys)),
+        )
         self._own: MemberSettingDigests | None = None
 
-    def build_manifest(self) -> MemberSettingDigests:
+    def build_setting_digests(self) -> MemberSettingDigests:
         """Return the keyed digests of this node's settings and the names of its secrets, for a greeting to a
         joining node.
         """
         if self._own is None:
-            key = self._entropy.token(DIGEST_KEY_BYTES)
+            key = self._entropy.generate_token_bytes(DIGEST_KEY_BYTES)
             self._own = MemberSettingDigests(key, self._digests.compute_digests(key), self._secrets)
         return self._own
 
-    def find_differences(self, members: Iterable[MemberSettingDigests]) -> tuple[str, ...]:
+    def find_differing_settings(self, members: Iterable[MemberSettingDigests]) -> tuple[str, ...]:
         """Return the names of the settings in which this node differs from any of these members."""
         return tuple(
-            sorted({name for each in members for name in self._digests.find_differences(each.key, each.digests)})
+            sorted({name for each in members for name in self._digests.find_differing_settings(each.key, each.digests)})
         )

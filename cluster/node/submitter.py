@@ -11,8 +11,8 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import islice
 
-from cluster.integrity.checkpoints import Checkpointer
-from cluster.node.forwarder import Forwarder
+from cluster.integrity.checkpoints import StateHashComparer
+from cluster.node.forwarder import LeaderForwarder
 from cluster.node.health import NodeHealthTracker
 from cluster.node.reader import ReadBarrier
 from cluster.node.refusal_log import RefusalLog
@@ -22,11 +22,18 @@ from cluster.proposals.queue import ProposalQueue
 from cluster.proposals.turns import TurnScheduler
 from cluster.providers.hmmm_votes import TallyResult, VoteCollector
 from cluster.raft.driver import Raft, Role
-from cluster.runtime.clock import Clock, wait_until_deadline
+from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from swoosh.chart import Chart
-from swoosh.entry import Item, ProposalItem, count_item_outcomes
+from swoosh.entry import Item, ProposalItem, count_proposals_and_facts
 from swoosh.errors import Malformed
-from swoosh.outcome import Answer, Code, Refused, Unavailable, adjust_answers_for_retry, build_not_admitted
+from swoosh.outcome import (
+    Answer,
+    Code,
+    Refused,
+    Unavailable,
+    build_not_admitted_response,
+    convert_inconclusive_refusals_to_unknown,
+)
 from swoosh.quorum import SubmittedVote
 
 LEADER_POLL_SECONDS = 0.1
@@ -36,7 +43,7 @@ worth submitting again.
 """
 
 
-class Submitter:
+class ProposalSubmitter:
     """Passes proposals and votes to the leader, which may be this node, and retries them after a change of leader.
 
     ``chart`` returns the active statechart. Items wait for up to ``forward_wait`` seconds while there is no leader.
@@ -48,13 +55,13 @@ class Submitter:
         raft: Raft,
         proposals: ProposalQueue,
         turns: TurnScheduler,
-        forwarder: Forwarder,
+        forwarder: LeaderForwarder,
         admission: AdmissionChecker,
         votes: VoteCollector,
         refusals: RefusalLog,
         reader: ReadBarrier,
         health: NodeHealthTracker,
-        checkpoints: Checkpointer,
+        checkpoints: StateHashComparer,
         disk: DiskMonitor,
         chart: Callable[[], Chart],
         clock: Clock,
@@ -69,21 +76,21 @@ class Submitter:
 
     # --- proposals ----------------------------------------------------------------------------------------------------
 
-    def check_overload(self, caller: str) -> Unavailable | None:
+    def find_overload_refusal(self, caller: str) -> Unavailable | None:
         """Return a refusal if so many proposals are waiting that another proposal from ``caller`` cannot be accepted.
 
         Otherwise, return None.
         """
         leader = self._raft.leader
         if self._raft.role is Role.LEADER:
-            return self._proposals.check_overload(caller)
-        return None if leader in (None, self._raft.me) else self._forwarder.check_overload(leader, caller)
+            return self._proposals.find_overload_refusal(caller)
+        return None if leader in (None, self._raft.me) else self._forwarder.find_overload_refusal(leader, caller)
 
-    def set_unread_requests(self, requests: int) -> None:
+    def set_unread_request_count(self, requests: int) -> None:
         """Tell the proposal queue how many write ``requests`` have arrived and are still unread, so that it can
         wait for them and put them into the same log entry.
         """
-        self._proposals.set_unread_requests(requests)
+        self._proposals.set_unread_request_count(requests)
 
     async def submit(
         self,
@@ -106,7 +113,7 @@ class Submitter:
         while True:
             answers = await self._submit_once(items, deadline, dry_run, in_turn)
             if is_outcome_unknown:
-                answers = adjust_answers_for_retry(answers)
+                answers = convert_inconclusive_refusals_to_unknown(answers)
             undecided = all(isinstance(answer, Unavailable) and answer.code in _LEADER_LOST_CODES for answer in answers)
             is_outcome_unknown = is_outcome_unknown or any(
                 isinstance(answer, Unavailable) and answer.admitted for answer in answers
@@ -124,39 +131,39 @@ class Submitter:
         if self._raft.role is Role.LEADER:
             return await self.submit_as_leader(items, deadline, dry_run=dry_run, in_turn=in_turn)
         if leader is None or leader == self._raft.me:
-            return [build_not_admitted(Code.NO_LEADER, "no leader is known")] * sum(map(count_item_outcomes, items))
+            return [build_not_admitted_response(Code.NO_LEADER, "no leader is known")] * sum(
+                map(count_proposals_and_facts, items)
+            )
         return await self._forwarder.submit(leader, items, deadline, dry_run=dry_run, in_turn=in_turn)
 
     async def submit_as_leader(
         self, items: Sequence[Item], deadline: float, *, dry_run: bool = False, in_turn: bool = False
     ) -> list[Answer]:
         """Submit items if this node is the leader, and otherwise refuse them. They are never forwarded."""
-        refusal = self._check_may_queue(items)
+        refusal = self._find_refusal_to_queue(items)
         if refusal is not None and refusal.code is Code.DISK_LOW and len(items) > 1:  # some of them may be repairs
             singly = [self.submit_as_leader([item], deadline, dry_run=dry_run) for item in items]
             return [answer for answers in await asyncio.gather(*singly) for answer in answers]
         if refusal is not None:
-            return [refusal] * sum(map(count_item_outcomes, items))
+            return [refusal] * sum(map(count_proposals_and_facts, items))
         if in_turn and isinstance(items[0], ProposalItem):
             return [await self._turns.submit(items[0], deadline)]
         return await self._proposals.submit(items, deadline, dry_run=dry_run)
 
-    def _check_may_queue(self, items: Sequence[Item]) -> Unavailable | None:
+    def _find_refusal_to_queue(self, items: Sequence[Item]) -> Unavailable | None:
         """Return a refusal if this node may not queue proposals as the leader now, and otherwise None."""
         if self._raft.role is not Role.LEADER or self._health.stopping or self._raft.suspended is not None:
-            return build_not_admitted(Code.NO_LEADER, f"{self._raft.me} does not lead")
+            return build_not_admitted_response(Code.NO_LEADER, f"{self._raft.me} does not lead")
         if self._checkpoints.halted is not None:
-            return build_not_admitted(Code.HALTED, self._checkpoints.halted)
-        return self._disk.check_admission(items, self._chart())
+            return build_not_admitted_response(Code.HALTED, self._checkpoints.halted)
+        return self._disk.find_disk_refusal(items, self._chart())
 
-    async def submit_forwarded(
+    async def recheck_and_submit_forwarded(
         self, items: Sequence[Item], deadline: float, *, dry_run: bool = False, in_turn: bool = False
     ) -> list[Answer]:
-        """Check the ``items`` that another member has forwarded once more, and submit those that pass.
+        """Check the ``items`` that another member has forwarded, submit those that pass, and return their answers.
 
-        Return their answers.
-
-        An item that fails the check is answered as "not admitted", and is never refused for good, because a new leader
+        An item that fails the check is answered as "not admitted". It is never refused for good, because a new leader
         may not yet have applied all entries that the other member has applied.
         """
         try:
@@ -169,21 +176,21 @@ class Submitter:
         answers: list[Answer] = []
         for item, failure in zip(items, errors, strict=True):
             if failure is None:
-                answers.extend(islice(judged, count_item_outcomes(item)))
+                answers.extend(islice(judged, count_proposals_and_facts(item)))
             else:
-                answers.extend([build_not_admitted(Code.NO_LEADER, failure)] * count_item_outcomes(item))
+                answers.extend([build_not_admitted_response(Code.NO_LEADER, failure)] * count_proposals_and_facts(item))
         return answers
 
     # --- votes --------------------------------------------------------------------------------------------------------
 
-    async def tally_votes(self, project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
+    async def send_vote_and_get_tally(self, project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
         """Return the votes that the leader has collected on a project's council, after passing on ``vote`` if given."""
         leader = self._raft.leader
         if self._raft.role is Role.LEADER:
             return await self.tally_votes_as_leader(project, vote, deadline)
         if leader is None or leader == self._raft.me:
-            return build_not_admitted(Code.NO_LEADER, "no leader is known")
-        return await self._forwarder.tally_votes(leader, project, vote, deadline)
+            return build_not_admitted_response(Code.NO_LEADER, "no leader is known")
+        return await self._forwarder.forward_vote_and_fetch_tally(leader, project, vote, deadline)
 
     async def tally_votes_as_leader(self, project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
         """Add ``vote`` if given, and return the votes on a project's council. This node must be the leader.
@@ -192,11 +199,11 @@ class Submitter:
         entry.
         """
         if self._raft.role is not Role.LEADER or self._health.stopping:
-            return build_not_admitted(Code.NO_LEADER, f"{self._raft.me} does not lead")
-        result = self._votes.tally(project, vote)
+            return build_not_admitted_response(Code.NO_LEADER, f"{self._raft.me} does not lead")
+        result = self._votes.add_vote_and_get_tally(project, vote)
         if not isinstance(result, Refused) or result.code is Code.BAD_SIGNATURE:
             return result
-        return await self._reader.read("linearizable", deadline) or self._votes.tally(project, vote)
+        return await self._reader.read("linearizable", deadline) or self._votes.add_vote_and_get_tally(project, vote)
 
     # --- changes of leader --------------------------------------------------------------------------------------------
 
@@ -206,9 +213,9 @@ class Submitter:
         If this node is not the leader, refuse the items in its queue. Wake the requests that wait for a leader, so that
         they are sent again.
         """
-        self._turns.release_all()
+        self._turns.wake_all_waiting_callers()
         if role is not Role.LEADER:
-            self._proposals.refuse_queued(f"{self._raft.me} does not lead")
+            self._proposals.refuse_queued_items(f"{self._raft.me} does not lead")
         if leader is not None:
             self._forwarder.on_leader(leader)
         self._wake_waiting_requests()
@@ -224,7 +231,7 @@ class Submitter:
         """Wait until this node's role or the leader changes, but at most `LEADER_POLL_SECONDS`."""
         if self._leader_changed is None or self._leader_changed.done():
             self._leader_changed = asyncio.get_running_loop().create_future()
-        await wait_until_deadline(
+        await wait_for_future_or_deadline(
             self._clock, min(deadline, self._clock.monotonic() + LEADER_POLL_SECONDS), self._leader_changed
         )
 

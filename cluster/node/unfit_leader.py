@@ -15,7 +15,7 @@ from collections.abc import Callable, Sequence
 import structlog
 
 from cluster.network.license_gate import LicenseGate
-from cluster.node.peer_checks import PeerChecker
+from cluster.node.peer_checks import PeerConnectivityChecker
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.providers.provider import Provider
 from cluster.runtime.clock import Clock
@@ -50,7 +50,7 @@ class LeaderFitnessMonitor:
         disk: DiskMonitor,
         license: LicenseGate,
         providers: Callable[[], Sequence[Provider]],
-        checks: PeerChecker,
+        checks: PeerConnectivityChecker,
         clock: Clock,
     ) -> None:
         self._me, self._disk, self._license, self._providers, self._clock = me, disk, license, providers, clock

@@ -14,7 +14,7 @@ class TooManyWaitingCallers(Exception):
     """Signals that the limit of waiting callers is reached. Nothing was started for the refused caller."""
 
 
-class WaitLimit:
+class WaitingCallerLimit:
     """Limits how many callers may wait at once.
 
     ``label`` names the callers in the refusal, as in "512 reads wait on this node already".

@@ -19,7 +19,7 @@ from swoosh.addresses import AddressGrammar
 from swoosh.chart import Transition
 from swoosh.entry import FactItem, Item, ProposalItem, SignedBatchItem
 from swoosh.errors import Malformed
-from swoosh.guards import explain_missing_permission, supports_any_severity
+from swoosh.guards import explain_missing_permission, supports_custom_severities
 from swoosh.machine import Machine
 from swoosh.outcome import Code, Refused
 from swoosh.proposal import (
@@ -54,7 +54,7 @@ class AdmissionChecker:
         self._insecure = insecure
         self.earlier = tuple(earlier)
 
-    def check_proposal(self, document: Any, *, signed_here: bool = False) -> ProposalItem | Refused:
+    def admit_or_refuse_proposal(self, document: Any, *, signed_here: bool = False) -> ProposalItem | Refused:
         """Check one proposal, as parsed by ``canonical.parse``. Return its item for the log, or a refusal.
 
         A signature from a header must already be in the field ``signature``. ``signed_here`` says that this node has
@@ -68,7 +68,7 @@ class AdmissionChecker:
             return _build_refusal(error.code, error.reason)
         if form.head == PREVIOUS_STATE_REF:
             return _build_refusal(Code.MALFORMED, "current_state_hash @prev is for batches under one signature", form)
-        refused = self._check_signer(proposal, form)
+        refused = self._find_signer_refusal(proposal, form)
         if refused is not None:
             return refused
         trusted = proposal.signature is None
@@ -77,9 +77,11 @@ class AdmissionChecker:
             signature_error = self._find_signature_error(form.signer, covered, proposal.signature or "", "this object")
             if signature_error is not None:
                 return _build_refusal(Code.BAD_SIGNATURE, signature_error, form)
-        return self._check_rights(form, trusted) or self._build_item(sent, form, trusted)
+        return self._find_permission_refusal(form, trusted) or self._build_item_with_verified_voters(
+            sent, form, trusted
+        )
 
-    def check_batch(self, document: Any) -> SignedBatchItem | Refused:
+    def admit_or_refuse_batch(self, document: Any) -> SignedBatchItem | Refused:
         """Check a batch of proposals under one signature. Return one item for the log, or a refusal.
 
         The document has the form ``{"proposals": […], "signer", "signature"}``.
@@ -95,7 +97,7 @@ class AdmissionChecker:
             return _build_refusal(Code.TOO_LARGE, f"a batch holds 1 to {limits.ENTRY_PROPOSALS_MAX} proposals")
         name = principal.normalise(signer)
         signature_error = self._find_signature_error(
-            name, partial(signing.build_batch_preimage, proposals), signature, "these proposals"
+            name, partial(signing.build_batch_bytes_to_sign, proposals), signature, "these proposals"
         )
         if signature_error is not None:
             return _build_refusal(Code.BAD_SIGNATURE, signature_error)
@@ -105,7 +107,7 @@ class AdmissionChecker:
         )
         weight = 0
         for position, member in enumerate(proposals):
-            item = self._check_batch_member(member, name)
+            item = self._admit_or_refuse_batch_proposal(member, name)
             if isinstance(item, Refused):
                 return msgspec.structs.replace(item, reasons=tuple(f"proposals[{position}]: {r}" for r in item.reasons))
             items.append(item)
@@ -124,12 +126,12 @@ class AdmissionChecker:
         """
         match item:
             case ProposalItem(sent=sent) if self._is_security_sensitive(sent):
-                again: Item | Refused = self.check_proposal(canonical.parse(sent))
+                again: Item | Refused = self.admit_or_refuse_proposal(canonical.parse(sent))
             case SignedBatchItem(signer=signer, signature=signature, proposals=members) if any(
                 self._is_security_sensitive(member.sent) for member in members
             ):
                 documents = [canonical.parse(member.sent) for member in members]
-                again = self.check_batch({"proposals": documents, "signer": signer, "signature": signature})
+                again = self.admit_or_refuse_batch({"proposals": documents, "signer": signer, "signature": signature})
             case _:
                 return None
         return None if again == item else "its signatures or rights do not verify at the leader"
@@ -139,14 +141,14 @@ class AdmissionChecker:
         transition = self._machine.chart.get_statechart(proposal.project).find_transition(proposal.transition)
         return proposal.project == CLUSTER or (transition is not None and transition.region in _SENSITIVE_REGIONS)
 
-    def check_fact(self, document: Any) -> FactItem | Refused:
+    def admit_or_refuse_fact(self, document: Any) -> FactItem | Refused:
         """Check the form, signature and rights of a fact from a provider. Return its item for the log, or a refusal."""
         if not isinstance(document, dict):
             return _build_refusal(Code.MALFORMED, "a fact is a JSON object")
         sent = encode_for_log(document)
         try:
             fact = facts.decode_fact(sent)
-            facts.check_new_fact(fact, any_severity=supports_any_severity(self._machine.chart))
+            facts.check_new_fact_values(fact, any_severity=supports_custom_severities(self._machine.chart))
         except Malformed as error:
             if _lacks_signature(document, "provider"):
                 return Refused(Code.UNSIGNED, (UNSIGNED_FACT_REASON, error.reason))
@@ -154,11 +156,11 @@ class AdmissionChecker:
         provider = principal.normalise(fact.provider)
         if fact.signature is None:
             return _build_refusal(Code.UNSIGNED, UNSIGNED_FACT_REASON)
-        identity = self._machine.registry.identity(provider)
+        identity = self._machine.registry.get_active_identity(provider)
         if identity is None:
             return _build_refusal(Code.UNKNOWN_SIGNER, f"{provider[:120]} is not registered, or revoked")
         signature_error = self._find_signature_error(
-            provider, partial(signing.build_fact_preimage, document), fact.signature, "this fact"
+            provider, partial(signing.build_fact_bytes_to_sign, document), fact.signature, "this fact"
         )
         if signature_error is not None:
             return _build_refusal(Code.BAD_SIGNATURE, signature_error)
@@ -203,7 +205,7 @@ class AdmissionChecker:
         sent = encode_for_log(document)
         return sent, proposal, parse_proposal(sent, trusting)
 
-    def _check_batch_member(self, document: Any, signer: str) -> ProposalItem | Refused:
+    def _admit_or_refuse_batch_proposal(self, document: Any, signer: str) -> ProposalItem | Refused:
         try:
             canonical.check(document, "proposal")
             sent, proposal, form = self._parse_proposal(document)
@@ -211,23 +213,23 @@ class AdmissionChecker:
             return _build_refusal(error.code, error.reason)
         if form.signer != signer or proposal.signature is not None:
             return _build_refusal(Code.MALFORMED, "signer is the batch's signer, and signature is left out", form)
-        if self._machine.registry.identity(signer) is None:
+        if self._machine.registry.get_active_identity(signer) is None:
             return _refuse_unknown_signer(form)
-        return self._check_rights(form, False) or self._build_item(sent, form, False)
+        return self._find_permission_refusal(form, False) or self._build_item_with_verified_voters(sent, form, False)
 
-    def _check_signer(self, proposal: TransitionProposal, form: NormalizedProposal) -> Refused | None:
+    def _find_signer_refusal(self, proposal: TransitionProposal, form: NormalizedProposal) -> Refused | None:
         """Refuse a proposal that lacks a signature, or whose signer is not registered.
 
         In an insecure cluster, signers that were never registered may leave the signature out.
         """
         registry = self._machine.registry
         if proposal.signature is not None:
-            return _refuse_unknown_signer(form) if registry.identity(form.signer) is None else None
+            return _refuse_unknown_signer(form) if registry.get_active_identity(form.signer) is None else None
         if self._insecure and form.signer not in registry.cluster.identities.entries:
             return None
         return _build_refusal(Code.UNSIGNED, UNSIGNED_PROPOSAL_REASON, form)
 
-    def _check_rights(self, form: NormalizedProposal, trusted: bool) -> Refused | None:
+    def _find_permission_refusal(self, form: NormalizedProposal, trusted: bool) -> Refused | None:
         transition = self._machine.chart.get_statechart(form.project).find_transition(form.transition)
         roles = ("proposer:*",) if trusted else self._get_signer_roles(form)
         if form.idem_key.startswith(RESERVED_KEYS) and "node" not in roles:
@@ -240,12 +242,12 @@ class AdmissionChecker:
         return None if lacking is None else _build_refusal(Code.NOT_AUTHORISED, lacking, form, transition)
 
     def _get_signer_roles(self, form: NormalizedProposal) -> tuple[str, ...]:
-        identity = self._machine.registry.identity(form.signer)
+        identity = self._machine.registry.get_active_identity(form.signer)
         if identity is None:
             return ()
         return identity.roles if not identity.projects or form.project in identity.projects else ()
 
-    def _build_item(self, sent: bytes, form: NormalizedProposal, trusted: bool) -> ProposalItem:
+    def _build_item_with_verified_voters(self, sent: bytes, form: NormalizedProposal, trusted: bool) -> ProposalItem:
         transition = self._machine.chart.get_statechart(form.project).find_transition(form.transition)
         name = "" if transition is None else transition.name
         votes = extract_votes(name, form.inputs, self._cluster_id, form.project)
@@ -257,7 +259,7 @@ class AdmissionChecker:
 
 def _is_valid_signature(signer: str, preimage: bytes, signature: str) -> bool:
     key = principal.parse_public_key(signer)
-    return key is not None and signing.verify(key, preimage, signature)
+    return key is not None and signing.is_signature_valid(key, preimage, signature)
 
 
 def _lacks_signature(document: Any, signer_field: str) -> bool:

@@ -15,9 +15,9 @@ from contextlib import asynccontextmanager
 from itertools import count
 from typing import NamedTuple
 
-from cluster.proposals.ranks import FairRanks
-from cluster.runtime.clock import Clock, wait_until_deadline
-from swoosh.outcome import Code, Unavailable, build_not_admitted
+from cluster.proposals.ranks import RoundRobinRanker
+from cluster.runtime.clock import Clock, wait_for_future_or_deadline
+from swoosh.outcome import Code, Unavailable, build_not_admitted_response
 
 RUNNING_BYTES_MAX = 128 << 10
 """A node works on at most this many bytes of batches at once, and a larger batch runs alone.
@@ -41,14 +41,14 @@ class _WaitingBatch(NamedTuple):
     verdict: asyncio.Future[Unavailable | None]
 
 
-class BatchLimit:
+class ConcurrentBatchLimiter:
     """Limits the bytes of batches that a node processes at once, and queues the other batches fairly."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._waiting: list[_WaitingBatch] = []
         """Sorted by rank, and then by arrival."""
-        self._ranks, self._arrivals = FairRanks(), count()
+        self._ranks, self._arrivals = RoundRobinRanker(), count()
         self._running_bytes = self._waiting_bytes = 0
         self._is_start_scheduled = False
 
@@ -60,7 +60,7 @@ class BatchLimit:
         (monotonic seconds) passes first.
         """
         verdict: asyncio.Future[Unavailable | None] = asyncio.get_running_loop().create_future()
-        batch = _WaitingBatch(self._ranks.join(caller), next(self._arrivals), caller, size, verdict)
+        batch = _WaitingBatch(self._ranks.add_waiting_item(caller), next(self._arrivals), caller, size, verdict)
         insort(self._waiting, batch)
         self._waiting_bytes += batch.size
         self._start_next_batch()
@@ -68,7 +68,7 @@ class BatchLimit:
             last = self._waiting[-1]  # it belongs to the caller that has sent the most
             self._refuse_batch(last, "too many batches wait on this node already")
         try:
-            if not await wait_until_deadline(self._clock, deadline, verdict):
+            if not await wait_for_future_or_deadline(self._clock, deadline, verdict):
                 self._refuse_batch(batch, "the deadline passed while this batch waited for earlier ones")
             yield verdict.result()
         finally:
@@ -88,24 +88,24 @@ class BatchLimit:
         first = self._waiting[0]
         if self._running_bytes and self._running_bytes + first.size > RUNNING_BYTES_MAX:
             return
-        self._ranks.on_served(first.rank)
+        self._ranks.record_served_rank(first.rank)
         self._remove_waiting_batch(first)
         self._running_bytes += first.size
         first.verdict.set_result(None)
         self._is_start_scheduled = True
-        asyncio.get_running_loop().call_soon(self._on_next_iteration)
+        asyncio.get_running_loop().call_soon(self._run_scheduled_batch_start)
 
-    def _on_next_iteration(self) -> None:
+    def _run_scheduled_batch_start(self) -> None:
         self._is_start_scheduled = False
         self._start_next_batch()
 
     def _refuse_batch(self, batch: _WaitingBatch, reason: str) -> None:
         self._remove_waiting_batch(batch)
         batch.verdict.set_result(
-            build_not_admitted(Code.OVERLOADED, f"{reason}; send fewer or smaller batches at a time")
+            build_not_admitted_response(Code.OVERLOADED, f"{reason}; send fewer or smaller batches at a time")
         )
 
     def _remove_waiting_batch(self, batch: _WaitingBatch) -> None:
         del self._waiting[bisect_left(self._waiting, batch)]
-        self._ranks.leave(batch.caller)
+        self._ranks.remove_waiting_item(batch.caller)
         self._waiting_bytes -= batch.size

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from cluster.raft.wire import NAME_CHARS_MAX, Hello
+from cluster.raft.wire import NAME_CHARS_MAX, PeerHello
 from swoosh.chart import Chart, find_removed_phases
 from swoosh.entry import Item, ProposalItem, SignedBatchItem
 from swoosh.hashing import HASH_PREFIX
@@ -47,7 +47,7 @@ def encode_supported_charts(chart: Chart) -> str:
     )
 
 
-def supports_chart(hello: Hello, chart_hash: str) -> bool:
+def member_supports_chart(hello: PeerHello, chart_hash: str) -> bool:
     """Return whether the build of the member that sent ``hello`` has the statechart with ``chart_hash``.
 
     A node of the first release has only one statechart, and names it in `Hello.chart_hash`.
@@ -68,18 +68,21 @@ class LeaderObjection(NamedTuple):
     reason: str
 
 
-def find_chart_objection(
-    item: Item, machine: Machine, builds: Callable[[], Mapping[str, Hello | None]]
+def find_chart_activation_objection(
+    item: Item, machine: Machine, builds: Callable[[], Mapping[str, PeerHello | None]]
 ) -> LeaderObjection | None:
-    """Return an objection if the item activates a statechart that some member lacks or that drops a phase, else None.
+    """Return an objection if the item activates a statechart that must not be activated, and otherwise None.
 
-    ``builds`` returns what each member reported about its build, or None for a member that is out of reach.
+    A statechart must not be activated if some member lacks it, or if it drops a phase. ``builds`` returns what each
+    member reported about its build, or None for a member that is out of reach.
     """
     for transition, inputs in extract_cluster_commands(item, machine.chart):
         if transition != CHART_ACTIVATION_TRANSITION:
             continue
         named = str(inputs.get("chart_hash"))
-        without = sorted(node for node, hello in builds().items() if hello is None or not supports_chart(hello, named))
+        without = sorted(
+            node for node, hello in builds().items() if hello is None or not member_supports_chart(hello, named)
+        )
         if without:
             return LeaderObjection(
                 CHART_SUPPORTED_GUARD,
@@ -93,9 +96,14 @@ def find_chart_objection(
     return None
 
 
-def apply_objection(judged: Sequence[ItemOutcome], objection: LeaderObjection) -> tuple[ItemOutcome, ...]:
-    """Return the outcomes in ``judged``, with each acceptance that is not a duplicate replaced by a refusal that
-    gives the reason of the leader's ``objection``.
+def replace_acceptances_with_refusals(
+    judged: Sequence[ItemOutcome], objection: LeaderObjection
+) -> tuple[ItemOutcome, ...]:
+    """Return the outcomes in ``judged``, with the accepted ones turned into refusals.
+
+    Accepted duplicates stay as they are.
+
+    Each refusal gives the reason of the leader's ``objection``.
     """
     return tuple(
         Refused(

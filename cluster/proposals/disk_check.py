@@ -16,7 +16,7 @@ from swoosh import facts, proposal
 from swoosh.chart import Chart
 from swoosh.entry import FactItem, Item, ProposalItem, SignedBatchItem
 from swoosh.errors import Malformed
-from swoosh.outcome import Code, Unavailable, build_not_admitted
+from swoosh.outcome import Code, Unavailable, build_not_admitted_response
 
 MIB = 1 << 20
 
@@ -28,7 +28,7 @@ _log = structlog.get_logger(__name__)
 
 
 class DiskMonitor:
-    """Tells whether a node's disk is stalled or nearly full. Call ``refresh`` regularly to update the free space.
+    """Tells whether a node's disk is stalled or nearly full. Call ``refresh_free_space`` regularly.
 
     ``stalled_s`` returns the seconds for which consensus has been waiting for a sync, or None. ``free`` returns the
     number of free bytes. Below ``min_free_bytes``, only steps that repair the cluster are admitted. A sync may take
@@ -47,7 +47,7 @@ class DiskMonitor:
         self._min_free_bytes, self._stall_timeout = min_free_bytes, stall_timeout
         self.free_bytes = free()
 
-    def refresh(self) -> None:
+    def refresh_free_space(self) -> None:
         """Read how many bytes are free, and log when the space becomes low or recovers."""
         was_low, self.free_bytes = self.is_low, self._free()
         if self.is_low and not was_low:
@@ -85,18 +85,18 @@ class DiskMonitor:
         Background work must never push the disk below its reserve, which would get proposals refused. If the disk is
         already below the reserve, the work may be what frees space, so it may use up to half of the remaining space.
         """
-        self.refresh()
+        self.refresh_free_space()
         above_reserve = work_bytes + self._min_free_bytes
         can_stay_low = self.is_low and 2 * work_bytes < self._min_free_bytes
         return 2 * work_bytes if can_stay_low else above_reserve
 
-    def check_admission(self, items: Sequence[Item], chart: Chart) -> Unavailable | None:
+    def find_disk_refusal(self, items: Sequence[Item], chart: Chart) -> Unavailable | None:
         """Return a refusal if the disk is stalled or too full for these items, and otherwise None."""
         if not self.is_stalled and (
             not self.is_low or (items and all(may_use_disk_reserve(item, chart) for item in items))
         ):
             return None
-        return build_not_admitted(Code.DISK_SLOW if self.is_stalled else Code.DISK_LOW, self.problem or "")
+        return build_not_admitted_response(Code.DISK_SLOW if self.is_stalled else Code.DISK_LOW, self.problem or "")
 
 
 def may_use_disk_reserve(item: Item, chart: Chart) -> bool:

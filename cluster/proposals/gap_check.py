@@ -1,8 +1,7 @@
-"""Keeps an admin from accepting a gap in the log's observed time that does not exist, or that has changed since the
-admin saw it.
+"""Keeps an admin from accepting a time gap that does not exist, or that has changed since the admin saw it.
 
-Gaps are recorded as notes in the log, which guards cannot read. So the leader checks the gaps before it appends the
-step that accepts them.
+A time gap is a span of the log's time that no leader has observed. Gaps are recorded as notes in the log, which guards
+cannot read. So the leader checks the gaps before it appends the step that accepts them.
 """
 
 from __future__ import annotations
@@ -17,10 +16,10 @@ from swoosh.observed_time import GAPS_ACCEPTED_TRANSITION
 GAPS_KNOWN_GUARD = "gaps_known"
 
 
-def find_gap_objection(item: Item, chart: Chart, observer: TimeObserver) -> LeaderObjection | None:
-    """Return an objection if ``item`` accepts a gap in the log's observed time that ``observer`` does not know.
+def find_unknown_time_gap_objection(item: Item, chart: Chart, observer: TimeObserver) -> LeaderObjection | None:
+    """Return an objection if ``item`` accepts a time gap that ``observer`` does not know, and otherwise None.
 
-    Otherwise, return None.
+    A time gap is a span of the log's time that no leader has observed.
     """
     for transition, inputs in extract_cluster_commands(item, chart):
         named = inputs.get("gaps") if transition == GAPS_ACCEPTED_TRANSITION else None

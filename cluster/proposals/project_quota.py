@@ -17,7 +17,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from cluster.storage.store import FirstRecord
+from cluster.storage.store import FirstRecordSummary
 from swoosh.chart import Chart
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
 from swoosh.machine import Applied, StateOverlay
@@ -36,16 +36,16 @@ class ProjectQuota:
 
     def __init__(self, chart: Chart, first_records: Iterable[bytes], limit: int) -> None:
         self._creating = frozenset(
-            row.name for each in chart.list_all_charts() for row in each.transitions() if row.creates
+            row.name for each in chart.list_all_charts() for row in each.iter_transitions() if row.creates
         )
         self.limit = limit
-        self._created = Counter(self.list_creators(map(_decode_first_record, first_records)))
+        self._created = Counter(self.list_project_creators(map(_decode_first_record, first_records)))
 
     def on_applied(self, applied: Applied) -> None:
         """Count the projects that an entry created."""
-        self._created.update(self.list_creators(record for record, _ in applied.records))
+        self._created.update(self.list_project_creators(record for record, _ in applied.records))
 
-    def list_creators(self, records: Iterable[WalRecord | FirstRecord]) -> list[str]:
+    def list_project_creators(self, records: Iterable[WalRecord | FirstRecordSummary]) -> list[str]:
         """Return the creator of each project that one of these records has created."""
         created = (record for record in records if record.seq == 1 and record.transition_name in self._creating)
         return [record.on_behalf_of or record.signer for record in created]
@@ -57,10 +57,10 @@ class ProjectQuota:
 
         The signer's committed projects count towards the limit, and so do its projects in ``in_flight``.
         """
-        created = self.list_creators(step.record for step in trial.steps)
+        created = self.list_project_creators(step.record for step in trial.steps)
         for signer, more in Counter(created).items() if created else ():
             existing = self._created[signer] + in_flight[signer]
-            identity = trial.registry.identity(signer)
+            identity = trial.registry.get_active_identity(signer)
             if 0 < self.limit < existing + more and not (identity is not None and "node" in identity.roles):
                 return (
                     f"{signer[:120]} has created {existing} projects and would create {more} more; "
@@ -69,8 +69,8 @@ class ProjectQuota:
         return None
 
 
-def _decode_first_record(data: bytes) -> FirstRecord:
+def _decode_first_record(data: bytes) -> FirstRecordSummary:
     try:
-        return msgspec.json.decode(data, type=FirstRecord)
+        return msgspec.json.decode(data, type=FirstRecordSummary)
     except DECODE_OR_DEPTH_ERRORS as error:
         raise CorruptDataError(f"WAL record does not decode: {error}") from None

@@ -34,16 +34,16 @@ from functools import partial
 from itertools import count
 from typing import Any
 
-from cluster.proposals.chart_support import LeaderObjection, apply_objection
+from cluster.proposals.chart_support import LeaderObjection, replace_acceptances_with_refusals
 from cluster.proposals.project_quota import ProjectQuota
-from cluster.proposals.ranks import FairRanks, extract_item_signer
+from cluster.proposals.ranks import RoundRobinRanker, extract_item_signer
 from cluster.proposals.wait_estimate import QueueWaitEstimator
 from cluster.raft.driver import CommitResult, NoQuorum, NotLeader, Raft
 from cluster.runtime.clock import Clock, TimerHandle
 from cluster.runtime.eager import EagerFuture
 from swoosh import entry as log_entry
 from swoosh import limits, log_time, state
-from swoosh.entry import Item, LogEntry, Note, ProposalItem, count_item_outcomes
+from swoosh.entry import Item, LogEntry, Note, ProposalItem, count_proposals_and_facts
 from swoosh.machine import Applied, Machine, StateOverlay
 from swoosh.outcome import (
     Accepted,
@@ -53,8 +53,8 @@ from swoosh.outcome import (
     ItemOutcome,
     Refused,
     Unavailable,
-    build_not_admitted,
-    build_unknown_outcome,
+    build_not_admitted_response,
+    build_unknown_outcome_response,
 )
 from swoosh.proposal import CLUSTER, decode_proposal
 from swoosh.reducer import Place
@@ -79,12 +79,15 @@ those requests may bring no items.
 """
 
 SHORT_ENTRY_PROPOSALS_MAX = 16
-"""While callers that send few proposals are active, a log entry with this many proposals takes no more from callers
-that send many.
+"""Keeps log entries short while light callers, which send few proposals, are active.
+
+Once an entry has this many proposals, it takes no more from callers that send many.
 """
 LIGHT_CALLER_SECONDS = 10.0
-"""Log entries are kept short for this many seconds after a light caller, which sends few proposals, has overtaken
-at least `SHORT_ENTRY_PROPOSALS_MAX` queued proposals.
+"""Log entries are kept short for this many seconds after a light caller was served ahead of others.
+
+A light caller is one that sends few proposals. It must have overtaken at least `SHORT_ENTRY_PROPOSALS_MAX` queued
+proposals.
 """
 
 
@@ -113,7 +116,7 @@ class QueuedItem:
     @property
     def size(self) -> int:
         """Return the number of answers that the item needs, which is one per proposal or fact."""
-        return count_item_outcomes(self.item)
+        return count_proposals_and_facts(self.item)
 
     def set_answers(self, answers: Sequence[Answer]) -> None:
         """Pass the answers to the callback, unless it was called already."""
@@ -128,15 +131,15 @@ class QueuedItem:
         """Give the same answer for every proposal or fact in the item."""
         self.set_answers((answer,) * self.size)
 
-    def expire(self) -> None:
+    def answer_as_timed_out(self) -> None:
         """Answer an item whose deadline has passed: "unknown" if it is in flight, and otherwise "not admitted"."""
         if self.in_flight:
             self.answer_all_with(
-                build_unknown_outcome("the deadline passed while an entry with this key was on its way")
+                build_unknown_outcome_response("the deadline passed while an entry with this key was on its way")
             )
         else:
             self.answer_all_with(
-                build_not_admitted(Code.OVERLOADED, "the deadline passed before the item could be appended")
+                build_not_admitted_response(Code.OVERLOADED, "the deadline passed before the item could be appended")
             )
 
 
@@ -167,7 +170,7 @@ class ProposalQueue:
         self._spawn, self._objection = spawn, objection
         self._queue: list[tuple[int, int, QueuedItem]] = []
         """A heap, by rank and then by arrival."""
-        self._ranks, self._numbers = FairRanks(), count()
+        self._ranks, self._numbers = RoundRobinRanker(), count()
         self._queued_bytes = self._queued_proposals = 0
         self._advanced_at = float("-inf")
         """When an item was last taken from the queue, or was added to an empty queue."""
@@ -183,12 +186,14 @@ class ProposalQueue:
     async def submit(self, items: Sequence[Item], deadline: float, *, dry_run: bool) -> list[Answer]:
         """Queue items and wait until ``deadline`` (monotonic seconds) for one answer per proposal or fact."""
         answers: list[EagerFuture[Sequence[Answer]]] = [EagerFuture() for _ in items]
-        refusal = self.enqueue(items, deadline, [partial(_resolve_future, each) for each in answers], dry_run=dry_run)
+        refusal = self.enqueue_items(
+            items, deadline, [partial(_resolve_future, each) for each in answers], dry_run=dry_run
+        )
         if refusal is not None:
-            return [refusal] * sum(map(count_item_outcomes, items))
+            return [refusal] * sum(map(count_proposals_and_facts, items))
         return [answer for each in answers for answer in await each]
 
-    def enqueue(
+    def enqueue_items(
         self,
         items: Sequence[Item],
         deadline: float,
@@ -207,76 +212,84 @@ class ProposalQueue:
             if problem is None:
                 self._clocks_good_at = now
             else:
-                self.refuse_queued(problem, Code.CLOCK, keep=self._is_clock_acceptance)
-                if dry_run or not all(map(self._is_clock_acceptance, items)):
-                    return build_not_admitted(Code.CLOCK, problem)
+                self.refuse_queued_items(problem, Code.CLOCK, keep=self._is_accept_clocks_command)
+                if dry_run or not all(map(self._is_accept_clocks_command, items)):
+                    return build_not_admitted_response(Code.CLOCK, problem)
         signer = extract_item_signer(items[0])  # one for all, because later items may build on earlier ones
-        refusal = self.check_overload(signer)
+        refusal = self.find_overload_refusal(signer)
         if refusal is not None:
             return refusal
         weights = list(map(log_entry.measure_item_bytes, items))
-        refusal = self._evict_to_make_room(len(items), sum(weights), self._ranks.next_rank(signer))
+        refusal = self._evict_to_make_room(len(items), sum(weights), self._ranks.peek_next_rank(signer))
         if refusal is not None:
             return refusal
         if not self._queue:
             self._advanced_at = now
         for item, weight, callback in zip(items, weights, callbacks, strict=True):
             is_long = self._queued_proposals >= SHORT_ENTRY_PROPOSALS_MAX
-            ticket = QueuedItem(item, signer, weight, deadline, dry_run, now, self._count_ahead(signer), callback)
-            ticket.timer = self._clock.call_later(max(deadline - now, 0.0), ticket.expire)
-            if self._push_and_rank(ticket) < self._ranks.current_round and is_long:
+            ticket = QueuedItem(
+                item, signer, weight, deadline, dry_run, now, self._estimate_items_ahead(signer), callback
+            )
+            ticket.timer = self._clock.call_later(max(deadline - now, 0.0), ticket.answer_as_timed_out)
+            if self._push_item_and_get_rank(ticket) < self._ranks.current_round and is_long:
                 self._overtaken_at = now
         if not self._should_wait_for_unread_requests():
             self._raft.request_tick()
         return None
 
-    def set_unread_requests(self, requests: int) -> None:
+    def set_unread_request_count(self, requests: int) -> None:
         """Record how many requests have reached this node, are still unread, and will probably bring items."""
         self._unread_requests = requests
         if self._queue and not self._should_wait_for_unread_requests():
             self._raft.request_tick()
 
-    def check_overload(self, caller: str) -> Unavailable | None:
+    def find_overload_refusal(self, caller: str) -> Unavailable | None:
         """Return a refusal if another item from ``caller`` would wait too long in the queue, and otherwise None.
 
         The check is cheap, so that it can be made before a request is read.
         """
         while self._queue and self._queue[0][-1].is_answered:
-            self._pop()
-        return self._wait_estimate.check_overload(self._count_ahead(caller), self._advanced_at) if self._queue else None
+            self._pop_next_item()
+        return (
+            self._wait_estimate.find_overload_refusal(self._estimate_items_ahead(caller), self._advanced_at)
+            if self._queue
+            else None
+        )
 
-    def _count_ahead(self, caller: str) -> int:
+    def _estimate_items_ahead(self, caller: str) -> int:
         """Estimate how many items would be served before another item of this caller."""
-        return min(len(self._queue), self._ranks.count_ahead(caller))
+        return min(len(self._queue), self._ranks.estimate_items_ahead(caller))
 
     def _evict_to_make_room(self, items: int, weight: int, rank: int) -> Unavailable | None:
-        """Evict queued items that would be served later than ``rank``, until ``items`` new items with ``weight`` bytes
-        fit into the queue.
+        """Make room in the queue for ``items`` new items, which take ``weight`` bytes and have the rank ``rank``.
 
-        Return None on success, or a refusal if the new items cannot fit.
+        Only queued items that would be served later than the new ones are evicted. Return None on success, or a refusal
+        if the new items cannot fit.
         """
         while len(self._queue) + items > QUEUE_ITEMS_MAX or self._queued_bytes + weight > QUEUE_BYTES_MAX:
             full = f"{len(self._queue)} items of {self._queued_bytes} bytes wait already"
             last = max(self._queue, default=None)
             if last is None or last[0] <= rank:
-                return build_not_admitted(Code.OVERLOADED, full)
+                return build_not_admitted_response(Code.OVERLOADED, full)
             self._queue.remove(last)
             heapq.heapify(self._queue)
-            self._on_removed(last[-1])
-            last[-1].answer_all_with(build_not_admitted(Code.OVERLOADED, f"{full}, most of them before this one"))
+            self._stop_counting_item(last[-1])
+            last[-1].answer_all_with(
+                build_not_admitted_response(Code.OVERLOADED, f"{full}, most of them before this one")
+            )
         return None
 
-    def _push_and_rank(self, ticket: QueuedItem) -> int:
+    def _push_item_and_get_rank(self, ticket: QueuedItem) -> int:
         """Add an item to the queue, and return its rank."""
         size = ticket.size
-        rank = self._ranks.join(ticket.caller, is_large=size > 1)
+        rank = self._ranks.add_waiting_item(ticket.caller, is_large=size > 1)
         heapq.heappush(self._queue, (rank, next(self._numbers), ticket))
         self._queued_bytes += ticket.weight
         self._queued_proposals += size
         return rank
 
-    def _on_removed(self, ticket: QueuedItem) -> None:
-        self._ranks.leave(ticket.caller)
+    def _stop_counting_item(self, ticket: QueuedItem) -> None:
+        self._ranks.remove_waiting_item(ticket.caller)
         self._queued_bytes -= ticket.weight
         self._queued_proposals -= ticket.size
 
@@ -288,13 +301,13 @@ class ProposalQueue:
         self._notes.append((note, done))
         self._raft.request_tick()
 
-    def drop_notes(self) -> None:
+    def drop_queued_notes(self) -> None:
         """Drop all queued notes, because this node is not the leader and may not write them to the log."""
         notes, self._notes = self._notes, deque()
         for _, done in notes:
             done(False)
 
-    def refuse_queued(
+    def refuse_queued_items(
         self, reason: str, code: Code = Code.NO_LEADER, keep: Callable[[Item], bool] = lambda item: False
     ) -> None:
         """Answer the queued items as "not admitted", because this node cannot append them now.
@@ -303,18 +316,18 @@ class ProposalQueue:
         """
         queued, self._queue = sorted(self._queue), []
         for *_, ticket in queued:
-            self._on_removed(ticket)
+            self._stop_counting_item(ticket)
         for *_, ticket in queued:
             if keep(ticket.item):
-                self._push_and_rank(ticket)
+                self._push_item_and_get_rank(ticket)
             else:
-                ticket.answer_all_with(build_not_admitted(code, reason))
+                ticket.answer_all_with(build_not_admitted_response(code, reason))
 
-    def has_clock_acceptance(self) -> bool:
+    def has_accept_clocks_command(self) -> bool:
         """Return whether the queue holds an admin's command to accept the clocks as they are."""
-        return any(self._is_clock_acceptance(ticket.item) for *_, ticket in self._queue)
+        return any(self._is_accept_clocks_command(ticket.item) for *_, ticket in self._queue)
 
-    def _is_clock_acceptance(self, item: Item) -> bool:
+    def _is_accept_clocks_command(self, item: Item) -> bool:
         """Return whether ``item`` is an admin's command to accept the nodes' clocks as they are.
 
         Only such a command may be appended while the clocks seem wrong.
@@ -322,13 +335,13 @@ class ProposalQueue:
         if not isinstance(item, ProposalItem) or CLUSTER.encode() not in item.sent:
             return False
         sent = decode_proposal(item.sent)
-        return log_time.is_clock_acceptance(self._machine.chart, sent.project, sent.transition, sent.inputs)
+        return log_time.is_clock_acceptance_proposal(self._machine.chart, sent.project, sent.transition, sent.inputs)
 
-    def has_pending(self) -> bool:
+    def has_pending_items(self) -> bool:
         """Return whether any items or notes wait for the next log entry."""
         return bool(self._queue or self._notes)
 
-    def next_entry(self, term: int, stamp_us: int) -> tuple[bytes, Callable[[CommitResult, object], None]] | None:
+    def build_next_entry(self, term: int, stamp_us: int) -> tuple[bytes, Callable[[CommitResult, object], None]] | None:
         """Build the next log entry from the queue, and return it with the callback for its result.
 
         Return None if nothing that waits may enter the log, or if more items are about to arrive.
@@ -338,24 +351,24 @@ class ProposalQueue:
         ):  # `enqueue`, `set_unread_requests` or Raft's timer brings the next tick
             return None
         place = Place(self._raft.last_index + 1, term, stamp_us)
-        layer = self._machine.pending.open_overlay()
+        layer = self._machine.pending.create_top_overlay()
         notes, self._notes = self._notes, deque()
         for note, _ in notes:
             layer.evaluate_item(place, note)
-        included, outcomes, verdicts = self._judge_waiting_items(
+        included, outcomes, verdicts = self._evaluate_waiting_items(
             layer, place, sum(log_entry.measure_item_bytes(note) for note, _ in notes)
         )
         if not included and not notes:
             if verdicts:
-                self._spawn(self._confirm_and_answer(verdicts, place))
+                self._spawn(self._confirm_leadership_and_answer(verdicts, place))
             if self._queue:
                 self._raft.request_tick()
             return None
         items = (*(note for note, _ in notes), *(ticket.item for ticket in included))
         data = log_entry.encode(LogEntry(layer.chart_hash, self._raft.me, term, stamp_us, items))
-        self._machine.pending.push(place, data, layer, outcomes)
+        self._machine.pending.add_pending_entry(place, data, layer, outcomes)
 
-        settle = partial(_answer_entry, included, verdicts)
+        settle = partial(_answer_callers_of_entry, included, verdicts)
         self._appended = (place.index, place.term, settle)
 
         def done(fate: CommitResult, applied: object) -> None:
@@ -379,13 +392,14 @@ class ProposalQueue:
         return rank >= self._ranks.current_round and self._clock.monotonic() - first.since < ENTRY_FILL_SECONDS_MAX
 
     def _get_entry_limit_for_busy_callers(self) -> int:
-        """Return the number of proposals at which a log entry takes no more from busy callers, which are those that
-        send many proposals.
+        """Return the size, in proposals, at which a log entry takes no more from busy callers.
+
+        A busy caller is one that sends many proposals.
         """
         has_light_callers = self._clock.monotonic() - self._overtaken_at < LIGHT_CALLER_SECONDS
         return SHORT_ENTRY_PROPOSALS_MAX if has_light_callers else EVALUATED_PER_TICK_MAX
 
-    def answer_applied(self, applied: Applied) -> None:
+    def answer_callers_of_applied_entry(self, applied: Applied) -> None:
         """Answer the callers whose items are in the log entry that was just ``applied``.
 
         Raft reports the entry's result only after this node has also stored the new state. Callers need not wait for
@@ -395,10 +409,11 @@ class ProposalQueue:
         if (index, term) == (applied.position.index, applied.position.term):
             settle(CommitResult.COMMITTED, applied)
 
-    def _judge_waiting_items(
+    def _evaluate_waiting_items(
         self, layer: StateOverlay, place: Place, weight: int
     ) -> tuple[list[QueuedItem], list[ItemOutcome], list[UnconfirmedOutcomes]]:
-        """Judge waiting items in the order of their ranks, until the entry is full or the limit of one tick is reached.
+        """Evaluate waiting items in the order of their ranks, until the entry is full or the limit of one tick is
+        reached.
 
         ``weight`` is the number of bytes that the entry already has. Return the items that join the entry, their
         outcomes, and the outcomes that may be sent only after leadership is confirmed.
@@ -406,7 +421,9 @@ class ProposalQueue:
         included: list[QueuedItem] = []
         outcomes: list[ItemOutcome] = []
         verdicts: list[UnconfirmedOutcomes] = []
-        in_flight = Counter(self._quota.list_creators(step.record for step in self._machine.pending.iter_transitions()))
+        in_flight = Counter(
+            self._quota.list_project_creators(step.record for step in self._machine.pending.iter_transitions())
+        )
         size = 0
         turn, busy_max = self._ranks.current_round, self._get_entry_limit_for_busy_callers()
         epoch = self._machine.registry.cluster.members.config_epoch
@@ -417,20 +434,20 @@ class ProposalQueue:
                 weight and weight + ticket.weight > limits.ENTRY_BYTES_MAX
             ):
                 break
-            self._pop()
+            self._pop_next_item()
             if ticket.is_answered:
                 continue
             size, weight = size + ticket.size, weight + ticket.weight
             objection = self._objection(ticket.item)
-            trial, judged = self._judge_item(layer, place, ticket.item, in_flight)
+            trial, judged = self._evaluate_item(layer, place, ticket.item, in_flight)
             if objection is not None:
-                verdicts.append((ticket, apply_objection(judged, objection)))
+                verdicts.append((ticket, replace_acceptances_with_refusals(judged, objection)))
             elif ticket.dry_run:
                 verdicts.append((ticket, trial.attach_field_changes(judged)))
             elif any(_changes_state(outcome) for outcome in judged):
                 ticket.in_flight = True
                 layer.merge_overlay(trial)
-                in_flight.update(self._quota.list_creators(step.record for step in trial.steps))
+                in_flight.update(self._quota.list_project_creators(step.record for step in trial.steps))
                 included.append(ticket)
                 outcomes.extend(judged)
             elif all(_is_recorded_duplicate(self._machine, outcome) for outcome in judged):
@@ -440,12 +457,14 @@ class ProposalQueue:
                 verdicts.append((ticket, judged))
         return included, outcomes, verdicts
 
-    def _judge_item(
+    def _evaluate_item(
         self, layer: StateOverlay, place: Place, item: Item, in_flight: Counter[str]
     ) -> tuple[StateOverlay, tuple[ItemOutcome, ...]]:
-        """Evaluate ``item`` on a trial overlay of the state ``layer``. Return the overlay and the item's outcomes.
+        """Try ``item`` on a temporary layer above the state ``layer``.
 
-        If the item is accepted, the caller merges the overlay into ``layer``.
+        Return that temporary layer and the item's outcomes.
+
+        If the item is accepted, the caller merges the temporary layer into ``layer``.
         """
         trial = StateOverlay(layer, layer.chart)
         judged = trial.evaluate_item(place, item)
@@ -456,15 +475,15 @@ class ProposalQueue:
             )
         return trial, judged
 
-    def _pop(self) -> QueuedItem:
+    def _pop_next_item(self) -> QueuedItem:
         rank, _, ticket = heapq.heappop(self._queue)
-        self._ranks.on_served(rank)
-        self._on_removed(ticket)
+        self._ranks.record_served_rank(rank)
+        self._stop_counting_item(ticket)
         self._advanced_at = self._clock.monotonic()
         self._wait_estimate.record_wait(ticket.since, ticket.ahead)
         return ticket
 
-    async def _confirm_and_answer(self, verdicts: list[UnconfirmedOutcomes], place: Place) -> None:
+    async def _confirm_leadership_and_answer(self, verdicts: list[UnconfirmedOutcomes], place: Place) -> None:
         """Confirm with a majority that this node is still the leader.
 
         Then send callers their ``verdicts``, which are outcomes for which no log entry was appended.
@@ -473,15 +492,15 @@ class ProposalQueue:
         confirmed = False
         try:
             await self._raft.reads.confirm_leadership(deadline)
-            await self._raft.reads.wait_applied(place.index - 1, deadline)
+            await self._raft.reads.wait_until_applied(place.index - 1, deadline)
             confirmed = self._raft.term == place.term
         except (NotLeader, NoQuorum):
             pass
         finally:  # also when the node stops meanwhile, so that no caller is left waiting
-            _send_outcomes(verdicts, confirmed)
+            _send_outcomes_if_confirmed(verdicts, confirmed)
 
 
-def _answer_entry(
+def _answer_callers_of_entry(
     included: list[QueuedItem], verdicts: list[UnconfirmedOutcomes], fate: CommitResult, applied: object
 ) -> None:
     """Answer all items that were evaluated for a log entry, once ``fate`` says whether the entry was committed.
@@ -494,14 +513,14 @@ def _answer_entry(
         for ticket in included:
             ticket.set_answers([next(outcomes) for _ in range(ticket.size)])
     else:
-        lost = build_not_admitted(Code.NO_LEADER, "leadership was lost and the entry was discarded")
+        lost = build_not_admitted_response(Code.NO_LEADER, "leadership was lost and the entry was discarded")
         for ticket in included:
             ticket.answer_all_with(
                 lost
                 if fate is CommitResult.REFUSED
-                else build_unknown_outcome("leadership was lost while it was on its way")
+                else build_unknown_outcome_response("leadership was lost while it was on its way")
             )
-    _send_outcomes(verdicts, fate is CommitResult.COMMITTED)
+    _send_outcomes_if_confirmed(verdicts, fate is CommitResult.COMMITTED)
 
 
 def _resolve_future(future: EagerFuture[Sequence[Answer]], answers: Sequence[Answer]) -> None:
@@ -513,17 +532,19 @@ def _resolve_future(future: EagerFuture[Sequence[Answer]], answers: Sequence[Ans
         future.set_result(answers)
 
 
-def _send_outcomes(verdicts: list[UnconfirmedOutcomes], confirmed: bool) -> None:
+def _send_outcomes_if_confirmed(verdicts: list[UnconfirmedOutcomes], confirmed: bool) -> None:
     for ticket, judged in verdicts:
         if confirmed:
             ticket.set_answers(judged)
         elif ticket.in_flight:
             ticket.answer_all_with(
-                build_unknown_outcome("an earlier proposal with this key was on its way when leadership was lost")
+                build_unknown_outcome_response(
+                    "an earlier proposal with this key was on its way when leadership was lost"
+                )
             )
         else:
             ticket.answer_all_with(
-                build_not_admitted(Code.NO_LEADER, "leadership could not be confirmed for this verdict")
+                build_not_admitted_response(Code.NO_LEADER, "leadership could not be confirmed for this verdict")
             )
 
 
@@ -545,7 +566,7 @@ def _is_recorded_duplicate(view: Machine | StateOverlay, outcome: ItemOutcome) -
 
 def _refuse_over_quota(layer: StateOverlay, outcome: ItemOutcome, reason: str) -> Refused:
     assert not isinstance(outcome, FactAccepted)
-    project = layer.project(outcome.project) or state.build_absent_project(outcome.project)
+    project = layer.project(outcome.project) or state.build_uncreated_project_state(outcome.project)
     return Refused(
         Code.TOO_MANY_PROJECTS,
         (reason,),

@@ -21,12 +21,12 @@ REMEMBERED_CALLERS_MAX = 1_024
 """Once more than this many callers are known, the callers that were not served in the last round are forgotten."""
 
 
-class _ItemSignerFields(msgspec.Struct):
+class _QueuedItemSignerFields(msgspec.Struct):
     signer: str = ""
     provider: str = ""
 
 
-_decoder = msgspec.json.Decoder(_ItemSignerFields)
+_decoder = msgspec.json.Decoder(_QueuedItemSignerFields)
 
 
 def extract_item_signer(item: Item) -> str:
@@ -38,10 +38,10 @@ def extract_item_signer(item: Item) -> str:
     return normalise(sent.signer or sent.provider)
 
 
-class FairRanks:
+class RoundRobinRanker:
     """Assigns round-robin ranks to the items of one queue, so that their callers are served fairly.
 
-    Call `leave` once for each `join`.
+    Call `remove_waiting_item` once for each `add_waiting_item`.
     """
 
     def __init__(self) -> None:
@@ -51,20 +51,20 @@ class FairRanks:
         self._newest: dict[str, int] = {}
         """For each caller, the rank of its newest item."""
 
-    def next_rank(self, caller: str) -> int:
+    def peek_next_rank(self, caller: str) -> int:
         """Return the rank that the next item of ``caller`` would get.
 
         An item whose rank is below ``current_round`` goes before all other items.
         """
         return max(self._newest.get(caller, -1) + 1, self.current_round - 1)
 
-    def count_ahead(self, caller: str) -> int:
+    def estimate_items_ahead(self, caller: str) -> int:
         """Estimate how many items would be served before the next item of ``caller``, assuming that each waiting
         caller has one item in each rank.
         """
-        return max(0, self.next_rank(caller) - self.current_round + 1) * len(self.waiting)
+        return max(0, self.peek_next_rank(caller) - self.current_round + 1) * len(self.waiting)
 
-    def join(self, caller: str, *, is_large: bool = False) -> int:
+    def add_waiting_item(self, caller: str, *, is_large: bool = False) -> int:
         """Count a new item of the caller as waiting, and return its rank.
 
         A large item waits for the next round, even if its caller has sent nothing else.
@@ -72,14 +72,14 @@ class FairRanks:
         if len(self._newest) > REMEMBERED_CALLERS_MAX + len(
             self.waiting
         ):  # newcomers alone raise no rank, and overtake the others
-            self.on_served(self.current_round + 1)
+            self.record_served_rank(self.current_round + 1)
         self._newest[caller] = rank = (
-            max(self.next_rank(caller), self.current_round + 1) if is_large else self.next_rank(caller)
+            max(self.peek_next_rank(caller), self.current_round + 1) if is_large else self.peek_next_rank(caller)
         )
         self.waiting[caller] += 1
         return rank
 
-    def leave(self, caller: str) -> None:
+    def remove_waiting_item(self, caller: str) -> None:
         """Stop counting one of the caller's items as waiting."""
         self.waiting[caller] -= 1
         if not self.waiting[caller]:
@@ -87,7 +87,7 @@ class FairRanks:
             if self._newest.get(caller, 0) > self.current_round:  # its items were refused, so they do not count
                 self._newest[caller] = self.current_round
 
-    def on_served(self, rank: int) -> None:
+    def record_served_rank(self, rank: int) -> None:
         """Advance the current round, because an item of this rank is being served."""
         if rank > self.current_round:
             self.current_round = rank

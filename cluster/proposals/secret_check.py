@@ -20,7 +20,7 @@ from typing import Any, NamedTuple, Protocol
 import msgspec
 import structlog
 
-from cluster.providers.provider import NodeSigner, ProposalRetry
+from cluster.providers.provider import NodeSigner, ProposalRetryPolicy
 from cluster.shhh import report
 from cluster.shhh.scanner import LINE_FEED, Scanner, SecretFinding
 from swoosh import canonical, limits, principal
@@ -36,8 +36,8 @@ _log = structlog.get_logger(__name__)
 ItemSubmitter = Callable[[Sequence[Item], float], Awaitable[list[Answer]]]
 
 
-class WaitForRead(Protocol):
-    """Waits until this node's state is recent enough for a read, as `ReadBarrier.read` does."""
+class ConsistentStateWaiter(Protocol):
+    """Waits until this node's state is recent enough for a read, as `ReadBarrier.wait_for_consistent_state` does."""
 
     async def __call__(self, consistency: str, deadline: float, *, min_index: int = 0) -> Unavailable | None: ...
 
@@ -48,14 +48,16 @@ class _RequestIdentifiers(NamedTuple):
     idem_key: str
 
 
-class SecretCheck:
+class RequestSecretChecker:
     """Scans incoming requests for secrets according to this node's policy, and quarantines the projects concerned.
 
     ``signer`` signs the proposals that record a breach of the policy. ``read`` waits until this node has applied the
     committed entries. ``submit`` sends a proposal to the leader from any node.
     """
 
-    def __init__(self, scanner: Scanner, signer: NodeSigner, read: WaitForRead, submit: ItemSubmitter) -> None:
+    def __init__(
+        self, scanner: Scanner, signer: NodeSigner, read: ConsistentStateWaiter, submit: ItemSubmitter
+    ) -> None:
         self.scanner = scanner
         self._signer, self._read, self._submit = signer, read, submit
         self.counts: Counter[str] = Counter()
@@ -68,8 +70,9 @@ class SecretCheck:
         return findings
 
     def redact_refusal(self, refused: Refused) -> Refused:
-        """Remove possible quotes of a secret, whole or truncated, from a refusal that was decided without looking at
-        the state.
+        """Remove any secret that a refusal may quote, whether whole or truncated.
+
+        The refusal must have been decided without looking at the state.
 
         The refusal is scanned instead of the request, because the sender is not authenticated yet, so the check must
         stay cheap.
@@ -81,7 +84,7 @@ class SecretCheck:
             reasons = (f"what was sent is not repeated here, because it looks like {', '.join(rules)}",)
         return msgspec.structs.replace(refused, reasons=reasons, **names._asdict())
 
-    async def refuse(
+    async def quarantine_projects_and_refuse(
         self, document: Any, findings: Sequence[SecretFinding], deadline: float, *, dry_run: bool
     ) -> Refused | Unavailable:
         """Quarantine every project for which the request ``document`` contains a secret, and return the request's
@@ -94,7 +97,7 @@ class SecretCheck:
         if not dry_run:
             _log.warning("request refused by policy", findings=[_describe_finding(each) for each in findings])
             key = BREACH_KEY + compute_hex_digest("request", canonical.encode(_strip_retry_fields(document)))
-            for project, inputs in self._list_breaches(document):
+            for project, inputs in self._list_policy_breaches(document):
                 unavailable = await self._quarantine_project(project, inputs, key, deadline)
                 if unavailable is not None:
                     return unavailable
@@ -110,18 +113,18 @@ class SecretCheck:
         """Build the status for `/health`, which shows this node's policy for secrets, the leader's policy, and
         whether the two agree.
         """
-        recorded = self._signer.machine.registry.fact("policy", "policy")
+        recorded = self._signer.machine.registry.get_newest_fact("policy", "policy")
         mine = {"version": self.scanner.policy.version, "hash": self.scanner.policy.hash}
         leaders = (
             None if recorded is None else {"version": recorded.body["version"], "hash": recorded.body["policy_hash"]}
         )
         return {**mine, "leader": leaders, "agrees": leaders is None or leaders == mine}
 
-    def _list_breaches(self, document: Any) -> Iterator[tuple[str, dict[str, Any]]]:
+    def _list_policy_breaches(self, document: Any) -> Iterator[tuple[str, dict[str, Any]]]:
         """Yield each project that the request's secrets quarantine, with the inputs of its POLICY_BREACHED."""
         signer = document.get("signer") or document.get("provider") or ""
         by_project: dict[str, list[SecretFinding]] = {}
-        for part, at in _split_request(document):
+        for part, at in _split_request_into_proposals(document):
             project = _get_project_id(part)
             if project is not None and not self._is_exempt_from_quarantine(part):
                 by_project.setdefault(project, []).extend(
@@ -150,7 +153,7 @@ class SecretCheck:
     ) -> Unavailable | None:
         """Quarantine a project, if it exists and is not quarantined yet. Return why that failed, or None."""
         machine, clock = self._signer.machine, self._signer.clock
-        retry = ProposalRetry()
+        retry = ProposalRetryPolicy()
         while True:
             unavailable = await self._read("linearizable", deadline)
             project = machine.project(project_id)
@@ -181,7 +184,7 @@ class SecretCheck:
         return _RequestIdentifiers(*("" if self.scanner.begun(text) else text for text in names))
 
 
-def _split_request(document: Any) -> list[tuple[Any, str]]:
+def _split_request_into_proposals(document: Any) -> list[tuple[Any, str]]:
     """Return the proposals of a batch, or else the single document, each with its path in the request."""
     members = document.get("proposals")
     if not isinstance(members, list):

@@ -19,7 +19,7 @@ from functools import partial
 
 import msgspec
 
-from cluster.runtime.clock import Clock, TimerHandle, wait_until_deadline
+from cluster.runtime.clock import Clock, TimerHandle, wait_for_future_or_deadline
 from swoosh import parts, proposal
 from swoosh.entry import Item, ProposalItem
 from swoosh.machine import Machine
@@ -32,7 +32,7 @@ TURN_TIMEOUT_SECONDS = 0.5
 That caller only has to sign and send its proposal.
 """
 PLACE_RETENTION_SECONDS = 10.0
-"""A caller's place in a project's line is kept for this many seconds while the caller has no request waiting."""
+"""A caller keeps its place in a project's waiting line for this many seconds between two of its requests."""
 
 LeaderSubmitter = Callable[[Sequence[Item], float], Awaitable[list[Answer]]]
 """Submits items to the leader's queue with a deadline (monotonic seconds), and returns their answers."""
@@ -81,18 +81,18 @@ class TurnScheduler:
         sent = proposal.parse_proposal(item.sent, item.trusted)
         line, project = self._lines.get(sent.project), self._machine.project(sent.project)
         if line is not None and sent.idem_key not in line.places and project and project.state_hash == sent.head:
-            await wait_until_deadline(
+            await wait_for_future_or_deadline(
                 self._clock, deadline, line.over
             )  # a newcomer must not overtake the one that has its turn
         [answer] = await self._submit([item], deadline)
         if isinstance(answer, Refused) and answer.code is Code.STALE_STATE:
             has_turn = await self._wait_for_turn(sent.project, sent.idem_key, deadline)
-            return self._update_refusal_head(answer, sent) if has_turn else answer
+            return self._add_current_hash_to_refusal(answer, sent) if has_turn else answer
         if isinstance(answer, Accepted | Refused):
             self._leave_line(sent.project, sent.idem_key)
         return answer
 
-    def release_all(self) -> None:
+    def wake_all_waiting_callers(self) -> None:
         """Wake all waiting callers, because this node is no longer the leader."""
         lines, self._lines = self._lines, {}
         for line in lines.values():
@@ -109,7 +109,7 @@ class TurnScheduler:
             place = line.places[key] = _PlaceInLine(_create_future())
         if line.turn in (None, key):
             self._start_next_turn(project)
-        has_turn = await wait_until_deadline(self._clock, deadline, place.called)
+        has_turn = await wait_for_future_or_deadline(self._clock, deadline, place.called)
         self._wake_waiter(place)
         return has_turn
 
@@ -151,7 +151,7 @@ class TurnScheduler:
             place.called.set_result(None)
             place.left_at = self._clock.monotonic()
 
-    def _update_refusal_head(self, refused: Refused, sent: NormalizedProposal) -> Refused:
+    def _add_current_hash_to_refusal(self, refused: Refused, sent: NormalizedProposal) -> Refused:
         project, chart = self._machine.project(refused.project), self._machine.chart
         transition = chart.get_statechart(refused.project).find_transition(refused.transition)
         if project is None or transition is None:

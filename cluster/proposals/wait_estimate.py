@@ -5,7 +5,7 @@ once.
 from __future__ import annotations
 
 from cluster.runtime.clock import Clock
-from swoosh.outcome import Code, Unavailable, build_not_admitted
+from swoosh.outcome import Code, Unavailable, build_not_admitted_response
 
 WAIT_SECONDS_MAX = 4.0
 """A new item is refused if it would wait for more than this many seconds, because such a wait means that items
@@ -43,7 +43,7 @@ class QueueWaitEstimator:
         else:  # what made the queue slow may be over
             self._seconds_each = min(self._seconds_each, self._expected)
 
-    def check_overload(self, waiting: int, oldest: float | None = None) -> Unavailable | None:
+    def find_overload_refusal(self, waiting: int, oldest: float | None = None) -> Unavailable | None:
         """Return a refusal if a new item would wait too long behind ``waiting`` others, and otherwise None.
 
         ``oldest`` is when the queue last advanced, in monotonic seconds.
@@ -53,6 +53,6 @@ class QueueWaitEstimator:
             seconds = max(seconds, self._clock.monotonic() - oldest)
         if seconds <= WAIT_SECONDS_MAX:
             return None
-        return build_not_admitted(
+        return build_not_admitted_response(
             Code.OVERLOADED, f"{waiting} proposals wait already, and one more would wait for {seconds:.1f} s"
         )

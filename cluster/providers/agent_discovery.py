@@ -15,7 +15,7 @@ from functools import partial
 import structlog
 
 from cluster.network.outbound import HostNotFoundError, OutboundBlocked, OutboundClient, UnreachableError
-from cluster.providers.task_pool import TaskPool
+from cluster.providers.task_pool import ProviderTaskPool
 from cluster.providers.whoosh_settings import parse_base_url
 from cluster.runtime.clock import Clock, run_with_timeout
 
@@ -39,16 +39,16 @@ class AgentDiscovery:
         self.lookup_errors: dict[str, str] = {}
         self._update_endpoints()
 
-    def refresh(self, pool: TaskPool, clock: Clock) -> None:
+    def start_due_lookups(self, pool: ProviderTaskPool, clock: Clock) -> None:
         """Start the DNS lookups that are due. Each runs in its own task, so that a slow lookup delays no other."""
-        pool.collect()
+        pool.remove_finished_tasks()
         for entry in self._names:
             pool.start_if_due(entry, partial(self._resolve_entry, entry, clock))
 
     async def _resolve_entry(self, entry: str, clock: Clock) -> float:
         """Resolve one `host:port` entry and update its agents. Return the seconds until the next lookup."""
         try:
-            addresses = await run_with_timeout(clock, TIMEOUT_SECONDS, self._outbound.resolve(entry))
+            addresses = await run_with_timeout(clock, TIMEOUT_SECONDS, self._outbound.resolve_address(entry))
         except HostNotFoundError:
             self._endpoints_by_entry[entry] = []
             self._record_failure(entry, "the name does not resolve; start the agents, or correct whoosh.discover")
@@ -80,4 +80,4 @@ class AgentDiscovery:
                 "agents discovered", total=len(current), new=sorted(current - previous), gone=sorted(previous - current)
             )
         self.endpoints = sorted(current)
-        self._outbound.allow_agents(self.endpoints)
+        self._outbound.set_discovered_agents(self.endpoints)

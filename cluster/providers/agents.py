@@ -29,9 +29,9 @@ import structlog
 from cluster.network.outbound import OutboundBlocked, OutboundCall, OutboundClient, RemoteSystemBusy, UnreachableError
 from cluster.network.received_text import sanitize_text
 from cluster.providers.agent_discovery import AgentDiscovery
-from cluster.providers.provider import Leadership, is_due_for_renewal
+from cluster.providers.provider import LeaderTermContext, is_due_for_renewal
 from cluster.providers.role_profiles import RoleProfile, resolve_role_profile
-from cluster.providers.task_pool import TaskPool
+from cluster.providers.task_pool import ProviderTaskPool
 from cluster.providers.watchlist import ProjectWatchlist
 from cluster.providers.whoosh_settings import (
     WHOOSH_PRINCIPAL_PREFIX,
@@ -60,7 +60,7 @@ OFFERS_PER_POLL, RENEWALS_PER_POLL = 32, 16
 shared limit on open requests would let agents that hang use it up."""
 OPEN_REQUESTS_PER_AGENT_MAX = 16
 HEALTH_CHECKS_PER_LIFETIME = 20
-"""The interval between two health checks of an agent is the lifetime of the agent's fact divided by this number.
+"""Sets how often an agent's health is checked: the interval is the lifetime of the agent's fact divided by this number.
 
 Checks are made only in the last third of the lifetime, which still leaves enough checks to tolerate a lost response.
 """
@@ -71,7 +71,7 @@ _JSON_HEADERS = {"Content-Type": "application/json", "Accept": "application/json
 _log = structlog.get_logger(__name__)
 
 
-class AgentRequest(NamedTuple):
+class RecurringAgentRequest(NamedTuple):
     """Describes a recurring request from the leader to an agent.
 
     ``run`` sends the request, and returns the seconds until it is due again.
@@ -89,7 +89,7 @@ class FormingCouncil(NamedTuple):
     roles: tuple[str, ...]
 
     @property
-    def election(self) -> int:
+    def election_number(self) -> int:
         """Return the number of the council's current election within its project."""
         return self.regions.council.election
 
@@ -124,18 +124,18 @@ class AgentInviter:
         self._expired_elections: dict[str, int] = {}
         """For each project, the election that still had open roles at its deadline."""
 
-    async def run(self, leadership: Leadership) -> None:
+    async def run(self, leadership: LeaderTermContext) -> None:
         """Send offers to agents and renew their facts, until cancelled."""
-        pool, lookups = (TaskPool(leadership.clock, self._entropy, concurrency=math.inf) for _ in range(2))
+        pool, lookups = (ProviderTaskPool(leadership.clock, self._entropy, concurrency=math.inf) for _ in range(2))
         discovery = AgentDiscovery(self._whoosh.discover, self._outside)
         self._reset_for_new_term()
         self._watched.mark_active(leadership.machine.project_ids())
         leadership.on_applied.append(self._on_applied)
         try:
             while True:
-                pool.collect()
-                if leadership.caught_up:  # before that, a finished council may look as if it were being formed
-                    discovery.refresh(lookups, leadership.clock)
+                pool.remove_finished_tasks()
+                if leadership.has_caught_up:  # before that, a finished council may look as if it were being formed
+                    discovery.start_due_lookups(lookups, leadership.clock)
                     await self._start_due_requests(leadership, pool, discovery.endpoints)
                 self.problem = (
                     "; ".join(filter(None, map(_summarize_errors, (discovery.lookup_errors, self._errors)))) or None
@@ -143,8 +143,8 @@ class AgentInviter:
                 await leadership.clock.sleep(POLL_SECONDS)
         finally:
             leadership.on_applied.remove(self._on_applied)
-            pool.cancel()
-            lookups.cancel()
+            pool.cancel_running_tasks()
+            lookups.cancel_running_tasks()
 
     def _on_applied(self, applied: Applied) -> None:
         """Watch the projects that a log entry has changed, because they may have started to form a council."""
@@ -152,28 +152,33 @@ class AgentInviter:
 
     # --- scheduling requests ------------------------------------------------------------------------------------------
 
-    async def _start_due_requests(self, leadership: Leadership, pool: TaskPool, discovered: list[str]) -> None:
+    async def _start_due_requests(
+        self, leadership: LeaderTermContext, pool: ProviderTaskPool, discovered: list[str]
+    ) -> None:
         live_agents = self._list_live_agents(leadership)
-        renewals, offers = dict(self._plan_renewals(leadership, live_agents)), dict[str, AgentRequest]()
+        renewals, offers = (
+            dict(self._plan_agent_health_checks(leadership, live_agents)),
+            dict[str, RecurringAgentRequest](),
+        )
         endpoints: dict[str, str] = {}
-        for number, project_id in enumerate(self._watched.start_pass(), 1):
+        for number, project_id in enumerate(self._watched.select_projects_for_pass(), 1):
             forming = self._find_council_to_fill(leadership, project_id)
             if forming is not None:
                 endpoints = endpoints or _merge_endpoints(live_agents, discovered)
-                offers.update(self._plan_offers(forming, endpoints))
+                offers.update(self._plan_role_offers(forming, endpoints))
             if number % PROJECTS_BETWEEN_PAUSES == 0:
                 await leadership.clock.sleep(0)  # let callers go first
         # Keep an error only as long as a later request to that agent can clear it.
         contacted = {fact.subject for fact in live_agents} | endpoints.keys()
         self._errors = {agent: error for agent, error in self._errors.items() if agent in contacted}
-        pool.retain(renewals.keys() | offers.keys())
+        pool.forget_tasks_except(renewals.keys() | offers.keys())
         _start_requests(pool, renewals, RENEWALS_PER_POLL)
         _start_requests(pool, offers, OFFERS_PER_POLL)
 
-    def _list_live_agents(self, leadership: Leadership) -> list[StoredFact]:
+    def _list_live_agents(self, leadership: LeaderTermContext) -> list[StoredFact]:
         """Return the unexpired facts of registered agents that have reported an address, sorted by principal."""
         facts, registry = leadership.registry.facts.entries, leadership.registry
-        for key, fact in facts.changes_since(self._previous_facts):
+        for key, fact in facts.iter_changes_since(self._previous_facts):
             if fact is None:
                 self._agent_facts.pop(key, None)
             elif fact.kind == "agent":
@@ -183,14 +188,14 @@ class AgentInviter:
         live = []
         for fact in self._agent_facts.values():
             identity = identities.get(fact.subject)
-            is_live = now_ms < fact.expires_at and registry.fact("agent", fact.subject) is not None
+            is_live = now_ms < fact.expires_at and registry.get_newest_fact("agent", fact.subject) is not None
             if is_live and fact.body.get("endpoint") and (identity is None or not identity.revoked):
                 live.append(fact)
         return sorted(live, key=lambda fact: fact.subject)
 
-    def _plan_renewals(
-        self, leadership: Leadership, live_agents: list[StoredFact]
-    ) -> Iterator[tuple[str, AgentRequest]]:
+    def _plan_agent_health_checks(
+        self, leadership: LeaderTermContext, live_agents: list[StoredFact]
+    ) -> Iterator[tuple[str, RecurringAgentRequest]]:
         """Yield a health check for each agent whose fact expires soon, paired with the check's name in the task pool.
 
         Agents that have a key of their own are left out, because they renew their facts themselves.
@@ -199,10 +204,12 @@ class AgentInviter:
             if fact.subject.startswith(WHOOSH_PRINCIPAL_PREFIX) and is_due_for_renewal(fact, leadership.now_ms):
                 yield (
                     f"health of {fact.subject}",
-                    AgentRequest(fact.subject, partial(self._renew_if_healthy, leadership, fact.subject)),
+                    RecurringAgentRequest(
+                        fact.subject, partial(self._renew_fact_if_agent_healthy, leadership, fact.subject)
+                    ),
                 )
 
-    def _find_council_to_fill(self, leadership: Leadership, project_id: str) -> FormingCouncil | None:
+    def _find_council_to_fill(self, leadership: LeaderTermContext, project_id: str) -> FormingCouncil | None:
         """Return the project's council if agents should be invited to it now, and otherwise None.
 
         A project that is not forming a council is not checked again until it changes.
@@ -219,13 +226,15 @@ class AgentInviter:
         return None
 
     def _log_missed_deadline(self, forming: FormingCouncil) -> None:
-        project_id, election = forming.project.id, forming.election
+        project_id, election = forming.project.id, forming.election_number
         if self._expired_elections.get(project_id) != election:
             self._expired_elections[project_id] = election
             fields = {"project": project_id, "election": election, "open_roles": forming.roles}
             _log.warning("the time to form a council is over, and nobody is asked any more", **fields)
 
-    def _plan_offers(self, forming: FormingCouncil, endpoints: Mapping[str, str]) -> Iterator[tuple[str, AgentRequest]]:
+    def _plan_role_offers(
+        self, forming: FormingCouncil, endpoints: Mapping[str, str]
+    ) -> Iterator[tuple[str, RecurringAgentRequest]]:
         """Yield, for each agent in ``endpoints``, a request that offers the agent the council's open roles.
 
         Each request is paired with its name in the task pool.
@@ -234,8 +243,8 @@ class AgentInviter:
         once.
         """
         for agent, endpoint in endpoints.items():
-            name = f"{forming.project.id} {forming.election} {agent} {endpoint}"
-            yield name, AgentRequest(agent, partial(self._send_offer, forming, agent, endpoint))
+            name = f"{forming.project.id} {forming.election_number} {agent} {endpoint}"
+            yield name, RecurringAgentRequest(agent, partial(self._send_offer, forming, agent, endpoint))
 
     # --- sending requests ---------------------------------------------------------------------------------------------
 
@@ -245,13 +254,15 @@ class AgentInviter:
         await self._send_request(agent, "POST", endpoint, OPPORTUNITY, msgspec.json.encode(offer), forming.project.id)
         return self._whoosh.rebroadcast_seconds
 
-    async def _renew_if_healthy(self, leadership: Leadership, agent: str) -> float:
+    async def _renew_fact_if_agent_healthy(self, leadership: LeaderTermContext, agent: str) -> float:
         """Check an agent's health, and renew its fact if it responds. Return the seconds until the next check."""
-        fact = leadership.registry.fact("agent", agent)
+        fact = leadership.registry.get_newest_fact("agent", agent)
         if fact is not None and await self._send_request(agent, "GET", fact.body["endpoint"], HEALTH):
             # A newer fact may have arrived during the request.
-            latest = leadership.registry.fact("agent", agent) or fact
-            answer = await leadership.observe("agent", agent, latest.body, lives_ms=self._whoosh.agent_seconds * 1000)
+            latest = leadership.registry.get_newest_fact("agent", agent) or fact
+            answer = await leadership.record_fact_if_changed_or_due(
+                "agent", agent, latest.body, lives_ms=self._whoosh.agent_seconds * 1000
+            )
             if isinstance(answer, FactAccepted):
                 self.counts["renewed"] += 1
         return max(1.0, self._whoosh.agent_seconds / HEALTH_CHECKS_PER_LIFETIME)
@@ -265,7 +276,7 @@ class AgentInviter:
             return self._record_failure(agent, "blocked", f"its endpoint {endpoint[:120]!r} is not http(s)://host:port")
         call = OutboundCall(self.name, method, base + path, body, _JSON_HEADERS, project, TIMEOUT_SECONDS)
         try:
-            reply = await self._outside.request(call)
+            reply = await self._outside.send_request(call)
         except RemoteSystemBusy:  # it answered, so it is running
             return True
         except OutboundBlocked as error:
@@ -299,7 +310,7 @@ def _merge_endpoints(registered: list[StoredFact], discovered: list[str]) -> dic
     return endpoints | {endpoint: endpoint for endpoint in discovered if endpoint not in registered_urls}
 
 
-def _start_requests(pool: TaskPool, requests: Mapping[str, AgentRequest], limit: int) -> None:
+def _start_requests(pool: ProviderTaskPool, requests: Mapping[str, RecurringAgentRequest], limit: int) -> None:
     """Start up to ``limit`` of the requests that are due. Skip agents that have too many open requests."""
     open_counts = Counter(requests[name].agent for name in pool.running if name in requests)
     for name in islice(
@@ -315,8 +326,9 @@ def _start_requests(pool: TaskPool, requests: Mapping[str, AgentRequest], limit:
 
 
 def _summarize_errors(errors: Mapping[str, str]) -> str:
-    """Summarise the ``errors`` of agents in one line for `/health`, which gives the error of the alphabetically
-    first agent and the number of other errors.
+    """Summarise the ``errors`` of agents in one line for `/health`.
+
+    The line gives the error of the alphabetically first agent, and the number of other errors.
     """
     if not errors:
         return ""
@@ -324,7 +336,7 @@ def _summarize_errors(errors: Mapping[str, str]) -> str:
     return f"{first}: {errors[first]}" + (f"; and {more} more cannot be reached" if more else "")
 
 
-def find_forming_council(leadership: Leadership, project_id: str) -> FormingCouncil | None:
+def find_forming_council(leadership: LeaderTermContext, project_id: str) -> FormingCouncil | None:
     """Return the council that the cluster is forming for a project.
 
     Return None if there is no such council, if the council takes its work from the task board, or if its roles cannot

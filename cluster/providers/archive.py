@@ -9,8 +9,8 @@ from pathlib import Path
 
 import structlog
 
-from cluster.providers.provider import Leadership
-from cluster.providers.system import ProviderContext, SystemSettings
+from cluster.providers.provider import LeaderTermContext
+from cluster.providers.system import OutsideSystemSettings, ProviderContext
 from cluster.runtime.clock import Clock
 from cluster.runtime.section import NamedFile
 from cluster.storage.archive import ArchiveFile, ArchiveFolder
@@ -34,7 +34,7 @@ class Archiver:
         self.problem: str | None = None
         self._has_failed_to_write = False
 
-    async def run(self, leadership: Leadership) -> None:
+    async def run(self, leadership: LeaderTermContext) -> None:
         """Check regularly that the archive's folder exists, until cancelled.
 
         The checks pause after a failed write until a write succeeds, because they cannot show that a full disk has room
@@ -43,16 +43,16 @@ class Archiver:
         self._has_failed_to_write = False
         while True:
             if not self._has_failed_to_write:
-                await self._try_operation(self._folder.prepare(self._cluster_id), leadership.clock)
+                await self._try_folder_operation(self._folder.create_cluster_folder(self._cluster_id), leadership.clock)
             await leadership.clock.sleep(FOLDER_CHECK_INTERVAL_SECONDS)
 
     async def write(self, file: ArchiveFile, clock: Clock) -> bool:
         """Write a file to the archive. Return whether it is on disk; if not, ``problem`` says why."""
-        is_written = await self._try_operation(self._folder.write(self._cluster_id, file), clock)
+        is_written = await self._try_folder_operation(self._folder.write(self._cluster_id, file), clock)
         self._has_failed_to_write = not is_written
         return is_written
 
-    async def _try_operation(self, operation: Awaitable[None], clock: Clock) -> bool:
+    async def _try_folder_operation(self, operation: Awaitable[None], clock: Clock) -> bool:
         hanging = clock.call_later(
             FOLDER_UNRESPONSIVE_SECONDS, lambda: self._set_problem(f"{self._path} does not answer")
         )
@@ -74,7 +74,7 @@ class Archiver:
         self.problem = problem
 
 
-class ArchiveSettings(SystemSettings, frozen=True):
+class ArchiveSettings(OutsideSystemSettings, frozen=True):
     """Says where records and tasks are archived before they are removed after the retention period.
 
     The current leader writes to the archive.

@@ -35,15 +35,15 @@ from cluster.providers.beats import (
     AGENT_NAME_PATTERN,
     BEAT_PHASES,
     CLUSTER_NAME_PATTERN,
+    BackbeatStatusMessage,
     BarReport,
     BeatFrame,
-    LegacyBeatMessage,
-    StatusClaim,
+    LegacyBeatFormatError,
 )
-from cluster.providers.broker import Broker, BrokerAccess, BrokerConnection
-from cluster.providers.provider import Leadership, Provider
-from cluster.providers.system import ProviderContext, SystemSettings
-from cluster.runtime.clock import wait_until_deadline
+from cluster.providers.broker import BrokerConnection, BrokerConnector, BrokerCredentials
+from cluster.providers.provider import LeaderTermContext, Provider
+from cluster.providers.system import OutsideSystemSettings, ProviderContext
+from cluster.runtime.clock import wait_for_future_or_deadline
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.section import NamedFile, SealedFile
 from swoosh import facts, state
@@ -83,7 +83,7 @@ ACTIVITIES = (*_ACTIVITY_OF_PHASE.values(), "blocked")
 _log = structlog.get_logger(__name__)
 
 
-class BackbeatSettings(SystemSettings, frozen=True):
+class BackbeatSettings(OutsideSystemSettings, frozen=True):
     """BACKBEAT, CHORUS's shared clock: the NATS servers that carry its beats, and the subjects and headers to use."""
 
     url: str = ""
@@ -141,7 +141,7 @@ class BackbeatSettings(SystemSettings, frozen=True):
             return
         from cluster.providers.nats import NatsBroker
 
-        access = BrokerAccess(
+        access = BrokerCredentials(
             login=self.credentials,
             authorities=self.authorities or host.authorities,
             certificate=self.certificate,
@@ -165,61 +165,63 @@ class BackbeatProvider:
 
     name = "backbeat"
 
-    def __init__(self, settings: BackbeatSettings, broker: Broker, outside: OutboundGateway, entropy: Entropy) -> None:
+    def __init__(
+        self, settings: BackbeatSettings, broker: BrokerConnector, outside: OutboundGateway, entropy: Entropy
+    ) -> None:
         self._settings, self._broker, self._outside, self._entropy = settings, broker, outside, entropy
         self.problem: str | None = None
         self.counts: Counter[str] = Counter()
 
-    async def run(self, leadership: Leadership) -> None:
+    async def run(self, leadership: LeaderTermContext) -> None:
         """Keep a connection to one of the brokers, trying them in turn, until cancelled."""
         for url in cycle(self._settings.urls):
             try:
-                await self._listen(leadership, url)
+                await self._connect_and_handle_messages(leadership, url)
             except (OutboundBlocked, UnreachableError) as reason:
                 self._set_problem(str(reason))
             await leadership.clock.sleep(RECONNECT_SECONDS * (0.5 + self._entropy.random()))
 
-    async def _listen(self, leadership: Leadership, url: str) -> None:
+    async def _connect_and_handle_messages(self, leadership: LeaderTermContext, url: str) -> None:
         """Connect to a broker and handle its messages, until the connection is lost or must be closed.
 
         Raises:
             OutboundBlocked: the license or the outbound rules forbid the traffic.
             UnreachableError: the connection could not be opened, or was lost.
         """
-        self._require_permission(leadership, url, CONNECT_SECONDS_MAX)
+        self._require_traffic_allowed(leadership, url, CONNECT_SECONDS_MAX)
         inbox = _BeatInbox(self._settings.cluster, self.counts)
         settings = self._settings
         subjects = (settings.expand_subject(settings.beat_subject), settings.expand_subject(settings.report_subject))
-        connection = await self._broker.connect(url, subjects, inbox.receive)
-        relay = asyncio.ensure_future(self._relay_messages(leadership, url, connection, inbox))
+        connection = await self._broker.connect(url, subjects, inbox.receive_message)
+        relay = asyncio.ensure_future(self._record_beats_and_publish_status(leadership, url, connection, inbox))
         try:
             while not relay.done():
-                self._require_permission(leadership, url, CLOSE_AHEAD_SECONDS)
+                self._require_traffic_allowed(leadership, url, CLOSE_AHEAD_SECONDS)
                 if connection.disconnect_reason is not None:
                     raise UnreachableError(connection.disconnect_reason)
                 self._set_problem(self._describe_missing_beats(leadership, url))
-                await wait_until_deadline(leadership.clock, leadership.clock.monotonic() + POLL_SECONDS, relay)
+                await wait_for_future_or_deadline(leadership.clock, leadership.clock.monotonic() + POLL_SECONDS, relay)
             await relay
         finally:
             relay.cancel()
             await connection.close()
 
-    def _require_permission(self, leadership: Leadership, url: str, ahead_s: float) -> None:
+    def _require_traffic_allowed(self, leadership: LeaderTermContext, url: str, ahead_s: float) -> None:
         """Raise ``OutboundBlocked`` unless the license and the outbound rules permit traffic to the broker at
         ``url``, both now and for the next ``ahead_s`` seconds.
         """
-        self._outside.permit("backbeat", url)
+        self._outside.raise_if_blocked("backbeat", url)
         registry = leadership.registry
         license_fact, until_ms = (
-            registry.fact("license", registry.cluster_id),
+            registry.get_newest_fact("license", registry.cluster_id),
             leadership.now_ms + round(ahead_s * 1000),
         )
         reason = license_fact and explain_lapsed_license(license_fact, until_ms, registry.setting("license_grace_ms"))
         if reason is not None:
             raise OutboundBlocked(f"backbeat: within {ahead_s:g} s, {reason}")
 
-    def _describe_missing_beats(self, leadership: Leadership, url: str) -> str | None:
-        recorded = leadership.registry.fact("beat", BEAT_FACT_SUBJECT)
+    def _describe_missing_beats(self, leadership: LeaderTermContext, url: str) -> str | None:
+        recorded = leadership.registry.get_newest_fact("beat", BEAT_FACT_SUBJECT)
         if recorded is not None and not _is_expired(recorded, leadership.now_ms):
             return None
         dropped = ", ".join(
@@ -238,8 +240,8 @@ class BackbeatProvider:
 
     # --- messages -----------------------------------------------------------------------------------------------------
 
-    async def _relay_messages(
-        self, leadership: Leadership, url: str, connection: BrokerConnection, inbox: _BeatInbox
+    async def _record_beats_and_publish_status(
+        self, leadership: LeaderTermContext, url: str, connection: BrokerConnection, inbox: _BeatInbox
     ) -> None:
         """Record the beat frames and bar reports that arrive in ``inbox`` as facts, and publish the cluster's
         status once for each beat.
@@ -247,7 +249,7 @@ class BackbeatProvider:
         claimed = None
         while True:
             await leadership.clock.sleep(FRAME_PAUSE_SECONDS)
-            frame, report = await inbox.take_newest()
+            frame, report = await inbox.wait_for_newest_messages()
             if report is not None:
                 await self._record_fact(
                     leadership, "bar_report", report.to_fact_body(), _compute_fact_lifetime_ms(leadership, None)
@@ -258,17 +260,19 @@ class BackbeatProvider:
                 continue
             if frame.beat_index != claimed:
                 claimed = frame.beat_index
-                tally = await _count_activities(leadership)
-                self._require_permission(leadership, url, CLOSE_AHEAD_SECONDS)
+                tally = await _count_projects_by_activity(leadership)
+                self._require_traffic_allowed(leadership, url, CLOSE_AHEAD_SECONDS)
                 await self._publish_status(
-                    leadership, connection, build_status_claim(tally, frame, self._settings.agent, leadership.principal)
+                    leadership,
+                    connection,
+                    build_backbeat_status(tally, frame, self._settings.agent, leadership.principal),
                 )
 
     async def _record_fact(
-        self, leadership: Leadership, kind: str, body: facts.BeatFact | facts.BarReportFact, lives_ms: int
+        self, leadership: LeaderTermContext, kind: str, body: facts.BeatFact | facts.BarReportFact, lives_ms: int
     ) -> bool:
-        recorded, now_ms = leadership.registry.fact(kind, BEAT_FACT_SUBJECT), leadership.now_ms
-        reason = find_drop_reason(body, recorded, now_ms)
+        recorded, now_ms = leadership.registry.get_newest_fact(kind, BEAT_FACT_SUBJECT), leadership.now_ms
+        reason = explain_why_message_is_dropped(body, recorded, now_ms)
         if reason is not None:
             self.counts[reason] += 1
             return False
@@ -280,10 +284,15 @@ class BackbeatProvider:
             _log.warning("a fact was not taken", kind=kind, answer=str(answer)[:300])
         return isinstance(answer, FactAccepted)
 
-    async def _publish_status(self, leadership: Leadership, connection: BrokerConnection, status: StatusClaim) -> None:
+    async def _publish_status(
+        self, leadership: LeaderTermContext, connection: BrokerConnection, status: BackbeatStatusMessage
+    ) -> None:
         """Publish the cluster's status, with a header that holds the node's signature over the message's bytes."""
         settings, data = self._settings, msgspec.json.encode(status)
-        signed = {settings.key_header: leadership.principal, settings.signature_header: leadership.sign(data)}
+        signed = {
+            settings.key_header: leadership.principal,
+            settings.signature_header: leadership.sign_json_message(data),
+        }
         await connection.publish(settings.expand_subject(settings.status_subject), data, signed)
         self.counts["claimed"] += 1
 
@@ -298,14 +307,14 @@ class _BeatInbox:
         self._arrival: asyncio.Future[None] | None = None
         self._logged_kinds: set[str] = set()
 
-    def receive(self, data: bytes) -> None:
+    def receive_message(self, data: bytes) -> None:
         """Decode a BACKBEAT message, and keep it if it is the newest of its kind.
 
         This method never raises. Unusable messages are counted, and the first unusable message of each kind is logged.
         """
         try:
             message = beats.decode_backbeat_message(data)
-        except LegacyBeatMessage as error:
+        except LegacyBeatFormatError as error:
             self._drop_message("legacy", error.reason)
         except Malformed as error:
             self._drop_message("malformed", error.reason)
@@ -332,7 +341,7 @@ class _BeatInbox:
             self._logged_kinds.add(kind)
             _log.warning("backbeat: messages are ignored", what=kind, reason=reason)
 
-    async def take_newest(self) -> tuple[BeatFrame | None, BarReport | None]:
+    async def wait_for_newest_messages(self) -> tuple[BeatFrame | None, BarReport | None]:
         """Wait until a frame or a bar report has arrived, and then remove and return the newest of each."""
         while self._frame is None and self._report is None:
             self._arrival = asyncio.get_running_loop().create_future()
@@ -355,7 +364,7 @@ def compute_beat_sort_key(message: BeatFrame | facts.BeatFact | BarReport | fact
     return message.to_beat, 0
 
 
-def find_drop_reason(
+def explain_why_message_is_dropped(
     body: facts.BeatFact | facts.BarReportFact, recorded: StoredFact | None, now_ms: int
 ) -> str | None:
     """Return why a frame or bar report must not replace the recorded fact, or None if it may.
@@ -383,14 +392,14 @@ def _is_expired(recorded: StoredFact, now_ms: int) -> bool:
     return recorded.expires_at <= now_ms
 
 
-def _compute_fact_lifetime_ms(leadership: Leadership, frame: BeatFrame | None) -> int:
-    """Return the milliseconds for which a beat or bar report stays valid, which is the duration of
-    `beat_stale_after_beats` beats.
+def _compute_fact_lifetime_ms(leadership: LeaderTermContext, frame: BeatFrame | None) -> int:
+    """Return how many milliseconds a beat or bar report stays valid.
 
-    The tempo is taken from ``frame``, or from the newest recorded frame if ``frame`` is None.
+    The setting `beat_stale_after_beats` gives that time in beats. The tempo is taken from ``frame``, or from the newest
+    recorded frame if ``frame`` is None.
     """
     registry = leadership.registry
-    recorded = registry.fact("beat", BEAT_FACT_SUBJECT)
+    recorded = registry.get_newest_fact("beat", BEAT_FACT_SUBJECT)
     if frame is not None:
         tempo_mbpm = frame.to_fact_body().tempo_mbpm
     else:
@@ -401,7 +410,9 @@ def _compute_fact_lifetime_ms(leadership: Leadership, frame: BeatFrame | None) -
 # --- the status claim -------------------------------------------------------------------------------------------------
 
 
-def build_status_claim(tally: Mapping[str, int], frame: BeatFrame, agent: str, principal: str) -> StatusClaim:
+def build_backbeat_status(
+    tally: Mapping[str, int], frame: BeatFrame, agent: str, principal: str
+) -> BackbeatStatusMessage:
     """Build the status that the cluster publishes to BACKBEAT for the beat in ``frame``.
 
     ``tally`` counts the projects by activity. The status's state is the most frequent activity among the projects in
@@ -411,7 +422,7 @@ def build_status_claim(tally: Mapping[str, int], frame: BeatFrame, agent: str, p
     busy = [activity for activity in ACTIVITIES if tally.get(activity)]
     main_activity = max(busy, key=lambda activity: tally[activity]) if busy else "idle"
     wall, logical, _ = frame.hlc.split(":")
-    return StatusClaim(
+    return BackbeatStatusMessage(
         agent_id=agent,
         beat_index=frame.beat_index,
         state=main_activity,
@@ -420,7 +431,7 @@ def build_status_claim(tally: Mapping[str, int], frame: BeatFrame, agent: str, p
     )
 
 
-async def _count_activities(leadership: Leadership) -> Counter[str]:
+async def _count_projects_by_activity(leadership: LeaderTermContext) -> Counter[str]:
     """Count the projects by activity, such as `planning` or `idle`, as a status claim names them."""
     tally: Counter[str] = Counter()
     for number, project_id in enumerate(leadership.machine.project_ids(), 1):

@@ -73,7 +73,7 @@ class BeatFrame(
         )
 
 
-class BarIssue(Struct, frozen=True, forbid_unknown_fields=True):
+class BarReportIssue(Struct, frozen=True, forbid_unknown_fields=True):
     """Describes one kind of problem in a BACKBEAT bar, which is a group of beats, and counts how often it occurred."""
 
     severity: str
@@ -95,7 +95,7 @@ class BarReport(Struct, frozen=True, kw_only=True, tag_field="type", tag="backbe
     help_promises_fulfilled: Count
     secret_rotations_ok: bool
     tempo_drift_ms: Annotated[float, Meta(ge=-INTEGER_MAX, le=INTEGER_MAX)]
-    issues: Annotated[tuple[BarIssue, ...], Meta(max_length=100)] = ()
+    issues: Annotated[tuple[BarReportIssue, ...], Meta(max_length=100)] = ()
 
     def __post_init__(self) -> None:
         if self.from_beat > self.to_beat:
@@ -115,7 +115,7 @@ class BarReport(Struct, frozen=True, kw_only=True, tag_field="type", tag="backbe
         )
 
 
-class StatusClaim(
+class BackbeatStatusMessage(
     Struct, frozen=True, forbid_unknown_fields=True, kw_only=True, tag_field="type", tag="backbeat.statusclaim.v1"
 ):
     """Holds the status that an agent publishes to BACKBEAT at each beat (INT-B).
@@ -130,7 +130,7 @@ class StatusClaim(
     hlc: Hlc
 
 
-class LegacyBeatMessage(Malformed):
+class LegacyBeatFormatError(Malformed):
     """Signals that a message has the old ``{bar, beat}`` format, which BACKBEAT used before its BeatFrame schema."""
 
 
@@ -140,7 +140,7 @@ _decoder: msgspec.json.Decoder[BeatFrame | BarReport] = msgspec.json.Decoder(Bea
 def decode_backbeat_message(data: bytes) -> BeatFrame | BarReport:
     """Decode a BACKBEAT message, which is either a beat frame or a bar report.
 
-    Raise ``LegacyBeatMessage`` if the message has the old ``{bar, beat}`` format. Raise ``Malformed``, naming the
+    Raise ``LegacyBeatFormatError`` if the message has the old ``{bar, beat}`` format. Raise ``Malformed``, naming the
     field, if the message has another type or does not match its schema.
     """
     if len(data) > MESSAGE_BYTES_MAX:
@@ -149,7 +149,7 @@ def decode_backbeat_message(data: bytes) -> BeatFrame | BarReport:
         return _decoder.decode(data)
     except DECODE_OR_DEPTH_ERRORS as error:
         if _has_legacy_format(data):
-            raise LegacyBeatMessage("backbeat: a {bar, beat} message from before INT-A") from None
+            raise LegacyBeatFormatError("backbeat: a {bar, beat} message from before INT-A") from None
         raise Malformed(f"backbeat: {error}") from None
 
 

@@ -13,7 +13,7 @@ BrokerMessageCallback = Callable[[bytes], None]
 """Receives each message that arrives from a broker. The callback must neither block nor raise."""
 
 
-class BrokerAccess(NamedTuple):
+class BrokerCredentials(NamedTuple):
     """Holds the credentials and TLS settings for connecting to a message broker.
 
     ``login`` is the content of the credentials file. ``authorities`` and ``certificate`` name the files with the
@@ -47,7 +47,7 @@ class BrokerConnection(Protocol):
         ...
 
 
-class Broker(Protocol):
+class BrokerConnector(Protocol):
     """Opens connections to a message broker for a provider."""
 
     async def connect(self, url: str, subjects: Sequence[str], on_message: BrokerMessageCallback) -> BrokerConnection:

@@ -23,20 +23,20 @@ class DecisionRecordSource(RecordSource):
     text_fields = ("evidence", "guards", "idem_key", "justification", "on_behalf_of", "window_id")
 
     def count_records_after(self, project: str, after: int) -> int:
-        head = self.store.head(project)
+        head = self.store.read_project_head(project)
         return 0 if head is None else max(0, head.seq - after)
 
-    def read_rows(self, project: str, after: int, limit: int) -> Iterable[tuple[int, bytes]]:
-        return enumerate(self.store.decisions(project, after + 1, limit), after + 1)
+    def read_encoded_records(self, project: str, after: int, limit: int) -> Iterable[tuple[int, bytes]]:
+        return enumerate(self.store.iterate_decision_records(project, after + 1, limit), after + 1)
 
     def list_projects_of_new_records(self, applied: Applied) -> Iterator[str]:
         return (record.project for record, _ in applied.records)
 
-    def build_links(self, document: dict[str, Any], seq: int) -> dict[str, list[str]]:
-        """Return the links of the Decision Record ``document``: the addresses of the record itself, of the project's
-        previous record, of its evidence and of its submission.
+    def build_record_links(self, document: dict[str, Any], seq: int) -> dict[str, list[str]]:
+        """Return the links of the Decision Record ``document``.
 
-        Each link is included only if its target exists.
+        The links point to the record itself, the project's previous record, the evidence and the submission. Each link
+        is included only if its target exists.
         """
         links = {"self": [decision.format_bubble_address(document["dr_id"]), document["ucxl_address"]]}
         if document["prev_dr"]:

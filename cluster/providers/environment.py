@@ -24,9 +24,9 @@ import msgspec
 
 from cluster.network.outbound import OutboundCall, OutboundGateway, Reply
 from cluster.providers import lenient
-from cluster.providers.provider import CONFLICT_CODES, Leadership, Provider, describe_fact_refusal
-from cluster.providers.system import ProviderContext, SystemSettings, is_http_url
-from cluster.providers.task_pool import ProviderTaskError, TaskPool
+from cluster.providers.provider import CONFLICT_CODES, LeaderTermContext, Provider, describe_fact_refusal
+from cluster.providers.system import OutsideSystemSettings, ProviderContext, is_http_url
+from cluster.providers.task_pool import ProviderTaskError, ProviderTaskPool
 from cluster.runtime import exits
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.section import PositiveInt, SealedFile
@@ -45,8 +45,9 @@ from swoosh.state import Asset, ProjectRegions
 POLL_SECONDS = 0.05
 PROJECTS_PER_POLL = 200
 RETRY_SECONDS = 1.0
-"""The leader pauses for this many seconds before it repeats an effect request, if the effect receiver is still
-working or its receipt did not get into the log.
+"""The leader pauses for this many seconds before it repeats an effect request.
+
+A request is repeated if the effect receiver is still working, or if its receipt did not get into the log.
 """
 FACT_LIFETIME_MS = 120_000
 WITHDRAWN_FACT_LIFETIME_MS = 1_000
@@ -61,14 +62,14 @@ _RECEIVER_ACTION_BY_ASSET_STATE = {"REQUESTED": "provision", "REVERTING": "rever
 _HEALTH_CHECKED_PHASES = ("HEALTHCHECK", "READY", "DEGRADED")
 
 T = TypeVar("T")
-ProjectJob = Callable[[Leadership, str], Awaitable[float]]
+ProjectJob = Callable[[LeaderTermContext, str], Awaitable[float]]
 """Runs one call to the effect receiver, or one update of a fact, for a project.
 
 It returns the seconds until the job may be due again.
 """
 
 
-class EffectReceiverSettings(SystemSettings, frozen=True):
+class EffectReceiverSettings(OutsideSystemSettings, frozen=True):
     """Configures the effect receiver, which is your service that creates and removes a project's assets, such as
     virtual machines.
     """
@@ -129,32 +130,32 @@ class EnvironmentProvisioner:
         self._changed_health_counts: dict[str, int] = {}
         self.problem: str | None = None
 
-    async def run(self, leadership: Leadership) -> None:
+    async def run(self, leadership: LeaderTermContext) -> None:
         """Carry out the requested effects and check capacity and health, until cancelled."""
-        pool = TaskPool(leadership.clock, self._entropy)
+        pool = ProviderTaskPool(leadership.clock, self._entropy)
         self._unpolled_projects, self._changed_health_counts = [], {}
         try:
             while True:
-                pool.collect()
-                if leadership.caught_up:  # before that, a step that is already done may look due
+                pool.remove_finished_tasks()
+                if leadership.has_caught_up:  # before that, a step that is already done may look due
                     self._start_due_tasks(leadership, pool)
                 self.problem = pool.problem
                 await leadership.clock.sleep(POLL_SECONDS)
         finally:
-            pool.cancel()
+            pool.cancel_running_tasks()
 
-    def _start_due_tasks(self, leadership: Leadership, pool: TaskPool) -> None:
+    def _start_due_tasks(self, leadership: LeaderTermContext, pool: ProviderTaskPool) -> None:
         """Start the effect requests and the capacity and health checks that are due, for a few projects at a time."""
-        pool.start_if_due("capacity", partial(self._check_capacity, leadership))
+        pool.start_if_due("capacity", partial(self._fetch_and_record_capacity, leadership))
         ids = self._unpolled_projects or leadership.machine.project_ids()
         self._unpolled_projects = ids[PROJECTS_PER_POLL:]
         for project_id in ids[:PROJECTS_PER_POLL]:
-            regions = _get_active_regions(leadership, project_id)
+            regions = _get_regions_unless_terminated(leadership, project_id)
             due = {
-                f"effect of {project_id}": self._run_effect
+                f"effect of {project_id}": self._run_pending_effect
                 if regions and find_pending_asset(regions.environment)
                 else None,
-                f"health of {project_id}": self._choose_health_job(leadership, project_id, regions)
+                f"health of {project_id}": self._choose_health_fact_job(leadership, project_id, regions)
                 if regions
                 else None,
             }
@@ -166,7 +167,7 @@ class EnvironmentProvisioner:
 
     # --- effects ------------------------------------------------------------------------------------------------------
 
-    async def _run_effect(self, leadership: Leadership, project_id: str) -> float:
+    async def _run_pending_effect(self, leadership: LeaderTermContext, project_id: str) -> float:
         """Have the receiver carry out the project's pending effect, and propose the receipt.
 
         Return the seconds until the next attempt.
@@ -175,7 +176,7 @@ class EnvironmentProvisioner:
         if step is None:
             return 0.0
         exits.failpoint("effect.committed")
-        receipt = await self._request_effect(leadership, project_id, *step)
+        receipt = await self._request_asset_change(leadership, project_id, *step)
         exits.failpoint("effect.answered")
         if receipt is None:
             return RETRY_SECONDS
@@ -183,7 +184,9 @@ class EnvironmentProvisioner:
         exits.failpoint("effect.proposed")
         return 0.0 if is_done else RETRY_SECONDS
 
-    async def _request_effect(self, leadership: Leadership, project_id: str, name: str, asset: Asset) -> str | None:
+    async def _request_asset_change(
+        self, leadership: LeaderTermContext, project_id: str, name: str, asset: Asset
+    ) -> str | None:
         """Ask the receiver to provision or revert an asset. Return the receipt, or None while it is still working."""
         cluster_id = self._settings.cluster_id or leadership.machine.cluster_id
         request = {
@@ -197,7 +200,7 @@ class EnvironmentProvisioner:
             "term": leadership.term,
             "index": asset.index,
         }
-        reply = await self._call_receiver("POST", "/effects", project_id, canonical.encode(request))
+        reply = await self._call_effect_receiver("POST", "/effects", project_id, canonical.encode(request))
         if reply.status == 202:
             return None
         if reply.status == 409:
@@ -207,7 +210,7 @@ class EnvironmentProvisioner:
         return _decode_response(reply, EffectReceipt).receipt
 
     async def _propose_receipt(
-        self, leadership: Leadership, project_id: str, name: str, asset: Asset, receipt: str
+        self, leadership: LeaderTermContext, project_id: str, name: str, asset: Asset, receipt: str
     ) -> bool:
         """Propose the effect receiver's ``receipt`` for an asset.
 
@@ -229,15 +232,17 @@ class EnvironmentProvisioner:
 
     # --- capacity and health ------------------------------------------------------------------------------------------
 
-    async def _check_capacity(self, leadership: Leadership) -> float:
-        free = _decode_response(await self._call_receiver("GET", "/capacity"), FreeCapacity)
+    async def _fetch_and_record_capacity(self, leadership: LeaderTermContext) -> float:
+        free = _decode_response(await self._call_effect_receiver("GET", "/capacity"), FreeCapacity)
         return await self._record_fact(leadership, "capacity", DEFAULT_CAPACITY_POOL, {"units_free": free.units_free})
 
-    def _choose_health_job(self, leadership: Leadership, project_id: str, regions: ProjectRegions) -> ProjectJob | None:
+    def _choose_health_fact_job(
+        self, leadership: LeaderTermContext, project_id: str, regions: ProjectRegions
+    ) -> ProjectJob | None:
         """Return the job that checks or withdraws the project's health fact, or None if neither is needed."""
         if regions.environment.assets:
-            return self._check_health if regions.environment.phase in _HEALTH_CHECKED_PHASES else None
-        recorded = leadership.registry.fact("health", project_id)
+            return self._fetch_and_record_health if regions.environment.phase in _HEALTH_CHECKED_PHASES else None
+        recorded = leadership.registry.get_newest_fact("health", project_id)
         if (
             recorded is not None
             and recorded.expires_at > leadership.now_ms
@@ -246,12 +251,12 @@ class EnvironmentProvisioner:
             return self._withdraw_health_fact
         return None
 
-    async def _withdraw_health_fact(self, leadership: Leadership, project_id: str) -> float:
+    async def _withdraw_health_fact(self, leadership: LeaderTermContext, project_id: str) -> float:
         """Let the health fact of a project without assets expire soon, because guards would otherwise keep using it.
 
         Return the seconds until this job may be due again.
         """
-        recorded = leadership.registry.fact("health", project_id)
+        recorded = leadership.registry.get_newest_fact("health", project_id)
         if recorded is not None:
             short_lived = leadership.sign_fact("health", project_id, recorded.body, lives_ms=WITHDRAWN_FACT_LIFETIME_MS)
             (answer,) = await leadership.submit([short_lived])
@@ -259,12 +264,13 @@ class EnvironmentProvisioner:
                 raise ProviderTaskError(problem)
         return 2 * WITHDRAWN_FACT_LIFETIME_MS / 1000
 
-    async def _check_health(self, leadership: Leadership, project_id: str) -> float:
+    async def _fetch_and_record_health(self, leadership: LeaderTermContext, project_id: str) -> float:
         health = _decode_response(
-            await self._call_receiver("GET", f"/health/{quote(project_id, safe='')}", project_id), EnvironmentHealth
+            await self._call_effect_receiver("GET", f"/health/{quote(project_id, safe='')}", project_id),
+            EnvironmentHealth,
         )
         body = {"status": health.status, "detail": lenient.sanitize_text(health.detail)[:200]}
-        recorded = leadership.registry.fact("health", project_id)
+        recorded = leadership.registry.get_newest_fact("health", project_id)
         if recorded is not None and recorded.expires_at > leadership.now_ms:
             self._changed_health_counts[project_id] = (
                 0 if recorded.body["status"] == health.status else self._changed_health_counts.get(project_id, 0) + 1
@@ -276,15 +282,15 @@ class EnvironmentProvisioner:
         self._changed_health_counts.pop(project_id, None)
         return await self._record_fact(leadership, "health", project_id, body)
 
-    async def _record_fact(self, leadership: Leadership, kind: str, subject: str, body: dict[str, Any]) -> float:
-        answer = await leadership.observe(kind, subject, body, lives_ms=FACT_LIFETIME_MS)
+    async def _record_fact(self, leadership: LeaderTermContext, kind: str, subject: str, body: dict[str, Any]) -> float:
+        answer = await leadership.record_fact_if_changed_or_due(kind, subject, body, lives_ms=FACT_LIFETIME_MS)
         if (problem := describe_fact_refusal(kind, answer)) is not None:
             raise ProviderTaskError(problem)
         return self._settings.every_ms / 1000
 
     # --- the receiver -------------------------------------------------------------------------------------------------
 
-    async def _call_receiver(
+    async def _call_effect_receiver(
         self, method: str, path: str, project: str | None = None, body: bytes | None = None
     ) -> Reply:
         headers = {"Accept": "application/json"}
@@ -293,7 +299,7 @@ class EnvironmentProvisioner:
         if self._settings.token:
             headers["Authorization"] = f"Bearer {self._settings.token}"
         url = self._settings.url.rstrip("/") + path
-        return await self._outside.request(
+        return await self._outside.send_request(
             OutboundCall("environment", method, url, body, headers, project, timeout=self._settings.timeout_ms / 1000)
         )
 
@@ -308,15 +314,15 @@ def compute_effect_id(cluster_id: str, project_id: str, name: str, asset: Asset)
 
 
 def is_from_effect_receiver(registry: SharedRegistry, health: StoredFact) -> bool:
-    """Return whether the fact ``health`` came from the effect receiver, and not from an outside probe with its own key.
+    """Return whether the fact ``health`` came from the effect receiver.
 
-    Facts from the effect receiver are recognised by being signed by a node.
+    A node signs the facts from the effect receiver. An outside probe signs with its own key instead.
     """
     provider = registry.cluster.identities.entries.get(health.provider)
     return provider is not None and "node" in provider.roles
 
 
-def _get_active_regions(leadership: Leadership, project_id: str) -> ProjectRegions | None:
+def _get_regions_unless_terminated(leadership: LeaderTermContext, project_id: str) -> ProjectRegions | None:
     """Return a project's regions, or None if the project does not exist or is terminated."""
     project = leadership.machine.project(project_id)
     if project is None or not isinstance(project.regions, ProjectRegions):
@@ -324,8 +330,8 @@ def _get_active_regions(leadership: Leadership, project_id: str) -> ProjectRegio
     return None if project.regions.lifecycle.phase == "TERMINATED" else project.regions
 
 
-def _find_pending_asset(leadership: Leadership, project_id: str) -> tuple[str, Asset] | None:
-    regions = _get_active_regions(leadership, project_id)
+def _find_pending_asset(leadership: LeaderTermContext, project_id: str) -> tuple[str, Asset] | None:
+    regions = _get_regions_unless_terminated(leadership, project_id)
     name = None if regions is None else find_pending_asset(regions.environment)
     return None if regions is None or name is None else (name, regions.environment.assets[name])
 

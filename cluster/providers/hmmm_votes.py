@@ -19,12 +19,12 @@ from typing import Any
 
 import msgspec
 
-from cluster.providers.provider import Leadership
+from cluster.providers.provider import LeaderTermContext
 from cluster.runtime.clock import WakeupSignal
 from swoosh import limits, signing
 from swoosh.errors import Malformed
 from swoosh.machine import Machine
-from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable, build_not_admitted
+from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable, build_not_admitted_response
 from swoosh.principal import normalise, parse_public_key
 from swoosh.proposal import STEWARD_KEY
 from swoosh.quorum import APPROVE_MOTION, SubmittedVote
@@ -77,12 +77,15 @@ def parse_hmmm_message(document: Any) -> SubmittedVote | dict[str, Any] | None:
 def has_valid_vote_signature(vote: SubmittedVote) -> bool:
     """Return whether ``vote`` carries a valid signature of its voter over exactly its ballot."""
     key = parse_public_key(vote.voter)
-    return key is not None and signing.verify(key, vote.preimage, vote.signature)
+    return key is not None and signing.is_signature_valid(key, vote.signed_bytes, vote.signature)
 
 
 def build_certificate_inputs(motion_poll: CouncilPoll, votes: list[SubmittedVote]) -> dict[str, Any]:
-    """Build the inputs that carry a quorum's votes in a proposal: the election, the member set and the ballots."""
-    ballots = [vote.ballot for vote in sorted(votes, key=lambda vote: normalise(vote.voter))]
+    """Build the inputs of a proposal that presents a quorum's votes.
+
+    They hold the election, the council's members and the ballots.
+    """
+    ballots = [vote.certificate_entry for vote in sorted(votes, key=lambda vote: normalise(vote.voter))]
     return {"election": motion_poll.election, "member_set_hash": motion_poll.member_set_hash, "votes": ballots}
 
 
@@ -136,7 +139,7 @@ class VoteCollector:
 
     # --- from callers -------------------------------------------------------------------------------------------------
 
-    def tally(self, project_id: str, vote: SubmittedVote | None = None) -> TallyResult:
+    def add_vote_and_get_tally(self, project_id: str, vote: SubmittedVote | None = None) -> TallyResult:
         """Add ``vote`` if one is given, and return the votes on the project's council, or the reason for a refusal."""
         council = self._get_council(project_id)
         if council is None:
@@ -158,7 +161,7 @@ class VoteCollector:
             return _refuse_vote(Code.BAD_SIGNATURE, vote, f"the vote is for cluster {vote.cluster_id}, not this one")
         if not has_valid_vote_signature(vote):
             return _refuse_vote(Code.BAD_SIGNATURE, vote, f"the signature is not {voter[:120]}'s over this ballot")
-        if self._machine.registry.identity(voter) is None:
+        if self._machine.registry.get_active_identity(voter) is None:
             return _refuse_vote(Code.UNKNOWN_SIGNER, vote, f"{voter[:120]} is not registered, or revoked")
         if is_vote_already_certified(council, vote):
             return "settled"
@@ -170,7 +173,9 @@ class VoteCollector:
         if key in box.votes:
             return "known"
         if sum(len(each.votes) for each in self._boxes.values()) >= COLLECTED_VOTES_MAX:
-            return build_not_admitted(Code.OVERLOADED, f"{COLLECTED_VOTES_MAX} votes wait for a quorum already")
+            return build_not_admitted_response(
+                Code.OVERLOADED, f"{COLLECTED_VOTES_MAX} votes wait for a quorum already"
+            )
         self._boxes[vote.project] = box
         box.votes[key], box.proposed_at_hash = vote, ""
         self._bell.wake()
@@ -178,20 +183,20 @@ class VoteCollector:
 
     # --- at the leader ------------------------------------------------------------------------------------------------
 
-    async def run(self, leadership: Leadership) -> None:
+    async def run(self, leadership: LeaderTermContext) -> None:
         """Drop outdated votes and propose a certificate for each quorum, until cancelled."""
         for box in self._boxes.values():
             box.proposed_at_hash = ""
         while True:
             for project_id in list(self._boxes):
-                await self._certify_if_quorum(leadership, project_id)
+                await self._propose_certificate_if_quorum(leadership, project_id)
                 await leadership.clock.sleep(0)  # let callers go first
             self.problem = next((box.problem for box in self._boxes.values() if box.problem), None)
             if not self._boxes:
                 await self._bell.wait_for_wakeup(leadership.clock, IDLE_SECONDS)
             await leadership.clock.sleep(POLL_SECONDS)
 
-    async def _certify_if_quorum(self, leadership: Leadership, project_id: str) -> None:
+    async def _propose_certificate_if_quorum(self, leadership: LeaderTermContext, project_id: str) -> None:
         project, council, box = (
             self._machine.project(project_id),
             self._get_council(project_id),
@@ -211,13 +216,15 @@ class VoteCollector:
             box.proposed_at_hash = project.state_hash
             answer = await self._propose_certificate(leadership, project, motion_poll, approvals)
             box.problem = (
-                None if isinstance(answer, Accepted) else f"{project_id}: no certificate: {_describe_failure(answer)}"
+                None
+                if isinstance(answer, Accepted)
+                else f"{project_id}: no certificate: {_describe_failed_answer(answer)}"
             )
             if isinstance(answer, Unavailable):
                 box.proposed_at_hash = ""
 
     async def _propose_certificate(
-        self, leadership: Leadership, project: Project, motion_poll: CouncilPoll, votes: list[SubmittedVote]
+        self, leadership: LeaderTermContext, project: Project, motion_poll: CouncilPoll, votes: list[SubmittedVote]
     ) -> Answer:
         inputs = {**build_certificate_inputs(motion_poll, votes), "threshold": motion_poll.threshold}
         item = leadership.sign_proposal(
@@ -239,7 +246,7 @@ class VoteCollector:
         return project.regions.council if project and isinstance(project.regions, ProjectRegions) else None
 
 
-def _describe_failure(answer: Answer) -> str:
+def _describe_failed_answer(answer: Answer) -> str:
     return "; ".join(answer.reasons) if isinstance(answer, Refused) else getattr(answer, "reason", "")
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from cluster.providers.system import ConfigFileReader, parse_with_location
+from cluster.providers.system import ConfigFileReader, parse_and_prefix_errors
 from cluster.runtime.section import ConfigSection, SealedFile, resolve_file_references
 from cluster.security import webhook_seals
 from swoosh.inputs import is_printable
@@ -35,8 +35,11 @@ class IssueSettings(ConfigSection, frozen=True):
             yield "issues.label: must not be empty; every issue would be a task"
         for name in self.authors:
             forge, colon, rest = name.rpartition(":")
-            if not (is_printable(rest) and rest) or (colon and forge not in self.secrets):
-                yield f"issues.authors: expected NAME, or {', '.join(sorted(self.secrets))}:NAME, got {name[:80]!r}"
+            if not (is_printable(rest) and rest) or (colon and forge not in self.secrets_by_forge):
+                yield (
+                    f"issues.authors: expected NAME, or {', '.join(sorted(self.secrets_by_forge))}:NAME, "
+                    f"got {name[:80]!r}"
+                )
 
     def load(self, files: ConfigFileReader) -> IssueSettings:
         """Return a copy of these settings with the sealed files opened, and with the label and the authors in lower
@@ -44,14 +47,14 @@ class IssueSettings(ConfigSection, frozen=True):
 
         Raise ``Malformed`` if GitLab's signing token is damaged.
         """
-        table = resolve_file_references(self, "issues", files.folder, files.read_secret)
-        parse_with_location(
+        table = resolve_file_references(self, "issues", files.folder, files.decrypt_secret_file)
+        parse_and_prefix_errors(
             f"issues.gitlab_secret: {self.gitlab_secret}", webhook_seals.decode_signing_key, table.gitlab_secret
         )
         return replace(table, label=self.label.strip().lower(), authors=tuple(map(str.lower, self.authors)))
 
     @property
-    def secrets(self) -> dict[str, str]:
+    def secrets_by_forge(self) -> dict[str, str]:
         """Return the webhook secret of each forge, by the forge's name.
 
         A forge whose webhooks are refused has an empty secret.

@@ -37,15 +37,15 @@ from cluster.network.outbound import (
     UnreachableError,
 )
 from cluster.providers.license import POLL_SECONDS, LicenseFileProvider
-from cluster.providers.provider import Leadership, Provider
-from cluster.providers.system import ProviderContext, SystemSettings, is_http_url
-from cluster.runtime.backoff import Backoff
+from cluster.providers.provider import LeaderTermContext, Provider
+from cluster.providers.system import OutsideSystemSettings, ProviderContext, is_http_url
+from cluster.runtime.backoff import ExponentialBackoff
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.section import ConfigSection, SealedFile
 from swoosh import canonical, facts, limits, signing
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
 from swoosh.facts import StoredFact
-from swoosh.hashing import digest_bytes, is_hex
+from swoosh.hashing import compute_raw_sha256, is_hex
 from swoosh.hlc import format_timestamp
 from swoosh.outcome import FactAccepted
 
@@ -74,7 +74,7 @@ class NoValidLicenseToken(Exception):
 # --- the tables of the configuration ----------------------------------------------------------------------------------
 
 
-class RequestFields(ConfigSection, frozen=True):
+class LicenseRequestFieldNames(ConfigSection, frozen=True):
     """Names the fields of the JSON request for a license token."""
 
     cluster_id: str = "cluster_id"  # Field that holds the cluster's id.
@@ -82,7 +82,7 @@ class RequestFields(ConfigSection, frozen=True):
     nonce: str = "nonce"  # Field that holds a random number.
 
 
-class ClaimNames(ConfigSection, frozen=True):
+class LicenseClaimNames(ConfigSection, frozen=True):
     """Names the claims in a license token. Times are seconds since 1970 UTC (RFC 7519 §2) or RFC 3339 text."""
 
     license_id: str = "license_id"  # Claim that holds the license's id.
@@ -96,7 +96,7 @@ class ClaimNames(ConfigSection, frozen=True):
     max_nodes: str = "max_nodes"  # Claim that holds the licensed number of nodes.
 
 
-class KachingSettings(SystemSettings, frozen=True):
+class KachingSettings(OutsideSystemSettings, frozen=True):
     """Configures KACHING, the license authority, and the details of its API."""
 
     url: str = ""
@@ -115,8 +115,8 @@ class KachingSettings(SystemSettings, frozen=True):
     """Text in that header before the client secret."""
     reply_token: str = "token"
     """Field of the JSON response that holds the token; empty if the whole response is the token."""
-    request: RequestFields = RequestFields()
-    claims: ClaimNames = ClaimNames()
+    request: LicenseRequestFieldNames = LicenseRequestFieldNames()
+    claims: LicenseClaimNames = LicenseClaimNames()
     statuses: dict[str, str] = field(default_factory=dict)
     """Maps the authority's names for a license status to SWOOSH's, such as `REVOKED = "denied"`."""
 
@@ -144,7 +144,7 @@ class KachingSettings(SystemSettings, frozen=True):
         """Return the URL at which the license token is requested."""
         return self.url.rstrip("/") + self.path.replace("{license_id}", quote(self.license_id, safe=""))
 
-    def startup_warnings(self) -> Iterator[str]:
+    def list_startup_warnings(self) -> Iterator[str]:
         if self.url.startswith("http:"):
             yield "kaching.url: the client secret is sent unencrypted; use https in production"
 
@@ -172,10 +172,10 @@ class KachingProvider:
         self._settings, self._node_id, self._outside, self._entropy = settings, node_id, outside, entropy
         self.problem: str | None = None
 
-    async def run(self, leadership: Leadership) -> None:
+    async def run(self, leadership: LeaderTermContext) -> None:
         """Request a new token whenever the license is due for renewal, until cancelled."""
         self.problem = None  # an old problem from an earlier term may be gone
-        retry = Backoff(RETRY_SECONDS, RETRY_SECONDS_MAX)
+        retry = ExponentialBackoff(RETRY_SECONDS, RETRY_SECONDS_MAX)
         while True:
             await self._wait_until_renewal(leadership)
             try:
@@ -184,13 +184,13 @@ class KachingProvider:
                 current = _describe_recorded_license(self._get_recorded_license(leadership))
                 self._set_problem(f"the authority gave no valid answer: {error}; {current}")
                 retry_after = error.seconds if isinstance(error, RemoteSystemBusy) else 0.0
-                pause = max(retry_after, self._apply_jitter(retry.next_pause_seconds()))
+                pause = max(retry_after, self._apply_jitter(retry.advance_and_get_pause_seconds()))
             else:
                 retry.reset()
                 pause = self._apply_jitter(RETRY_SECONDS if self.problem is None else RETRY_AFTER_REFUSAL_SECONDS)
             await leadership.clock.sleep(pause)
 
-    async def _wait_until_renewal(self, leadership: Leadership) -> None:
+    async def _wait_until_renewal(self, leadership: LeaderTermContext) -> None:
         """Wait until the recorded license fact is due for renewal.
 
         The method polls instead of sleeping once, because timers stand still while the machine is suspended, the clock
@@ -203,16 +203,15 @@ class KachingProvider:
                 break
             await leadership.clock.sleep(min((due_ms - leadership.now_ms) / 1000, POLL_SECONDS))
 
-    async def _refresh_license(self, leadership: Leadership) -> None:
-        """Request one token from the license authority, and record the token's license as a fact if it brings anything
-        new.
+    async def _refresh_license(self, leadership: LeaderTermContext) -> None:
+        """Request one token from the license authority. Record its license as a fact, unless nothing is new.
 
         Raise ``OutboundBlocked``, ``UnreachableError`` or ``NoValidLicenseToken`` if there was no valid token, or if
         the license could not be recorded.
         """
-        cluster_id, nonce = leadership.registry.cluster_id, self._entropy.token(NONCE_BYTES).hex()
+        cluster_id, nonce = leadership.registry.cluster_id, self._entropy.generate_token_bytes(NONCE_BYTES).hex()
         request = build_token_request(self._settings, cluster_id=cluster_id, node_id=self._node_id, nonce=nonce)
-        reply = await self._outside.request(request)
+        reply = await self._outside.send_request(request)
         reported = parse_token_response(
             self._settings, reply, cluster_id=cluster_id, nonce=nonce, now_ms=leadership.now_ms
         )
@@ -222,7 +221,7 @@ class KachingProvider:
         else:
             self._set_problem(f"license {reported.license_id} is {reported.status}, the authority says")
 
-    async def _record_license(self, leadership: Leadership, reported: facts.LicenseFact) -> None:
+    async def _record_license(self, leadership: LeaderTermContext, reported: facts.LicenseFact) -> None:
         recorded = self._get_recorded_license(leadership)
         if reported.status == "active":
             if reported.valid_until <= leadership.now_ms:
@@ -233,7 +232,7 @@ class KachingProvider:
             reported.status,
             reported.grace_until,
         ):
-            reported = _backdate_expiry(reported, recorded, leadership.now_ms)
+            reported = _set_inactive_license_end(reported, recorded, leadership.now_ms)
         else:
             return  # a refusal stays in force until the authority changes it, so it is recorded once
         body: dict[str, Any] = msgspec.to_builtins(reported)
@@ -244,9 +243,9 @@ class KachingProvider:
         if not isinstance(answer, FactAccepted):
             raise NoValidLicenseToken(f"its answer could not be recorded: {answer}"[:300])
 
-    def _get_recorded_license(self, leadership: Leadership) -> StoredFact | None:
+    def _get_recorded_license(self, leadership: LeaderTermContext) -> StoredFact | None:
         """Return the recorded fact about the configured license, or None. A fact about another license is ignored."""
-        recorded = leadership.registry.fact("license", leadership.registry.cluster_id)
+        recorded = leadership.registry.get_newest_fact("license", leadership.registry.cluster_id)
         return recorded if recorded is not None and recorded.body["license_id"] == self._settings.license_id else None
 
     def _apply_jitter(self, duration: float) -> float:
@@ -263,9 +262,12 @@ class KachingProvider:
         self.problem = None
 
 
-def _backdate_expiry(reported: facts.LicenseFact, recorded: StoredFact | None, now_ms: int) -> facts.LicenseFact:
-    """Return the inactive license ``reported`` with `valid_until` set to the time at which the license ended, even
-    if its token is valid for longer.
+def _set_inactive_license_end(
+    reported: facts.LicenseFact, recorded: StoredFact | None, now_ms: int
+) -> facts.LicenseFact:
+    """Return the inactive license ``reported`` with `valid_until` set to the time at which the license ended.
+
+    The license's token may be valid for longer than that.
     """
     ended = now_ms if recorded is None else min(now_ms, recorded.body["valid_until"])
     return msgspec.structs.replace(reported, valid_until=min(reported.valid_until, ended))
@@ -288,7 +290,7 @@ def _describe_recorded_license(recorded: StoredFact | None) -> str:
 def build_token_request(settings: KachingSettings, *, cluster_id: str, node_id: str, nonce: str) -> OutboundCall:
     """Build the HTTP request that asks the license authority for a token."""
     values = {"cluster_id": cluster_id, "node_id": node_id, "nonce": nonce}
-    body = {name: values[field] for field, name in _list_configured_names(settings.request)}
+    body = {name: values[field] for field, name in _list_field_name_pairs(settings.request)}
     headers = {"Content-Type": "application/json"}
     if settings.secret_header:
         headers[settings.secret_header] = settings.secret_prefix + settings.secret
@@ -309,17 +311,17 @@ def parse_token_response(
     if len(token) > TOKEN_CHARS_MAX:
         raise NoValidLicenseToken(f"its token has {len(token)} characters; up to {TOKEN_CHARS_MAX} are read")
     payload = _verify_token(settings, token)
-    claims = {field: payload.get(name) for field, name in _list_configured_names(settings.claims)}
+    claims = {field: payload.get(name) for field, name in _list_field_name_pairs(settings.claims)}
     expected = {"license_id": settings.license_id, "cluster_id": cluster_id, "nonce": nonce}
     for member, value in expected.items():
         if claims.get(member, value) != value:
             raise NoValidLicenseToken(f"its token is about another {member}: {str(claims[member])[:80]!r}")
     if "issued_at" in claims and abs(_parse_time_ms(claims["issued_at"], "issued_at") - now_ms) > CLOCK_SKEW_MS_MAX:
         raise NoValidLicenseToken(f"its token was issued at {claims['issued_at']}, far from now; is a clock wrong?")
-    return _build_license(settings, claims, token)
+    return _build_license_from_claims(settings, claims, token)
 
 
-def _build_license(settings: KachingSettings, claims: Mapping[str, Any], token: str) -> facts.LicenseFact:
+def _build_license_from_claims(settings: KachingSettings, claims: Mapping[str, Any], token: str) -> facts.LicenseFact:
     status = settings.statuses.get(str(claims["status"]), claims["status"])
     if status not in LICENSE_STATUSES:
         raise NoValidLicenseToken(f"its token has an unknown status: {str(status)[:80]!r}; see kaching.statuses")
@@ -331,7 +333,7 @@ def _build_license(settings: KachingSettings, claims: Mapping[str, Any], token: 
         "grace_until": 0 if grace is None else _parse_time_ms(grace, "grace_until"),
         "features": claims.get("features") or [],
         "max_nodes": claims.get("max_nodes"),
-        "token_fingerprint": digest_bytes(token.encode()).hex(),
+        "token_fingerprint": compute_raw_sha256(token.encode()).hex(),
     }
     try:
         canonical.check(body, "token")
@@ -356,7 +358,9 @@ def _verify_token(settings: KachingSettings, token: str) -> dict[str, Any]:
     """Verify that the license authority signed a token, and return the token's claims."""
     signed, _, signature = token.rpartition(".")
     header, _, payload = signed.partition(".")
-    if not token.isascii() or not signing.verify(bytes.fromhex(settings.public_key), signed.encode(), signature):
+    if not token.isascii() or not signing.is_signature_valid(
+        bytes.fromhex(settings.public_key), signed.encode(), signature
+    ):
         raise NoValidLicenseToken("its token is not signed by the authority's key; see kaching.public_key")
     if _decode_token_segment(header).get("alg") not in ("EdDSA", "Ed25519"):
         raise NoValidLicenseToken("its token names another algorithm than EdDSA")
@@ -382,6 +386,6 @@ def _parse_time_ms(value: Any, name: str) -> int:
     raise NoValidLicenseToken(f"the {name} of its token is not a time: {str(value)[:80]!r}")
 
 
-def _list_configured_names(names: RequestFields | ClaimNames) -> list[tuple[str, str]]:
+def _list_field_name_pairs(names: LicenseRequestFieldNames | LicenseClaimNames) -> list[tuple[str, str]]:
     """Return pairs of SWOOSH's name and the authority's name for each field. Skip fields whose name is empty."""
     return [(field, name) for field, name in msgspec.structs.asdict(names).items() if name]

@@ -63,7 +63,7 @@ def _measure_nesting_depth(document: object) -> int:
     return depth
 
 
-def get_text(document: Mapping[str, Any], *names: str, max_chars: int | None = None) -> str:
+def get_first_text_field(document: Mapping[str, Any], *names: str, max_chars: int | None = None) -> str:
     """Return the sanitized text of the first field in ``names`` that holds a non-empty text, or else an empty string.
 
     Numbers count as text.
@@ -74,18 +74,18 @@ def get_text(document: Mapping[str, Any], *names: str, max_chars: int | None = N
         value = document.get(name)
         if isinstance(value, int | float) and not isinstance(value, bool):
             value = str(value)
-        if isinstance(value, str) and (cleaned := _check_length(name, sanitize_text(value), max_chars)):
+        if isinstance(value, str) and (cleaned := _require_max_length(name, sanitize_text(value), max_chars)):
             return cleaned
     return ""
 
 
-def _check_length(name: str, value: str, max_chars: int | None) -> str:
+def _require_max_length(name: str, value: str, max_chars: int | None) -> str:
     if max_chars is not None and len(value) > max_chars:
         raise Malformed(f"{name}: a text has {len(value)} characters; at most {max_chars} can be kept")
     return value
 
 
-def get_text_list(
+def get_text_list_field(
     document: Mapping[str, Any], *names: str, max_count: int | None = None, max_chars: int | None = None
 ) -> tuple[str, ...]:
     """Return the distinct cleaned texts in the first named field that holds a list or a string.
@@ -98,14 +98,14 @@ def get_text_list(
     name = next((name for name in names if isinstance(document.get(name), list | str)), "")
     value = document.get(name, [])
     parts = value.replace("\n", ",").split(",") if isinstance(value, str) else value
-    cleaned = (_check_length(name, sanitize_text(each), max_chars) for each in parts if isinstance(each, str))
+    cleaned = (_require_max_length(name, sanitize_text(each), max_chars) for each in parts if isinstance(each, str))
     distinct = tuple(dict.fromkeys(each for each in cleaned if each))
     if max_count is not None and len(distinct) > max_count:
         raise Malformed(f"{name}: {len(distinct)} are listed; at most {max_count} can be kept")
     return distinct
 
 
-def get_object_list(document: Mapping[str, Any], *names: str) -> list[dict[str, Any]]:
+def get_object_list_field(document: Mapping[str, Any], *names: str) -> list[dict[str, Any]]:
     """Return the JSON objects in the first named field that holds a list or a single object."""
     field_value = next((value for name in names if isinstance(value := document.get(name), list | dict)), [])
     return [
@@ -119,7 +119,7 @@ def is_field_false(document: Mapping[str, Any], name: str) -> bool:
     return value is False or (isinstance(value, str) and value.strip().lower() in ("false", "no", "0"))
 
 
-def get_object(document: Mapping[str, Any], name: str) -> dict[str, Any]:
+def get_object_field(document: Mapping[str, Any], name: str) -> dict[str, Any]:
     """Return the JSON object in the field ``name``, or an empty dict if the field holds something else or is
     missing.
     """
@@ -127,7 +127,7 @@ def get_object(document: Mapping[str, Any], name: str) -> dict[str, Any]:
     return value if isinstance(value, dict) else {}
 
 
-def get_time_ms(document: Mapping[str, Any], name: str) -> int:
+def parse_time_field_ms(document: Mapping[str, Any], name: str) -> int:
     """Return the time in a field, in milliseconds since 1970.
 
     Return 0 if the field is empty or has Go's zero time. A time without an offset is taken as UTC.
@@ -135,7 +135,7 @@ def get_time_ms(document: Mapping[str, Any], name: str) -> int:
     Raises:
         Malformed: the value is not in the form of RFC 3339 or RFC 9110, or a number of seconds or milliseconds.
     """
-    value = get_text(document, name)
+    value = get_first_text_field(document, name)
     if not value:
         return 0
     try:
@@ -178,7 +178,7 @@ def derive_project_id(value: str) -> str:
     Raises:
         Malformed: the text is empty.
     """
-    value = strip_joiners(unicodedata.normalize("NFC", value))
+    value = strip_zero_width_joiners(unicodedata.normalize("NFC", value))
     plain = value.strip().lower()
     try:
         if plain == value.strip() and plain != proposal.CLUSTER:
@@ -193,7 +193,7 @@ def derive_project_id(value: str) -> str:
     return proposal.project_id(f"{head}-{tag}")
 
 
-def strip_joiners(value: str) -> str:
+def strip_zero_width_joiners(value: str) -> str:
     """Remove zero-width joiners from ``value``, which is a name from which an id is derived.
 
     Other stored texts keep their joiners, but ids have always been derived without them.

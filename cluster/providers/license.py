@@ -14,7 +14,7 @@ from pathlib import Path
 
 import structlog
 
-from cluster.providers.provider import Leadership, describe_fact_refusal
+from cluster.providers.provider import LeaderTermContext, describe_fact_refusal
 from cluster.security.renewal import DAY_SECONDS, EXPIRY_WARNING_DAYS
 from swoosh import facts, principal, signing
 from swoosh import text as text_file
@@ -39,18 +39,18 @@ class LicenseFileProvider:
         self._path = path
         self.problem: str | None = None
 
-    async def run(self, leadership: Leadership) -> None:
+    async def run(self, leadership: LeaderTermContext) -> None:
         """Read the license file regularly and renew the license fact, until cancelled."""
         while True:
             try:
-                self.problem = await self._renew_fact(leadership)
+                self.problem = await self._renew_license_fact_if_due(leadership)
             except (OSError, Malformed) as error:
                 if str(error) != self.problem:  # log it once, not every two seconds
                     _log.warning("license file gives no fact", path=str(self._path), reason=str(error))
                 self.problem = str(error)
             await leadership.clock.sleep(POLL_SECONDS)
 
-    async def _renew_fact(self, leadership: Leadership) -> str | None:
+    async def _renew_license_fact_if_due(self, leadership: LeaderTermContext) -> str | None:
         """Read the license file and renew the fact if that is due. Return a warning if the license ends soon.
 
         Raises:
@@ -60,16 +60,18 @@ class LicenseFileProvider:
         left_ms = fact.expires_at - leadership.now_ms
         if left_ms <= 0:
             raise Malformed("the license ran out")
-        recorded = leadership.registry.fact("license", fact.subject)
+        recorded = leadership.registry.get_newest_fact("license", fact.subject)
         if recorded is not None and (status := recorded.body["status"]) != "active":
             raise Malformed(f"the license authority said {status}, and only it can change that: name it in [kaching]")
-        answer = await leadership.observe("license", fact.subject, fact.body, lives_ms=min(FACT_LIFETIME_MS, left_ms))
+        answer = await leadership.record_fact_if_changed_or_due(
+            "license", fact.subject, fact.body, lives_ms=min(FACT_LIFETIME_MS, left_ms)
+        )
         if (problem := describe_fact_refusal("license", answer)) is not None:
             raise Malformed(problem)
         days = left_ms // (DAY_SECONDS * 1000)
         return f"the license ends in {days} days: swoosh license new" if days <= EXPIRY_WARNING_DAYS else None
 
-    def _read_license(self, leadership: Leadership) -> SubmittedFact:
+    def _read_license(self, leadership: LeaderTermContext) -> SubmittedFact:
         """Read the license file, verify its signature, and return the fact in it.
 
         Raises:
@@ -83,12 +85,12 @@ class LicenseFileProvider:
             raise Malformed(str(error)) from None
         fact = facts.decode_fact(encode_for_log(document))
         signer = principal.normalise(fact.provider)
-        identity, key = registry.identity(signer), principal.parse_public_key(signer)
+        identity, key = registry.get_active_identity(signer), principal.parse_public_key(signer)
         if fact.kind != "license" or fact.subject != registry.cluster_id:
             raise Malformed(f"it is a {fact.kind} fact about {fact.subject}, not this cluster's license")
         if identity is None or key is None or LICENSE_SIGNER_ROLES.isdisjoint(identity.roles):
             raise Malformed(f"{signer} is not a provider of licenses here")
-        preimage = signing.build_fact_preimage(document, registry.cluster_id)
-        if not signing.verify(key, preimage, fact.signature or ""):
+        preimage = signing.build_fact_bytes_to_sign(document, registry.cluster_id)
+        if not signing.is_signature_valid(key, preimage, fact.signature or ""):
             raise Malformed("its signature does not verify")
         return fact

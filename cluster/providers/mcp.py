@@ -22,9 +22,9 @@ from msgspec import field
 
 from cluster.network.outbound import OutboundBlocked, OutboundGateway, UnreachableError
 from cluster.providers import lenient
-from cluster.providers.mcp_probe import McpProtocolError, ServerInfo, ToolServer, probe_tool_server
-from cluster.providers.provider import Leadership, Provider, describe_fact_refusal
-from cluster.providers.system import ProviderContext, SystemSettings, is_http_url
+from cluster.providers.mcp_probe import McpProtocolError, McpServerInfo, ToolServerProbeSettings, probe_tool_server
+from cluster.providers.provider import LeaderTermContext, Provider, describe_fact_refusal
+from cluster.providers.system import OutsideSystemSettings, ProviderContext, is_http_url
 from cluster.runtime.section import ConfigSection, PositiveInt, SealedFile
 from swoosh import limits, windows
 from swoosh.facts import StoredFact, Tool
@@ -43,7 +43,7 @@ class McpServerSettings(ConfigSection, frozen=True):
     """Sealed file with the bearer token for this tool server."""
 
 
-class McpSettings(SystemSettings, frozen=True):
+class McpSettings(OutsideSystemSettings, frozen=True):
     """Lists the MCP tool servers whose health and versions the leader probes."""
 
     interval_ms: PositiveInt = 5_000
@@ -68,22 +68,22 @@ class McpSettings(SystemSettings, frozen=True):
         """Yield a provider for each MCP tool server. Their first probes are spread over the probe interval."""
         every, timeout = self.interval_ms / 1000, self.timeout_ms / 1000
         for number, (name, server) in enumerate(sorted(self.servers.items())):
-            tool_server = ToolServer(name, server.url, server.token, every, timeout)
+            tool_server = ToolServerProbeSettings(name, server.url, server.token, every, timeout)
             yield ToolServerMonitor(tool_server, host.outside, delay=every * number / len(self.servers))
 
 
 class ToolServerMonitor:
     """Probes one MCP tool server regularly, and records the result as a fact. It runs as a provider on the leader."""
 
-    def __init__(self, server: ToolServer, outside: OutboundGateway, *, delay: float = 0.0) -> None:
+    def __init__(self, server: ToolServerProbeSettings, outside: OutboundGateway, *, delay: float = 0.0) -> None:
         """Create the provider. It waits ``delay`` seconds before its first probe."""
         self.name = f"mcp:{server.name}"
         self.problem: str | None = None
         self._server, self._outside, self._delay = server, outside, delay
-        self._server_info: ServerInfo | None = None
+        self._server_info: McpServerInfo | None = None
         self._stable_since = 0.0
 
-    async def run(self, leadership: Leadership) -> None:
+    async def run(self, leadership: LeaderTermContext) -> None:
         """Probe the MCP tool server regularly and record the results, until cancelled."""
         self._server_info = None
         await leadership.clock.sleep(self._delay)
@@ -94,7 +94,7 @@ class ToolServerMonitor:
                 await self._record_result(leadership, tool, life_ms)
             await leadership.clock.sleep(max(PAUSE_SECONDS_MIN, min(self._server.interval, life_ms / 3_000)))
 
-    async def _probe_server(self, leadership: Leadership) -> Tool | None:
+    async def _probe_server(self, leadership: LeaderTermContext) -> Tool | None:
         """Probe the MCP tool server once, and return the body of the fact that describes it.
 
         Return None if the outbound rules did not permit the request.
@@ -106,7 +106,7 @@ class ToolServerMonitor:
             return None
         except (UnreachableError, McpProtocolError) as error:
             self._server_info = None
-            return _build_unreachable_tool(str(error))
+            return _build_unreachable_tool_fact(str(error))
         if server_info != self._server_info:
             self._server_info, self._stable_since = server_info, leadership.clock.monotonic()
         reachable = Tool(
@@ -114,15 +114,17 @@ class ToolServerMonitor:
         )
         dwell_ms: int = leadership.registry.setting("tool_dwell_ms")
         is_stable = (leadership.clock.monotonic() - self._stable_since) * 1000 >= dwell_ms
-        if is_stable or _is_recorded_and_fresh(leadership, self._server.name, reachable):
+        if is_stable or _is_tool_fact_current(leadership, self._server.name, reachable):
             return reachable
-        return _build_unreachable_tool(f"it counts once it has answered the same for {dwell_ms} ms")
+        return _build_unreachable_tool_fact(f"it counts once it has answered the same for {dwell_ms} ms")
 
-    async def _record_result(self, leadership: Leadership, tool: Tool, life_ms: int) -> None:
+    async def _record_result(self, leadership: LeaderTermContext, tool: Tool, life_ms: int) -> None:
         """Record a probe's result if it differs from the recorded fact, or if that fact is due for renewal."""
         self.problem = tool.detail or None
         name, body = self._server.name, msgspec.to_builtins(tool)
-        if not _needs_recording(leadership.registry.fact("tool", name), body, leadership.now_ms, life_ms):
+        if not _should_record_probe_result(
+            leadership.registry.get_newest_fact("tool", name), body, leadership.now_ms, life_ms
+        ):
             return
         [answer] = await leadership.submit([leadership.sign_fact("tool", name, body, lives_ms=life_ms)])
         if isinstance(answer, FactAccepted):
@@ -130,24 +132,24 @@ class ToolServerMonitor:
         self.problem = describe_fact_refusal("tool", answer) or self.problem
 
 
-def _build_unreachable_tool(reason: str) -> Tool:
+def _build_unreachable_tool_fact(reason: str) -> Tool:
     return Tool(False, "", detail=reason.encode("ascii", "replace").decode())
 
 
-def _is_recorded_and_fresh(leadership: Leadership, name: str, reachable: Tool) -> bool:
+def _is_tool_fact_current(leadership: LeaderTermContext, name: str, reachable: Tool) -> bool:
     """Return whether the recorded fact about a tool server equals ``reachable``, and guards still accept it."""
-    recorded, now_ms = leadership.registry.fact("tool", name), leadership.now_ms
+    recorded, now_ms = leadership.registry.get_newest_fact("tool", name), leadership.now_ms
     if recorded is None or recorded.body != msgspec.to_builtins(reachable):
         return False
     limit_ms = windows.age_limit_ms(leadership.registry, "tool", now_ms)
     return now_ms < min(recorded.expires_at, recorded.observed_at + limit_ms)
 
 
-def _needs_recording(recorded: StoredFact | None, body: dict[str, Any], now_ms: int, life_ms: int) -> bool:
-    """Return whether a probe's result ``body`` must be recorded, because it differs from the ``recorded`` fact or that
-    fact is due for renewal.
+def _should_record_probe_result(recorded: StoredFact | None, body: dict[str, Any], now_ms: int, life_ms: int) -> bool:
+    """Return whether a probe's result ``body`` must be recorded.
 
-    If only the reason why a server is unreachable has changed, the result is not recorded before the renewal.
+    It must be recorded if it differs from the ``recorded`` fact, or if that fact is due for renewal. A mere change in
+    the reason why a server is unreachable waits for the renewal.
     """
     if (
         recorded is None

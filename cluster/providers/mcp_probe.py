@@ -50,7 +50,7 @@ _STATUSES_OF_ANY_REVISION = (401, 403, 408, 429)
 _HASHED_TOOL_FIELDS = ("name", "description", "inputSchema", "outputSchema")
 
 
-class ToolServer(NamedTuple):
+class ToolServerProbeSettings(NamedTuple):
     """Holds the address of an MCP server and the settings for probing it.
 
     `token` is a bearer token or empty. `interval` is the seconds between two probes, and `timeout` is the seconds that
@@ -64,7 +64,7 @@ class ToolServer(NamedTuple):
     timeout: float = 5.0
 
 
-class ServerInfo(NamedTuple):
+class McpServerInfo(NamedTuple):
     """Holds the name and versions that an MCP server reports, and the hash of the tools that it lists."""
 
     name: str
@@ -77,7 +77,7 @@ class McpProtocolError(Exception):
     """Signals that a server has responded, but not as MCP requires. The message says what was wrong."""
 
 
-async def probe_tool_server(server: ToolServer, outside: OutboundGateway, clock: Clock) -> ServerInfo:
+async def probe_tool_server(server: ToolServerProbeSettings, outside: OutboundGateway, clock: Clock) -> McpServerInfo:
     """Ask an MCP server for its name, its version and its tools.
 
     Raises:
@@ -87,12 +87,12 @@ async def probe_tool_server(server: ToolServer, outside: OutboundGateway, clock:
     """
     deadline = clock.monotonic() + server.timeout
     modern = _StatelessClient(server, outside, clock, deadline)
-    identity = await modern.discover()
+    identity = await modern.discover_server_info()
     if identity is not None:
         return identity._replace(tools_hash=await modern.fetch_tools_hash())
     legacy = _HandshakeClient(server, outside, clock, deadline)
     try:
-        identity = await legacy.initialize()
+        identity = await legacy.perform_handshake()
         server_info = identity._replace(tools_hash=await legacy.fetch_tools_hash())
     except (OutboundBlocked, UnreachableError, McpProtocolError):
         await legacy.close()
@@ -136,7 +136,9 @@ class _RpcResponse(NamedTuple):
 class _McpClient:
     """Sends requests to one MCP server under one deadline. Subclasses add what their protocol revision requires."""
 
-    def __init__(self, server: ToolServer, outside: OutboundGateway, clock: Clock, deadline: float) -> None:
+    def __init__(
+        self, server: ToolServerProbeSettings, outside: OutboundGateway, clock: Clock, deadline: float
+    ) -> None:
         self._server, self._outside, self._clock, self._deadline = server, outside, clock, deadline
         self._request_id = self._received_bytes = 0
         self.headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
@@ -151,8 +153,8 @@ class _McpClient:
         self._request_id += 1
         headers, full_params = self.prepare_request(method, params)
         message = {"jsonrpc": "2.0", "id": self._request_id, "method": method, "params": full_params}
-        reply = await self.post(message, headers, complete=partial(_contains_response, self._request_id))
-        for text in _split_messages(reply):
+        reply = await self.post_message(message, headers, complete=partial(_contains_response, self._request_id))
+        for text in _split_json_rpc_messages(reply):
             response = _parse_json(text)
             if not isinstance(response, dict) or response.get("jsonrpc") != "2.0":
                 continue
@@ -163,14 +165,14 @@ class _McpClient:
                 return _RpcResponse(reply.status, reply.headers, error=error)
         return _RpcResponse(reply.status, reply.headers)
 
-    async def post(
+    async def post_message(
         self, message: dict[str, Any], headers: Mapping[str, str], *, complete: Callable[[Reply], bool] | None = None
     ) -> Reply:
         left = self._deadline - self._clock.monotonic()
         if left <= 0:
             raise McpProtocolError(f"its answers took more than {self._server.timeout:g} s")
         body = json.dumps(message).encode()
-        reply = await self._outside.request(
+        reply = await self._outside.send_request(
             OutboundCall(
                 "mcp", "POST", self._server.url, body=body, headers=dict(headers), timeout=left, complete=complete
             )
@@ -189,7 +191,7 @@ class _McpClient:
             if answer.result is None:
                 raise McpProtocolError(f"tools/list: {answer.failure_reason}")
             page, next_cursor = answer.result.get("tools"), answer.result.get("nextCursor")
-            if not isinstance(page, list) or not all(map(_is_tool, page)):
+            if not isinstance(page, list) or not all(map(_is_tool_definition, page)):
                 raise McpProtocolError("tools/list: its answer is not a list of tools with names")
             tools += page
             if not isinstance(next_cursor, str):  # an empty string is a valid cursor
@@ -207,7 +209,7 @@ class _StatelessClient(_McpClient):
             "_meta": _REQUEST_META,
         }
 
-    async def discover(self) -> ServerInfo | None:
+    async def discover_server_info(self) -> McpServerInfo | None:
         """Fetch the server's name and version. Return None if the server speaks only an older revision."""
         answer = await self.call_method("server/discover", {})
         if answer.result is None:
@@ -226,7 +228,7 @@ class _HandshakeClient(_McpClient):
     These revisions start with a handshake and may use a session.
     """
 
-    async def initialize(self) -> ServerInfo:
+    async def perform_handshake(self) -> McpServerInfo:
         """Perform the MCP handshake, and return the server's name and versions."""
         hello = {"protocolVersion": HANDSHAKE_REVISIONS[0], "capabilities": {}, "clientInfo": _CLIENT_INFO}
         answer = await self.call_method("initialize", hello)
@@ -239,7 +241,7 @@ class _HandshakeClient(_McpClient):
             raise McpProtocolError("initialize: it answers with a revision of the protocol that has no handshake")
         self.headers["MCP-Protocol-Version"] = version
         server_info = _parse_server_info(answer.result.get("serverInfo"), version)
-        reply = await self.post({"jsonrpc": "2.0", "method": "notifications/initialized"}, self.headers)
+        reply = await self.post_message({"jsonrpc": "2.0", "method": "notifications/initialized"}, self.headers)
         if reply.status >= 300:
             raise McpProtocolError(f"notifications/initialized: HTTP {reply.status}")
         return server_info
@@ -252,7 +254,7 @@ class _HandshakeClient(_McpClient):
             "mcp", "DELETE", self._server.url, headers=self.headers, timeout=SESSION_CLOSE_TIMEOUT_SECONDS
         )
         with suppress(OutboundBlocked, UnreachableError):  # the server will end the session by itself
-            await self._outside.request(call)
+            await self._outside.send_request(call)
 
 
 def _indicates_older_revision(answer: _RpcResponse) -> bool:
@@ -276,7 +278,7 @@ def _indicates_older_revision(answer: _RpcResponse) -> bool:
 # --- reading answers --------------------------------------------------------------------------------------------------
 
 
-def _split_messages(reply: Reply) -> Iterator[bytes]:
+def _split_json_rpc_messages(reply: Reply) -> Iterator[bytes]:
     """Yield the JSON texts in a response: its body, or the data of each event in a stream (WHATWG HTML §9.2)."""
     kind = reply.headers.get("content-type", "").partition(";")[0].strip().lower()
     if kind == "application/json":
@@ -299,7 +301,7 @@ def _contains_response(request_id: int, reply: Reply) -> bool:
     """
     if not reply.body.endswith((b"\n\n", b"\r\n\r\n", b"\r\r")):
         return False
-    messages = map(_parse_json, _split_messages(reply))
+    messages = map(_parse_json, _split_json_rpc_messages(reply))
     return any(
         isinstance(response, dict) and response.get("id") == request_id and "method" not in response
         for response in messages
@@ -309,17 +311,17 @@ def _contains_response(request_id: int, reply: Reply) -> bool:
 def _parse_json(text: bytes) -> Any:
     """Parse JSON, or return None if it is invalid. Numbers that canonical JSON cannot hold are kept as text."""
     try:
-        return json.loads(text, parse_float=str, parse_int=_parse_integer, parse_constant=str)
+        return json.loads(text, parse_float=str, parse_int=_parse_integer_or_keep_text, parse_constant=str)
     except (ValueError, RecursionError):
         return None
 
 
-def _parse_integer(text: str) -> int | str:
+def _parse_integer_or_keep_text(text: str) -> int | str:
     fits = len(text) <= limits.INTEGER_DIGITS_MAX and abs(int(text)) <= limits.INTEGER_MAX
     return int(text) if fits else text
 
 
-def _is_tool(tool: Any) -> bool:
+def _is_tool_definition(tool: Any) -> bool:
     return isinstance(tool, dict) and isinstance(tool.get("name"), str)
 
 
@@ -332,7 +334,7 @@ def _hash_received_tools(tools: list[dict[str, Any]]) -> str:
         ) from None
 
 
-def _parse_server_info(info: Any, protocol_version: str) -> ServerInfo:
+def _parse_server_info(info: Any, protocol_version: str) -> McpServerInfo:
     """Validate and return the name and version that a server reports. Missing values become empty strings."""
     named = info if isinstance(info, dict) else {}
     name, version = named.get("name", ""), named.get("version", "")
@@ -343,4 +345,4 @@ def _parse_server_info(info: Any, protocol_version: str) -> ServerInfo:
             canonical.check(text)
         except Malformed:
             raise McpProtocolError("its name or version is not text in Unicode normal form C") from None
-    return ServerInfo(name, version, protocol_version, "")
+    return McpServerInfo(name, version, protocol_version, "")

@@ -31,8 +31,8 @@ from nats.aio.msg import Msg
 from nats.errors import Error, SecureConnWantedError
 
 from cluster.network.outbound import UnreachableError, extract_host_and_port
-from cluster.providers.broker import BrokerAccess, BrokerConnection, BrokerMessageCallback
-from cluster.runtime.clock import SystemClock, wait_until_deadline
+from cluster.providers.broker import BrokerConnection, BrokerCredentials, BrokerMessageCallback
+from cluster.runtime.clock import SystemClock, wait_for_future_or_deadline
 from cluster.security.tls import load_certificate_and_key
 
 CONNECT_STEP_TIMEOUT_SECONDS = 2
@@ -57,7 +57,7 @@ _CREDS_BLOCK_PATTERN = re.compile(r"-----BEGIN [A-Z ]+-----\s*(\S+)\s*-+END")
 class NatsBroker:
     """Opens connections to a NATS server, or to the servers of one NATS cluster."""
 
-    def __init__(self, access: BrokerAccess) -> None:
+    def __init__(self, access: BrokerCredentials) -> None:
         self._access = access
 
     async def connect(self, url: str, subjects: Sequence[str], on_message: BrokerMessageCallback) -> BrokerConnection:
@@ -66,13 +66,13 @@ class NatsBroker:
         A ``tls://`` URL requires TLS. With ``nats://``, the broker decides.
         """
         try:
-            return await self._connect(url, subjects, on_message, as_token=False)
+            return await self._connect_with_login_mode(url, subjects, on_message, as_token=False)
         except UnreachableError as error:
             if "authorization violation" not in str(error).lower() or not _is_ambiguous_login(self._access.login):
                 raise
-        return await self._connect(url, subjects, on_message, as_token=True)
+        return await self._connect_with_login_mode(url, subjects, on_message, as_token=True)
 
-    async def _connect(
+    async def _connect_with_login_mode(
         self, url: str, subjects: Sequence[str], on_message: BrokerMessageCallback, *, as_token: bool
     ) -> BrokerConnection:
         try:
@@ -95,7 +95,7 @@ class NatsBroker:
 
 
 class _NatsConnection:
-    def __init__(self, url: str, access: BrokerAccess, *, as_token: bool) -> None:
+    def __init__(self, url: str, access: BrokerCredentials, *, as_token: bool) -> None:
         self._url = url
         self._context = _create_tls_context(access) if urlsplit(url).scheme == "tls" else None
         self._handshake_first = access.handshake_first and self._context is not None
@@ -129,7 +129,7 @@ class _NatsConnection:
 
         await self._client.connect(
             self._url,
-            error_cb=self._remember_error,
+            error_cb=self._remember_first_error,
             allow_reconnect=False,
             max_reconnect_attempts=1,
             reconnect_time_wait=0,
@@ -157,10 +157,10 @@ class _NatsConnection:
         TLS handshake has failed.
         """
         clock, closing = SystemClock(), asyncio.ensure_future(self._client.close())
-        await wait_until_deadline(clock, clock.monotonic() + CLOSE_TIMEOUT_SECONDS, closing)
+        await wait_for_future_or_deadline(clock, clock.monotonic() + CLOSE_TIMEOUT_SECONDS, closing)
         await _cancel_until_done(closing)
 
-    async def _remember_error(self, error: Exception) -> None:
+    async def _remember_first_error(self, error: Exception) -> None:
         self._first_error = self._first_error or error
 
 
@@ -185,10 +185,10 @@ class _RestrictedNatsClient(Client):
             jwt, seed = blocks
             return {
                 "user_jwt_cb": lambda: bytearray(jwt.encode()),
-                "signature_cb": _make_nonce_signer(_decode_seed(seed)),
+                "signature_cb": _make_nonce_signer(_decode_nkey_seed(seed)),
             }
         if _NKEY_SEED_PATTERN.fullmatch(login):
-            key = _decode_seed(login)
+            key = _decode_nkey_seed(login)
             self._public_nkey = _encode_public_nkey(key)
             return {"signature_cb": _make_nonce_signer(key)}
         user, colon, password = login.partition(":")
@@ -214,7 +214,7 @@ async def _cancel_until_done(task: asyncio.Future[None]) -> None:
         task.exception()  # read it, or asyncio logs it
 
 
-def _decode_seed(seed: str) -> Ed25519PrivateKey:
+def _decode_nkey_seed(seed: str) -> Ed25519PrivateKey:
     try:
         raw = base64.b32decode(seed + "=" * (-len(seed) % 8))
     except binascii.Error:
@@ -233,7 +233,7 @@ def _make_nonce_signer(key: Ed25519PrivateKey) -> Any:
     return lambda nonce: base64.b64encode(key.sign(nonce.encode()))
 
 
-def _create_tls_context(access: BrokerAccess) -> ssl.SSLContext:
+def _create_tls_context(access: BrokerCredentials) -> ssl.SSLContext:
     context = ssl.create_default_context(cafile=access.authorities or None)
     if access.certificate:
         load_certificate_and_key(context, Path(access.certificate).read_bytes(), access.certificate_key.encode())

@@ -29,14 +29,14 @@ import msgspec
 import structlog
 
 from cluster.network.license_gate import LicenseGate
-from cluster.providers.provider import Leadership
+from cluster.providers.provider import LeaderTermContext
 from cluster.runtime.clock import WakeupSignal
 from cluster.runtime.exits import Redactor
 from cluster.storage.store import Store
 from swoosh.entry import OutboxDeliveredItem, OutboxSkippedItem
 from swoosh.errors import CorruptDataError
 from swoosh.machine import Applied
-from swoosh.outcome import Unavailable, build_unknown_outcome
+from swoosh.outcome import Unavailable, build_unknown_outcome_response
 from swoosh.proposal import CLUSTER
 
 ROUND_RECORDS_MAX = 64
@@ -105,7 +105,7 @@ class RecordSource(ABC):
         """
 
     @abstractmethod
-    def read_rows(self, project: str, after: int, limit: int) -> Iterable[tuple[int, bytes]]:
+    def read_encoded_records(self, project: str, after: int, limit: int) -> Iterable[tuple[int, bytes]]:
         """Read up to ``limit`` encoded records of ``project`` whose sequence number is above ``after``.
 
         Return each record with its sequence number.
@@ -116,27 +116,29 @@ class RecordSource(ABC):
         """Return the project of each record that a log entry has added."""
 
     @abstractmethod
-    def build_links(self, document: dict[str, Any], seq: int) -> dict[str, list[str]]:
+    def build_record_links(self, document: dict[str, Any], seq: int) -> dict[str, list[str]]:
         """Return the addresses of a record and of related records, grouped by their relation."""
 
     def read(self, project: str, after: int, limit: int) -> list[OutgoingRecord]:
         """Read up to ``limit`` records of ``project`` whose sequence number is above ``after``, and prepare them
         for sending to a sink.
         """
-        return [self._prepare_record(project, seq, data) for seq, data in self.read_rows(project, after, limit)]
+        return [
+            self._prepare_record(project, seq, data) for seq, data in self.read_encoded_records(project, after, limit)
+        ]
 
     def _prepare_record(self, project: str, seq: int, data: bytes) -> OutgoingRecord:
         """Redact a stored record and attach the metadata of its delivery.
 
         The metadata stays outside the record, so that receivers can still recompute the record's id.
         """
-        document, wal = msgspec.json.decode(data), self.store.record(project, seq)
+        document, wal = msgspec.json.decode(data), self.store.read_wal_record(project, seq)
         if wal is None:
             raise CorruptDataError(f"{project} seq {seq}: there is a record to deliver, but no WAL record")
         redacted, paths = self._redact({name: document[name] for name in self.text_fields})
         document |= redacted
         stamp_us = msgspec.json.decode(wal, type=_WalTimestamp).timestamp
-        links = self.build_links(document, seq)
+        links = self.build_record_links(document, seq)
         delivery = {"seq": seq, "timestamp": stamp_us, "links": links, "redacted": list(paths)}
         return OutgoingRecord(project, seq, document[self.id_field], stamp_us, document, delivery)
 
@@ -172,12 +174,12 @@ class DeliveryResult:
     problem: str | None = None
 
 
-class Sink(Protocol):
+class RecordSink(Protocol):
     """Delivers an outbox's records to a file or a URL. ``location`` names that file or URL in messages."""
 
     location: str
 
-    async def deliver(self, records: Sequence[OutgoingRecord]) -> DeliveryResult:
+    async def deliver_records(self, records: Sequence[OutgoingRecord]) -> DeliveryResult:
         """Deliver the records, keeping the order of those that belong to the same project."""
         ...
 
@@ -189,7 +191,7 @@ class _RetryPause:
     until: float = float("-inf")
     length: float = 0.0
 
-    def extend(self, now: float, max_seconds: float) -> None:
+    def double_pause(self, now: float, max_seconds: float) -> None:
         self.length = min(2 * self.length or FIRST_RETRY_PAUSE_SECONDS, max_seconds)
         self.until = now + self.length
 
@@ -210,10 +212,10 @@ class _ProjectBacklog:
 class Outbox:
     """Delivers the records of one kind to one sink. It runs as a provider on the leader."""
 
-    def __init__(self, records: RecordSource, sink: Sink, store: Store) -> None:
+    def __init__(self, records: RecordSource, sink: RecordSink, store: Store) -> None:
         self.name = records.name
         self._records, self._sink, self._store = records, sink, store
-        self._leadership: Leadership | None = None
+        self._leadership: LeaderTermContext | None = None
         self._backlogs: dict[str, _ProjectBacklog] = {}
         self._uncommitted: dict[str, int] = {}
         self._uncommitted_records = 0
@@ -245,17 +247,19 @@ class Outbox:
 
     # --- delivering ---------------------------------------------------------------------------------------------------
 
-    async def run(self, leadership: Leadership) -> None:
+    async def run(self, leadership: LeaderTermContext) -> None:
         """Deliver records until cancelled."""
         self._leadership, self._committed_at = leadership, leadership.clock.monotonic()
         gate = LicenseGate(leadership.machine, leadership.clock)
         leadership.on_applied.append(self._on_applied)
         try:
-            await self._find_backlogs(leadership)
+            await self._scan_for_undelivered_records(leadership)
             while True:
-                records = self._select_next_round(leadership.clock.monotonic())
+                records = self._select_records_to_deliver(leadership.clock.monotonic())
                 if records:
-                    self._handle_result(await self._sink.deliver(records), gate, leadership.clock.monotonic())
+                    self._handle_delivery_result(
+                        await self._sink.deliver_records(records), gate, leadership.clock.monotonic()
+                    )
                 if self._compute_progress_commit_time() <= leadership.clock.monotonic():
                     await self._commit_progress(leadership)
                 if not records:
@@ -266,7 +270,7 @@ class Outbox:
             self._backlogs, self._uncommitted, self._uncommitted_records = {}, {}, 0
             self._pause.reset()
 
-    async def _find_backlogs(self, leadership: Leadership) -> None:
+    async def _scan_for_undelivered_records(self, leadership: LeaderTermContext) -> None:
         """Find the projects that have undelivered records.
 
         First wait until this leader's first log entry is applied, because only then is the delivery progress of earlier
@@ -275,7 +279,7 @@ class Outbox:
         while leadership.machine.position.term < leadership.term:
             await leadership.clock.sleep(SCAN_SECONDS)
         for number, project in enumerate(leadership.machine.project_ids()):
-            after = self._last_delivered_seq(project)
+            after = self._get_last_delivered_seq(project)
             waiting = self._records.count_records_after(project, after)
             if waiting:
                 self._backlogs[project] = _ProjectBacklog(waiting, self._records.read(project, after, 1)[0].stamp_us)
@@ -296,7 +300,7 @@ class Outbox:
         if self._leadership is not None and self._pause.until <= self._leadership.clock.monotonic():
             self._bell.wake()
 
-    def _last_delivered_seq(self, project: str) -> int:
+    def _get_last_delivered_seq(self, project: str) -> int:
         committed = max(
             self._store.read_delivered_seq(self.name, project), self._store.read_first_stored_seq(project) - 1
         )
@@ -306,11 +310,15 @@ class Outbox:
         """Return the sequence number of the project's oldest record that the sink has not received, or None if the
         sink has all records.
         """
-        return next((seq for seq, _ in self._records.read_rows(project, self._last_delivered_seq(project), 1)), None)
+        return next(
+            (seq for seq, _ in self._records.read_encoded_records(project, self._get_last_delivered_seq(project), 1)),
+            None,
+        )
 
-    def _select_next_round(self, now: float) -> list[OutgoingRecord]:
-        """Select the records to deliver in the next round: several from each project that is due, but only a single
-        record after a failed delivery.
+    def _select_records_to_deliver(self, now: float) -> list[OutgoingRecord]:
+        """Select the records to deliver in the next round.
+
+        Take several records from each project that is due. After a failed delivery, take only a single record.
         """
         selected: list[OutgoingRecord] = []
         if now < self._pause.until:
@@ -321,7 +329,7 @@ class Outbox:
                 break
             if backlog.pause.until <= now:
                 limit = 1 if backlog.undelivered is not None else min(round_limit, PROJECT_RECORDS_PER_ROUND)
-                records = self._records.read(project, self._last_delivered_seq(project), limit)
+                records = self._records.read(project, self._get_last_delivered_seq(project), limit)
                 backlog.since_us = records[0].stamp_us
                 self._backlogs[project] = self._backlogs.pop(
                     project
@@ -329,7 +337,7 @@ class Outbox:
                 selected += records
         return selected
 
-    def _handle_result(self, result: DeliveryResult, gate: LicenseGate, now: float) -> None:
+    def _handle_delivery_result(self, result: DeliveryResult, gate: LicenseGate, now: float) -> None:
         problem = result.problem
         self._uncommitted.update((record.project, record.seq) for record in result.delivered)
         self._uncommitted_records += len(result.delivered)
@@ -343,11 +351,11 @@ class Outbox:
             ):
                 problem = undelivered.reason  # a cause outside this project, such as the circuit breaker
             else:
-                self._pause_project(project, undelivered, now)
+                self._pause_project_delivery(project, undelivered, now)
         if result.delivered:
             self._pause.reset()
         elif problem is not None:
-            self._pause.extend(now, SINK_PAUSE_SECONDS_MAX)
+            self._pause.double_pause(now, SINK_PAUSE_SECONDS_MAX)
         self.failed += problem is not None
         if problem != self._problem:
             _log.warning("outbox", outbox=self.name, sink=self._sink.location, trouble=problem)
@@ -359,23 +367,23 @@ class Outbox:
         if backlog is None:
             return
         backlog.waiting, backlog.undelivered = (
-            self._records.count_records_after(project, self._last_delivered_seq(project)),
+            self._records.count_records_after(project, self._get_last_delivered_seq(project)),
             None,
         )
         backlog.pause.reset()
         if not backlog.waiting:
             del self._backlogs[project]
 
-    def _pause_project(self, project: str, undelivered: UndeliveredRecord, now: float) -> None:
+    def _pause_project_delivery(self, project: str, undelivered: UndeliveredRecord, now: float) -> None:
         backlog = self._backlogs.get(project)
-        if backlog is None or undelivered.seq <= self._last_delivered_seq(project):
+        if backlog is None or undelivered.seq <= self._get_last_delivered_seq(project):
             return  # it was passed over meanwhile
         if undelivered.why is DeliveryHoldReason.REFUSED:
             self.failed += 1
             if backlog.undelivered is None or backlog.undelivered[:2] != undelivered[:2]:
                 _log.warning("outbox holds a project", outbox=self.name, project=project, **undelivered._asdict())
         backlog.undelivered = undelivered
-        backlog.pause.extend(
+        backlog.pause.double_pause(
             now, REFUSED_PAUSE_SECONDS_MAX if undelivered.why is DeliveryHoldReason.REFUSED else SINK_PAUSE_SECONDS_MAX
         )
 
@@ -394,7 +402,7 @@ class Outbox:
             else self._committed_at + PROGRESS_COMMIT_SECONDS
         )
 
-    async def _commit_progress(self, leadership: Leadership) -> None:
+    async def _commit_progress(self, leadership: LeaderTermContext) -> None:
         progress = dict(self._uncommitted)
         committed = await leadership.commit_note(OutboxDeliveredItem(self.name, tuple(progress.items())))
         self._committed_at = leadership.clock.monotonic()
@@ -403,7 +411,7 @@ class Outbox:
 
     # --- waiting ------------------------------------------------------------------------------------------------------
 
-    async def _wait_for_work(self, leadership: Leadership) -> None:
+    async def _wait_for_work(self, leadership: LeaderTermContext) -> None:
         """Wait until a record is added, a retry is due, or the progress must be committed."""
         retry_times = [max(backlog.pause.until, self._pause.until) for backlog in self._backlogs.values()]
         deadline = min(
@@ -456,14 +464,14 @@ class Outbox:
             ],
         }
 
-    def retry(self) -> None:
+    def retry_deliveries_now(self) -> None:
         """End all pauses, so that every undelivered record is retried at once."""
         self._pause.reset()
         for backlog in self._backlogs.values():
             backlog.pause.reset()
         self._bell.wake()
 
-    async def pass_over(self, project: str, seq: int, by: str) -> str | Unavailable | None:
+    async def skip_refused_record(self, project: str, seq: int, by: str) -> str | Unavailable | None:
         """Skip the record ``seq`` of ``project``, which the sink refuses, on the order of the admin ``by``.
 
         Return None once the skip is committed, a reason if the record cannot be skipped, or `Unavailable` if the
@@ -482,14 +490,16 @@ class Outbox:
         if not await self._leadership.commit_note(
             OutboxSkippedItem(self.name, project, seq, by, backlog.undelivered.reason)
         ):
-            return build_unknown_outcome("leadership was lost; the record may or may not have been passed over")
+            return build_unknown_outcome_response(
+                "leadership was lost; the record may or may not have been passed over"
+            )
         self._update_backlog(project)
         self._bell.wake()
         return None
 
 
 def get_project_for_license_check(project: str) -> str | None:
-    """Return the project whose license must permit sending the records of ``project``.
+    """Return the project whose license is checked before the records of ``project`` are sent.
 
     That is ``project`` itself, or None for the records of ``@cluster``.
     """

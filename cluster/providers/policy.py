@@ -6,7 +6,7 @@ during a roll-out.
 
 from __future__ import annotations
 
-from cluster.providers.provider import Leadership, describe_fact_refusal
+from cluster.providers.provider import LeaderTermContext, describe_fact_refusal
 from cluster.shhh.scanner import Scanner
 
 POLL_SECONDS = 60.0
@@ -23,11 +23,11 @@ class PolicyFactProvider:
         self.scanner = scanner
         self.problem: str | None = None
 
-    async def run(self, leadership: Leadership) -> None:
+    async def run(self, leadership: LeaderTermContext) -> None:
         """Record the policy fact whenever it has changed or is due for renewal, until cancelled."""
         while True:
             policy = self.scanner.policy
             body = {"version": policy.version, "policy_hash": policy.hash}
-            answer = await leadership.observe("policy", "policy", body, lives_ms=FACT_LIFETIME_MS)
+            answer = await leadership.record_fact_if_changed_or_due("policy", "policy", body, lives_ms=FACT_LIFETIME_MS)
             self.problem = describe_fact_refusal("policy", answer)
             await leadership.clock.sleep(POLL_SECONDS)

@@ -62,7 +62,7 @@ class Provider(Protocol):
     It is None if nothing is wrong.
     """
 
-    async def run(self, leadership: Leadership) -> None:
+    async def run(self, leadership: LeaderTermContext) -> None:
         """Do the provider's work until cancelled."""
         ...
 
@@ -102,13 +102,13 @@ class NodeSigner:
         """Sign with ``key`` from now on."""
         self._key = key
 
-    def sign(self, data: bytes) -> str:
+    def sign_json_message(self, data: bytes) -> str:
         """Sign a message for another system with the node's key, and return the signature in base64url.
 
         ``data`` must be a JSON object, so that it can never be mistaken for one of SWOOSH's own signed texts, which
         begin with ``swoosh/``.
         """
-        return signing.sign(self._key.private, data)
+        return signing.sign_to_base64url(self._key.private, data)
 
     def sign_proposal(self, project: Project, transition: str, inputs: dict[str, Any], **options: Any) -> ProposalItem:
         """Sign a proposal on the project's current state, as an item for the log.
@@ -153,15 +153,16 @@ class NodeSigner:
             **({} if behalf is None else {"on_behalf_of": behalf}),
         }
         preimage = signing.proposal_preimage(document, self.machine.cluster_id)
-        return {**document, "signature": signing.sign(self._key.private, preimage)}
+        return {**document, "signature": signing.sign_to_base64url(self._key.private, preimage)}
 
     def _choose_state_hash(self, project: Project, transition: str, inputs: dict[str, Any]) -> str:
         """Return the value for a proposal's `current_state_hash`.
 
-        The value is the hash of the part of the state that the transition concerns, or the hash of the whole project if
-        the active statechart has no parts. A transition whose guards check everything that it depends on uses
-        `GENESIS_STATE_HASH` instead of the hash of a whole region, because any other step in that region would make the
-        proposal stale.
+        The value is the hash of the part of the state that the transition concerns. If the active statechart has no
+        parts, it is the hash of the whole project.
+
+        Some transitions have guards that check everything that they depend on. These use `GENESIS_STATE_HASH` instead
+        of the hash of a whole region, because any other step in that region would make the proposal stale.
         """
         shape = self.machine.chart.get_statechart(project.id).find_transition(transition)
         if shape is not None and shape.unseen and shape.entry is None:
@@ -172,16 +173,16 @@ class NodeSigner:
     def sign_vote(self, poll: CouncilPoll) -> SubmittedVote:
         """Sign the node's vote for the poll's motion, election and member set."""
         ballot = (self.machine.cluster_id, poll.project, poll.election, poll.member_set_hash, poll.motion)
-        signature = signing.sign(self._key.private, signing.vote_preimage(*ballot))
+        signature = signing.sign_to_base64url(self._key.private, signing.build_vote_bytes_to_sign(*ballot))
         return SubmittedVote(*ballot, self.principal, signature)
 
     def sign_fact(self, kind: str, subject: str, body: dict[str, Any], *, lives_ms: int) -> FactItem:
-        """Sign a fact that expires in ``lives_ms`` milliseconds, after redacting the secrets that the policy recognises
-        in its ``body``.
+        """Sign a fact that expires in ``lives_ms`` milliseconds.
 
-        The new fact is always later than the recorded fact, even if an earlier leader's clock was fast.
+        Secrets in ``body`` are redacted first, as far as the policy recognises them.
 
-        Raise ``Malformed`` if the body is not in canonical form, which can happen with data from outside systems.
+        The new fact is always later than the recorded fact, even if an earlier leader's clock was fast. Raise
+        ``Malformed`` if the body is not in canonical form, which can happen with data from outside systems.
         """
         canonical.check(body, f"{kind} fact")
         recorded = self.machine.registry.facts.get(kind, subject)
@@ -196,11 +197,13 @@ class NodeSigner:
             "provider": self._key.principal,
             **self.extra_fact_fields,
         }
-        preimage = signing.build_fact_preimage(document, self.machine.cluster_id)
-        return FactItem(encode_for_log({**document, "signature": signing.sign(self._key.private, preimage)}))
+        preimage = signing.build_fact_bytes_to_sign(document, self.machine.cluster_id)
+        return FactItem(
+            encode_for_log({**document, "signature": signing.sign_to_base64url(self._key.private, preimage)})
+        )
 
 
-class ProposalRetry:
+class ProposalRetryPolicy:
     """Decides whether a refused proposal of this node should be signed and sent again.
 
     A retry helps if the project has changed meanwhile, or if the node's clock is ahead of the cluster's.
@@ -221,7 +224,7 @@ class ProposalRetry:
         return answer.code in CONFLICT_CODES
 
 
-class Leadership(NodeSigner):
+class LeaderTermContext(NodeSigner):
     """Lets a provider read the state, sign, and submit to the log, during one term in which its node is the leader."""
 
     def __init__(
@@ -245,14 +248,16 @@ class Leadership(NodeSigner):
         """Called with each entry that is applied in this term."""
 
     @property
-    def caught_up(self) -> bool:
+    def has_caught_up(self) -> bool:
         """Return whether this node has applied everything that earlier leaders committed.
 
         The node has done so once it has applied an entry of its own term.
         """
         return self.machine.position.term == self.term
 
-    async def observe(self, kind: str, subject: str, body: dict[str, Any], *, lives_ms: int) -> Answer | None:
+    async def record_fact_if_changed_or_due(
+        self, kind: str, subject: str, body: dict[str, Any], *, lives_ms: int
+    ) -> Answer | None:
         """Record an observation as a fact, and return the cluster's answer.
 
         Return None without recording anything if the recorded fact has the same ``body`` and is not due for renewal.
@@ -261,7 +266,7 @@ class Leadership(NodeSigner):
         that the policy recognises are redacted from ``body``, because data from outside systems may contain anything.
         """
         body, _ = self._scanner.redact(body)
-        recorded = self.registry.fact(kind, subject)
+        recorded = self.registry.get_newest_fact(kind, subject)
         if recorded is not None and recorded.body == body and not is_due_for_renewal(recorded, self.now_ms):
             return None
         return (await self.submit([self.sign_fact(kind, subject, body, lives_ms=lives_ms)]))[0]

@@ -23,7 +23,7 @@ from msgspec.structs import asdict
 
 from cluster.providers.archive import Archiver
 from cluster.providers.outbox import Outbox
-from cluster.providers.provider import Leadership, ProposalRetry
+from cluster.providers.provider import LeaderTermContext, ProposalRetryPolicy
 from cluster.providers.time_observer import TimeObserver
 from cluster.runtime import exits
 from cluster.storage import archive
@@ -57,8 +57,10 @@ OBSERVATIONS_PER_RETENTION_PERIOD = 100
 Time that was observed but not yet recorded is lost when all nodes stop.
 """
 REPORTED_GAP_MS_MIN = 1_000
-"""Gaps in the log's observed time are reported only if they delay the removal of old records by at least this many
-milliseconds. Shorter delays are not worth an admin's attention.
+"""A time gap, which no leader has observed, delays the removal of old records.
+
+It is reported only if the delay is at least this many milliseconds, since shorter delays are not worth an admin's
+attention.
 """
 BLOCKED_REMOVAL_RETRY_MS = 5_000
 T = TypeVar("T")
@@ -128,7 +130,7 @@ class ExpiredDataRemover:
     def problem(self, reason: str | None) -> None:
         self._failure = reason
 
-    async def run(self, leadership: Leadership) -> None:
+    async def run(self, leadership: LeaderTermContext) -> None:
         """Remove the expired records and tasks of each project that has a retention period, one project after
         another, until cancelled.
         """
@@ -139,11 +141,11 @@ class ExpiredDataRemover:
             while True:
                 await leadership.clock.sleep(SWEEP_SECONDS)
                 for number, project_id in enumerate(sorted(self._watched - {CLUSTER}), 1):
-                    if leadership.caught_up:
-                        await self._remove_expired(leadership, project_id)
+                    if leadership.has_caught_up:
+                        await self._remove_expired_data(leadership, project_id)
                     if number % SWEEP_PROJECTS == 0:
                         await leadership.clock.sleep(SWEEP_SECONDS)
-                if leadership.caught_up and leadership.time_observer and leadership.time_observer.is_overdue:
+                if leadership.has_caught_up and leadership.time_observer and leadership.time_observer.is_overdue:
                     await self._record_observed_time(leadership, 0)
                 self._failure = None
         finally:
@@ -159,17 +161,17 @@ class ExpiredDataRemover:
             elif record.transition_name == "RETENTION_SET" or record.seq == 1:
                 self._watched.add(record.project)
 
-    def _read_retention_policy(self, leadership: Leadership, project_id: str) -> RetentionPolicy:
+    def _read_retention_policy(self, leadership: LeaderTermContext, project_id: str) -> RetentionPolicy:
         """Read the retention policy that applies to a project.
 
         This reads only one row of the store, because `_get_project` would keep the whole project in memory.
         """
-        regions = ProjectRegions(retention=self._store.retention(project_id))
+        regions = ProjectRegions(retention=self._store.read_retention_region(project_id))
         if retention.get_last_erasure(regions):
             return retention.KEEP_EVERYTHING
         return retention.get_retention_policy(leadership.registry.cluster, regions)
 
-    async def _remove_expired(self, leadership: Leadership, project_id: str) -> None:
+    async def _remove_expired_data(self, leadership: LeaderTermContext, project_id: str) -> None:
         policy = self._read_retention_policy(leadership, project_id)
         if not policy.period_ms:
             self._watched.discard(project_id)
@@ -192,9 +194,11 @@ class ExpiredDataRemover:
                     "it must be archived first, but this node has no archive; set archive.path on every node"
                 )
             for kind in archive.ArchivedTaskKind:
-                await self._remove_tasks(leadership, project_id, kind, policy, before_ms, before_ms - slack_ms)
+                await self._archive_and_remove_tasks(
+                    leadership, project_id, kind, policy, before_ms, before_ms - slack_ms
+                )
             while self._is_record_removal_due(project_id, before_ms, before_ms - slack_ms):
-                await self._remove_records(leadership, project_id, policy, before_ms)
+                await self._archive_and_remove_records(leadership, project_id, policy, before_ms)
         except _RemovalBlocked as blocked:
             self._blocked_reasons[project_id], pause_ms = str(blocked), min(pause_ms, BLOCKED_REMOVAL_RETRY_MS)
         else:
@@ -203,20 +207,22 @@ class ExpiredDataRemover:
 
     # --- time ---------------------------------------------------------------------------------------------------------
 
-    async def _record_observed_time(self, leadership: Leadership, interval_ms: int) -> None:
+    async def _record_observed_time(self, leadership: LeaderTermContext, interval_ms: int) -> None:
         """Write the observed time into the log, if the last recorded observation is older than ``interval_ms``."""
         observer, interval_ms = _get_time_observer(leadership), max(interval_ms, round(SWEEP_SECONDS * 1000))
         if observer and (note := observer.prepare_observation_note(leadership.now_ms, interval_ms)):
             await leadership.commit_note(note)
 
-    def _compute_expiry_cutoff_ms(self, leadership: Leadership, project_id: str, policy: RetentionPolicy) -> int:
+    def _compute_expiry_cutoff_ms(self, leadership: LeaderTermContext, project_id: str, policy: RetentionPolicy) -> int:
         """Return the time up to which a project's records have expired.
 
         Remember the gaps in the log's observed time that delay the expiry, so that they can be reported.
         """
         expiry = observed_time.RetentionCutoff(leadership.now_ms - policy.period_ms)
         if observer := _get_time_observer(leadership):
-            expiry = observed_time.compute_retention_cutoff(observer.measure(leadership.now_ms), policy.period_ms)
+            expiry = observed_time.compute_retention_cutoff(
+                observer.measure_observed_time(leadership.now_ms), policy.period_ms
+            )
         if sum(gap.length_ms for gap in expiry.uncounted) >= REPORTED_GAP_MS_MIN:
             self._uncounted[project_id] = expiry.uncounted
         else:
@@ -226,22 +232,24 @@ class ExpiredDataRemover:
     # --- records ------------------------------------------------------------------------------------------------------
 
     def _is_record_removal_due(self, project_id: str, before_ms: int, overdue_ms: int) -> bool:
-        """Return whether enough of a project's records are older than ``before_ms`` to fill one removal step, or
-        whether any record is older than ``overdue_ms``.
+        """Return whether it is time to remove old records from a project.
+
+        It is time if enough records are older than ``before_ms`` to fill one removal step. It is also time if any
+        record is older than ``overdue_ms``.
 
         The records of earlier removal steps never count as overdue. Each removal step leaves such a record, so the
         removals would otherwise never end.
         """
         first = self._store.read_first_stored_seq(project_id)
-        enough = self._store.record(project_id, first + RECORDS_PER_REMOVAL_MAX - 1)
+        enough = self._store.read_wal_record(project_id, first + RECORDS_PER_REMOVAL_MAX - 1)
         if enough is not None and _get_record_time_ms(wal.decode_wal_record(enough)) <= before_ms:
             return True
         records = map(wal.decode_wal_record, self._store.wal(project_id, first, RECORDS_PER_REMOVAL_MAX))
         overdue = takewhile(lambda record: _get_record_time_ms(record) <= overdue_ms, records)
         return any(record.transition_name != RECORDS_REMOVED for record in overdue)
 
-    async def _remove_records(
-        self, leadership: Leadership, project_id: str, policy: RetentionPolicy, before_ms: int
+    async def _archive_and_remove_records(
+        self, leadership: LeaderTermContext, project_id: str, policy: RetentionPolicy, before_ms: int
     ) -> None:
         """Archive and remove a project's oldest expired records, as many as fit into one file of the archive."""
         first = self._store.read_first_stored_seq(project_id)
@@ -286,9 +294,9 @@ class ExpiredDataRemover:
 
     # --- tasks --------------------------------------------------------------------------------------------------------
 
-    async def _remove_tasks(
+    async def _archive_and_remove_tasks(
         self,
-        leadership: Leadership,
+        leadership: LeaderTermContext,
         project_id: str,
         kind: archive.ArchivedTaskKind,
         policy: RetentionPolicy,
@@ -325,7 +333,7 @@ class ExpiredDataRemover:
                 )
                 self.counts["tasks_removed"] += len(names)
 
-    async def _write_archive_file(self, leadership: Leadership, file: archive.ArchiveFile) -> None:
+    async def _write_archive_file(self, leadership: LeaderTermContext, file: archive.ArchiveFile) -> None:
         assert self._archiver is not None
         if not await self._archiver.write(file, leadership.clock):
             await leadership.clock.sleep(BLOCKED_REMOVAL_RETRY_MS / 1000)  # or every project would be read for nothing
@@ -333,7 +341,7 @@ class ExpiredDataRemover:
         exits.failpoint("retention.archived")
 
 
-def _get_time_observer(leadership: Leadership) -> TimeObserver | None:
+def _get_time_observer(leadership: LeaderTermContext) -> TimeObserver | None:
     """Return the node's time observer, or None if the active statechart is too old to support observed time.
 
     Without an observer, all time counts towards the retention period.
@@ -346,7 +354,7 @@ def _format_project_names(projects: Collection[str]) -> str:
     return f"{len(projects)} projects, such as {first}" if len(projects) > 1 else first
 
 
-def _get_project(leadership: Leadership, project_id: str) -> Project:
+def _get_project(leadership: LeaderTermContext, project_id: str) -> Project:
     project = leadership.machine.project(project_id)
     assert project is not None, "no project is ever deleted"
     return project
@@ -366,7 +374,7 @@ def _get_record_time_ms(record: wal.WalRecord) -> int:
     return record.timestamp // 1000
 
 
-async def _iterate_with_pauses(leadership: Leadership, items: Iterable[T], batch_size: int) -> AsyncIterator[T]:
+async def _iterate_with_pauses(leadership: LeaderTermContext, items: Iterable[T], batch_size: int) -> AsyncIterator[T]:
     for number, item in enumerate(items, 1):
         yield item
         if number % batch_size == 0:
@@ -374,7 +382,7 @@ async def _iterate_with_pauses(leadership: Leadership, items: Iterable[T], batch
 
 
 async def _propose_removal(
-    leadership: Leadership, project: Project, transition: str, inputs: dict[str, Any], key_suffix: str
+    leadership: LeaderTermContext, project: Project, transition: str, inputs: dict[str, Any], key_suffix: str
 ) -> None:
     """Propose one step that removes expired records or tasks from ``project``, and wait until it is committed.
 
@@ -382,7 +390,7 @@ async def _propose_removal(
 
     ``key_suffix`` makes the step's idempotency key differ from the keys of other removal steps.
     """
-    key, retry = f"{STEWARD_KEY}{transition}:{leadership.term}:{key_suffix}", ProposalRetry()
+    key, retry = f"{STEWARD_KEY}{transition}:{leadership.term}:{key_suffix}", ProposalRetryPolicy()
 
     async def send() -> Answer:
         latest = HLC.parse(_get_project(leadership, project.id).regions.hlc_last.hlc)

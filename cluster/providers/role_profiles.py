@@ -42,7 +42,7 @@ class RoleProfile(NamedTuple):
     core: bool = False
 
     @property
-    def claim_fields(self) -> dict[str, Any]:
+    def claim_response_fields(self) -> dict[str, Any]:
         """Return the `role_profile` object for the response to an agent that has claimed this role."""
         return {
             "role_name": self.role_name,
@@ -86,9 +86,9 @@ def resolve_role_profile(regions: ProjectRegions, role: str, profiles: Mapping[s
 
 
 def sort_brief_owner_first(profiles: Iterable[RoleProfile]) -> list[RoleProfile]:
-    """Return ``profiles`` with the role marked as ``default_brief_owner`` first.
+    """Return ``profiles`` with the role that owns the brief first. That role is marked as ``default_brief_owner``.
 
-    The order matters because the first role of a council that works on the task board owns the brief.
+    The order matters for a council that works on the task board, because its first role owns the brief.
     """
     return sorted(profiles, key=lambda profile: not profile.default_brief_owner)
 
@@ -134,7 +134,7 @@ def parse_role_profiles(content: bytes) -> Mapping[str, RoleProfile]:
         raise Malformed(f"roles: expected 1 to {limits.ROLES_MAX} names, each with its profile")
     if errors := list(_find_role_errors(roles)):
         raise Malformed("; ".join(errors))
-    return {name: _parse_entry(body).to_profile(name) for name, body in roles.items()}
+    return {name: _parse_role_file_entry(body).to_profile(name) for name, body in roles.items()}
 
 
 def _find_role_errors(roles: Mapping[Any, Any]) -> Iterator[str]:
@@ -143,10 +143,10 @@ def _find_role_errors(roles: Mapping[Any, Any]) -> Iterator[str]:
             if not isinstance(name, str):
                 raise ValueError("the name of a role is text; write it in quotes")
             check_names("the name of a role", name)
-            _parse_entry(body)
+            _parse_role_file_entry(body)
         except (ValueError, msgspec.ValidationError) as error:
             yield f"roles.{str(name)[:80]}: {error}"
 
 
-def _parse_entry(body: Any) -> _RoleFileEntry:
+def _parse_role_file_entry(body: Any) -> _RoleFileEntry:
     return msgspec.convert({} if body is None else body, _RoleFileEntry)

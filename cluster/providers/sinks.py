@@ -26,7 +26,7 @@ from cluster.providers.outbox import (
     UndeliveredRecord,
     get_project_for_license_check,
 )
-from cluster.providers.system import ProviderContext, SystemSettings, is_http_url
+from cluster.providers.system import OutsideSystemSettings, ProviderContext, is_http_url
 from cluster.providers.templates import RecordTemplate
 from cluster.runtime.section import NamedFile, NonNegativeInt, SealedFile
 from cluster.storage.append_file import LineAppender
@@ -61,9 +61,9 @@ class JsonLinesSink:
     def __init__(self, location: str, lines: LineAppender, template: RecordTemplate) -> None:
         self.location, self._lines, self._template = location, lines, template
 
-    async def deliver(self, records: Sequence[OutgoingRecord]) -> DeliveryResult:
+    async def deliver_records(self, records: Sequence[OutgoingRecord]) -> DeliveryResult:
         """Append the records to the file with one sync. Either all of them count as delivered, or none does."""
-        rendered = [self._template.render(record.document, record.delivery) + b"\n" for record in records]
+        rendered = [self._template.render_record(record.document, record.delivery) + b"\n" for record in records]
         try:
             await self._lines.append(b"".join(rendered))
         except OSError as error:
@@ -101,7 +101,7 @@ class HttpSink:
         # If each project has its own URL, a 404 may mean that the sink has deleted only that project.
         self._sink_error_statuses = SINK_ERROR_STATUSES - ({HTTPStatus.NOT_FOUND} if "{project}" in url else set())
 
-    async def deliver(self, records: Sequence[OutgoingRecord]) -> DeliveryResult:
+    async def deliver_records(self, records: Sequence[OutgoingRecord]) -> DeliveryResult:
         """Send ``records`` to the sink.
 
         Several projects are sent concurrently, and the records of each project are sent one after the other.
@@ -112,13 +112,13 @@ class HttpSink:
         result, waiting = DeliveryResult(), list(groups.values())
         await asyncio.gather(
             *(
-                self._send_groups(waiting[lane::REQUESTS_IN_FLIGHT_MAX], result)
+                self._send_record_groups(waiting[lane::REQUESTS_IN_FLIGHT_MAX], result)
                 for lane in range(REQUESTS_IN_FLIGHT_MAX)
             )
         )
         return result
 
-    async def _send_groups(self, groups: Sequence[Sequence[OutgoingRecord]], result: DeliveryResult) -> None:
+    async def _send_record_groups(self, groups: Sequence[Sequence[OutgoingRecord]], result: DeliveryResult) -> None:
         for group in groups:
             for record in group:
                 if result.problem is not None:
@@ -129,7 +129,7 @@ class HttpSink:
 
     async def _send_record(self, record: OutgoingRecord, result: DeliveryResult) -> None:
         try:
-            reply = await self._outside.request(self._build_request(record))
+            reply = await self._outside.send_request(self._build_request(record))
         except OutboundBlocked as error:
             result.undelivered[record.project] = UndeliveredRecord(record.seq, DeliveryHoldReason.BLOCKED, str(error))
             return
@@ -150,14 +150,14 @@ class HttpSink:
             system=self._system,
             method=self._method,
             url=self.location.replace("{project}", quote(record.project)).replace("{id}", quote(record.id)),
-            body=self._template.render(record.document, record.delivery),
+            body=self._template.render_record(record.document, record.delivery),
             headers={**self._headers, "Idempotency-Key": record.id},
             project=get_project_for_license_check(record.project),
             timeout=TIMEOUT_SECONDS,
         )
 
 
-class SinkSettings(SystemSettings, frozen=True):
+class SinkSettings(OutsideSystemSettings, frozen=True):
     """Configures a sink, which is a file or URL that receives a copy of every record of one kind."""
 
     path: NamedFile = ""

@@ -34,15 +34,15 @@ class SubmissionRecordSource(RecordSource):
     text_fields = ("evidence", "window_id")
 
     def count_records_after(self, project: str, after: int) -> int:
-        return sum(1 for _ in islice(self.store.submissions(project, after), BACKLOG_COUNT_MAX))
+        return sum(1 for _ in islice(self.store.iterate_submission_records(project, after), BACKLOG_COUNT_MAX))
 
-    def read_rows(self, project: str, after: int, limit: int) -> Iterable[tuple[int, bytes]]:
-        return islice(self.store.submissions(project, after), limit)
+    def read_encoded_records(self, project: str, after: int, limit: int) -> Iterable[tuple[int, bytes]]:
+        return islice(self.store.iterate_submission_records(project, after), limit)
 
     def list_projects_of_new_records(self, applied: Applied) -> Iterator[str]:
         return (submitted.project for _, submitted in applied.submissions)
 
-    def build_links(self, document: dict[str, Any], seq: int) -> dict[str, list[str]]:
+    def build_record_links(self, document: dict[str, Any], seq: int) -> dict[str, list[str]]:
         justified_by = [
             decision.format_bubble_address(document["decision"]),
             decision.format_ucxl_address(document["project"], seq),

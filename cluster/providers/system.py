@@ -37,7 +37,7 @@ class ConfigFileReader(Protocol):
         """Return the directory to which file names in the configuration are relative."""
         ...
 
-    def read_secret(self, key: str, name: str) -> str:
+    def decrypt_secret_file(self, key: str, name: str) -> str:
         """Return the decrypted content of the sealed file ``name``, which the configuration key ``key`` names."""
         ...
 
@@ -65,7 +65,7 @@ class ProviderContext(NamedTuple):
     folder: ArchiveFolderOpener = DiskArchiveFolder
 
 
-class SystemSettings(ConfigSection, frozen=True):
+class OutsideSystemSettings(ConfigSection, frozen=True):
     """Holds the configuration table of an outside system. If the table is left out, the system is not used."""
 
     @property
@@ -74,7 +74,7 @@ class SystemSettings(ConfigSection, frozen=True):
         url: str = getattr(self, "url", "")
         return (url,) if url else ()
 
-    def startup_warnings(self) -> Iterator[str]:
+    def list_startup_warnings(self) -> Iterator[str]:
         """Yield the warnings about these settings that the operator should see when the node starts."""
         yield from ()
 
@@ -86,7 +86,7 @@ class SystemSettings(ConfigSection, frozen=True):
         raise NotImplementedError
 
 
-def parse_with_location(location: str, parse: Callable[[ContentT], ParsedT], content: ContentT) -> ParsedT:
+def parse_and_prefix_errors(location: str, parse: Callable[[ContentT], ParsedT], content: ContentT) -> ParsedT:
     """Parse a configured file's ``content`` with ``parse``.
 
     Prefix the reason of a `Malformed` error with ``location``, which names the configuration key and the file.

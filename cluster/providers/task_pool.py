@@ -40,7 +40,7 @@ class _LastRun(NamedTuple):
     error: str | None
 
 
-class TaskPool:
+class ProviderTaskPool:
     """Schedules and runs the named tasks of one provider during one term of the leader."""
 
     def __init__(self, clock: Clock, entropy: Entropy, concurrency: float = CONCURRENCY_MAX) -> None:
@@ -62,7 +62,7 @@ class TaskPool:
 
     @property
     def running(self) -> Collection[str]:
-        """Return the names of the tasks that have been started and that `collect` has not removed yet."""
+        """Return the names of the tasks that have been started and that `remove_finished_tasks` has not removed yet."""
         return self._running.keys()
 
     def select_due_tasks(self, names: Iterable[str]) -> list[str]:
@@ -90,19 +90,19 @@ class TaskPool:
         """Forget the schedule and the last error of the task ``name``, because that task no longer exists."""
         self._last_runs.pop(name, None)
 
-    def retain(self, names: Collection[str]) -> None:
+    def forget_tasks_except(self, names: Collection[str]) -> None:
         """Forget the schedules of all tasks that are not in ``names``.
 
         A forgotten task that is added again is due at once.
         """
         self._last_runs = {name: last for name, last in self._last_runs.items() if name in names}
 
-    def collect(self) -> None:
+    def remove_finished_tasks(self) -> None:
         """Remove the finished tasks from the pool, and raise any unexpected exception that one of them ended with."""
         for name in [name for name, task in self._running.items() if task.done()]:
             self._running.pop(name).result()
 
-    def cancel(self) -> None:
+    def cancel_running_tasks(self) -> None:
         """Cancel all running tasks. Their outcome is unknown."""
         for task in self._running.values():
             task.cancel()

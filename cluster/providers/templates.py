@@ -38,7 +38,7 @@ class RecordTemplate:
                 raise ValueError(f"{name} is both a value and an object")
         self._fields = dict(fields)
 
-    def render(self, record: Mapping[str, Any], delivery: Mapping[str, Any]) -> bytes:
+    def render_record(self, record: Mapping[str, Any], delivery: Mapping[str, Any]) -> bytes:
         """Render a record for the sink as one JSON object, with its keys sorted and without a line feed."""
         sources = {**record, "record": record, "delivery": delivery}
         sources.update({f"delivery.{name}": delivery[name] for name in DELIVERY_FIELDS})

@@ -23,8 +23,9 @@ UNHURRIED_SECONDS = 3_600.0
 
 
 class TimeObserver:
-    """Tracks up to when the log's time has been observed by a running leader, and how long this process has been
-    running since that observation.
+    """Tracks how much of the log's time a running leader has observed.
+
+    It also tracks how long this process has been running since the last observation.
     """
 
     def __init__(self, machine: Machine, store: Store, clock: Clock) -> None:
@@ -36,7 +37,7 @@ class TimeObserver:
         self._has_records = store.last_hlc != ZERO_HLC
 
     @property
-    def recorded(self) -> ObservedTimeItem | None:
+    def recorded_observation(self) -> ObservedTimeItem | None:
         """Return the newest observation of time in the log, without the gaps that an admin has accepted.
 
         Return None if the log has no observation yet.
@@ -45,8 +46,10 @@ class TimeObserver:
         return stored and observed_time.drop_accepted_gaps(stored, accepted or ())
 
     def on_applied(self, applied: Applied) -> None:
-        """Note the current moment if the ``applied`` entry holds an observation of time, or the step at which the
-        first observation begins. The next observation is measured from that moment.
+        """Restart the measurement of time if the ``applied`` entry records an observation, or is the step at which
+        observation begins.
+
+        The next observation is measured from the current moment.
         """
         stored = self._store.observed_time
         if stored is None:
@@ -61,9 +64,9 @@ class TimeObserver:
         """Whether this process has lived for so long since the last observation that one is due without a period."""
         return self._clock.monotonic() - self._since >= UNHURRIED_SECONDS
 
-    def measure(self, now_ms: int) -> ObservedTimeItem:
+    def measure_observed_time(self, now_ms: int) -> ObservedTimeItem:
         """Return the observed time up to ``now_ms``."""
-        start = self.recorded or ObservedTimeItem(self._find_start_ms(now_ms), ())
+        start = self.recorded_observation or ObservedTimeItem(self._find_observation_start_ms(now_ms), ())
         return observed_time.extend_observed_time(start, now_ms, round((self._clock.monotonic() - self._since) * 1000))
 
     def prepare_observation_note(self, now_ms: int, interval_ms: int) -> ObservedTimeItem | None:
@@ -72,25 +75,27 @@ class TimeObserver:
         Return None if the last such note is up to date and younger than ``interval_ms``.
         """
         stored = self._store.observed_time
-        if stored is not None and stored == self.recorded and now_ms - stored.until_ms < interval_ms:
+        if stored is not None and stored == self.recorded_observation and now_ms - stored.until_ms < interval_ms:
             return None
-        note = self.measure(now_ms)
+        note = self.measure_observed_time(now_ms)
         self._measured = (note, self._clock.monotonic())
         return note
 
-    def _find_start_ms(self, now_ms: int) -> int:
+    def _find_observation_start_ms(self, now_ms: int) -> int:
         """Return when the first observation begins: at the last upgrade of the statechart, or at the first record."""
-        store, head = self._store, self._store.head(CLUSTER)
+        store, head = self._store, self._store.read_project_head(CLUSTER)
         for seq in range(head.seq if head else 0, 0, -1):
-            record = wal.decode_wal_record(store.record(CLUSTER, seq) or b"")
+            record = wal.decode_wal_record(store.read_wal_record(CLUSTER, seq) or b"")
             if record.transition_name == _ACTIVATION:
                 return record.timestamp // 1000
-        oldest = filter(None, (store.record(each, store.read_first_stored_seq(each)) for each, _ in store.projects()))
+        oldest = filter(
+            None, (store.read_wal_record(each, store.read_first_stored_seq(each)) for each, _ in store.projects())
+        )
         return min((wal.decode_wal_record(data).timestamp // 1000 for data in oldest), default=now_ms)
 
     def build_status(self) -> list[dict[str, int]]:
         """Build the field `time_gaps` of `GET /health`, which lists the spans of the log's time that no leader has
         observed.
         """
-        gaps = recorded.gaps if (recorded := self.recorded) else ()
+        gaps = recorded.gaps if (recorded := self.recorded_observation) else ()
         return [{"start_ms": gap.start_ms, "end_ms": gap.end_ms} for gap in gaps]

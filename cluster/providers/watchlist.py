@@ -40,7 +40,7 @@ class ProjectWatchlist:
         self._active.pop(project, None)
         self._idle.pop(project, None)
 
-    def start_pass(self) -> list[str]:
+    def select_projects_for_pass(self) -> list[str]:
         """Begin a pass of the polling loop, and return the projects to check in it.
 
         These are the active projects, and a few of the projects that have been idle longest, which become active.

@@ -17,7 +17,7 @@ from msgspec.structs import asdict, replace
 from cluster.network.outbound import extract_host_and_port
 from cluster.providers import role_profiles
 from cluster.providers.role_profiles import RoleProfile
-from cluster.providers.system import ConfigFileReader, is_http_url, parse_with_location
+from cluster.providers.system import ConfigFileReader, is_http_url, parse_and_prefix_errors
 from cluster.runtime.section import (
     ConfigSection,
     Live,
@@ -37,7 +37,7 @@ WHOOSH_PRINCIPAL_PREFIX = "whoosh:"
 _HOST_CHARS = frozenset(ascii_letters + digits + ".-_:")
 
 
-class WhooshTable(ConfigSection, frozen=True):
+class WhooshConfigTable(ConfigSection, frozen=True):
     """Configures the WHOOSH-compatible API: who may call it, and how agents are invited to councils."""
 
     anonymous: Live[tuple[str, ...]] = ()
@@ -99,24 +99,28 @@ class WhooshTable(ConfigSection, frozen=True):
         Raise ``Malformed`` if a file has invalid content. The message begins with the key that names the file.
         """
         table = replace(
-            resolve_file_references(self, "whoosh", files.folder, files.read_secret),
+            resolve_file_references(self, "whoosh", files.folder, files.decrypt_secret_file),
             legacy_url=self.legacy_url.rstrip("/"),
         )
-        tokens = parse_with_location(f"whoosh.tokens: {self.tokens}", bearer_tokens.parse_service_tokens, table.tokens)
+        tokens = parse_and_prefix_errors(
+            f"whoosh.tokens: {self.tokens}", bearer_tokens.parse_service_tokens, table.tokens
+        )
         keys: tuple[bearer_tokens.JwtKey, ...] = ()
         if self.jwks:
-            keys += parse_with_location(
-                f"whoosh.jwks: {self.jwks}", bearer_tokens.parse_key_set, files.read("whoosh.jwks", self.jwks)
+            keys += parse_and_prefix_errors(
+                f"whoosh.jwks: {self.jwks}", bearer_tokens.parse_json_web_key_set, files.read("whoosh.jwks", self.jwks)
             )
         if self.jwt_secret:
             keys += (
-                parse_with_location(
-                    f"whoosh.jwt_secret: {self.jwt_secret}", bearer_tokens.build_shared_secret_key, table.jwt_secret
+                parse_and_prefix_errors(
+                    f"whoosh.jwt_secret: {self.jwt_secret}",
+                    bearer_tokens.build_jwt_key_from_shared_secret,
+                    table.jwt_secret,
                 ),
             )
         profiles: Mapping[str, RoleProfile] = {}
         if self.roles:
-            profiles = parse_with_location(
+            profiles = parse_and_prefix_errors(
                 f"whoosh.roles: {self.roles}", role_profiles.parse_role_profiles, files.read("whoosh.roles", self.roles)
             )
         provider = bearer_tokens.JwtProvider(keys, self.issuer, self.audience)
@@ -124,7 +128,7 @@ class WhooshTable(ConfigSection, frozen=True):
         return WhooshSettings(**asdict(table), access=access, profiles=profiles)
 
 
-class WhooshSettings(WhooshTable, frozen=True):
+class WhooshSettings(WhooshConfigTable, frozen=True):
     """Holds the `[whoosh]` table with its sealed files opened, and with the tokens, keys and roles parsed from its
     files.
     """
@@ -170,11 +174,11 @@ def get_project_name(project_id: str, regions: ProjectRegions) -> str:
 
 def format_council_address(project_id: str, agent_id: str = "any", role: str = "any", task: str = "council") -> str:
     """Return the UCXL address of a council's data. Characters that an address may not contain become hyphens."""
-    agent, part, project, what = (_sanitize_component(each) for each in (agent_id, role, project_id, task))
+    agent, part, project, what = (_sanitize_address_component(each) for each in (agent_id, role, project_id, task))
     return str(Address(agent, part, project, what, "*^", ""))
 
 
-def _sanitize_component(text: str) -> str:
+def _sanitize_address_component(text: str) -> str:
     return "".join(each if each in COMPONENT_CHARS else "-" for each in text)
 
 

@@ -37,8 +37,8 @@ from cluster.raft.interfaces import (
     ClusterIdentity,
     CommitResult,
     EntryQueue,
-    LogTime,
-    PeerLink,
+    LogTimeProvider,
+    PeerLinkStatus,
     PeerStatus,
     ProposalCallback,
     RaftTransport,
@@ -46,15 +46,15 @@ from cluster.raft.interfaces import (
 )
 from cluster.raft.journal import Journal, RaftEntry
 from cluster.raft.message_filter import InvalidPeerMessage, MessageFilter
-from cluster.raft.reads import LinearizableReads, NoQuorum, NotLeader, ReadUnavailable
+from cluster.raft.reads import NoQuorum, NotLeader, ReadIndexCoordinator, ReadUnavailable
 from cluster.raft.replica import RaftTiming, Replica, Role, extract_entry_payload
-from cluster.raft.retention import DEFAULT_LOG_LIMITS, LogLimits, LogRetention
+from cluster.raft.retention import DEFAULT_LOG_LIMITS, LogRetention, LogRetentionLimits
 from cluster.raft.skew import PROBE_SECONDS, PROBE_SECONDS_MAX, ClockSkewMonitor
 from cluster.raft.slow_disk import DiskStallBuffer
-from cluster.raft.stamps import EntryStamps
-from cluster.raft.store_identities import PEER_STORES_DOCUMENT_KEY, PeerStores
+from cluster.raft.stamps import EntryTimestampPolicy
+from cluster.raft.store_identities import PEER_STORES_DOCUMENT_KEY, PeerStoreTracker
 from cluster.raft.transfer import LeadershipTransfer
-from cluster.raft.wire import Hello, RaftMessage
+from cluster.raft.wire import PeerHello, RaftMessage
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock, TimerHandle
 from cluster.runtime.exits import ExitCode
@@ -63,7 +63,7 @@ from cluster.runtime.randomness import Entropy
 __all__ = [
     "ClusterIdentity",
     "CommitResult",
-    "LogLimits",
+    "LogRetentionLimits",
     "NoQuorum",
     "NotLeader",
     "PeerStatus",
@@ -114,15 +114,15 @@ class Raft:
         transport: RaftTransport,
         machine: StateMachine,
         make_queue: Callable[[Raft], EntryQueue],
-        log_time: LogTime,
+        log_time: LogTimeProvider,
         clock: Clock,
         entropy: Entropy,
         timing: RaftTiming,
         identity: ClusterIdentity,
         applied: int,
-        keep: LogLimits = DEFAULT_LOG_LIMITS,
+        keep: LogRetentionLimits = DEFAULT_LOG_LIMITS,
         install: Callable[[str, int], int | None] = lambda leader, least: None,
-        may_lead: Callable[[Hello], bool] = lambda hello: True,
+        may_lead: Callable[[PeerHello], bool] = lambda hello: True,
     ) -> None:
         """Build the Raft group from the journal. Stop the node (DAMAGED) if the log does not continue from `applied`.
 
@@ -139,17 +139,17 @@ class Raft:
         self._identity, self._voters = identity, members
         self._applied_at_start, self._may_lead, self._keep, self._install = applied, may_lead, keep, install
         self._last_role: tuple[Role, int, str | None] = (Role.FOLLOWER, journal.getCurrentTerm(), None)
-        if not journal.continues_from(applied):
+        if not journal.continues_from_index(applied):
             log = (journal.first_index, journal.last_index)
             exits.exit_fatally(ExitCode.DAMAGED, "the log does not reach the state", log=log, applied=applied)
         journal.on_written = self._on_journal_written
         self._queue = make_queue(self)
         self._handlers: dict[str, Callable[[str, RaftMessage], None]] = {}
-        self._build_group()
+        self._build_raft_group()
         self.suspended: str | None = None
         """Why this node applies nothing any more; None while it does."""
         self._accepted: dict[str, str] = {}  # {member: incarnation}, as the applied state names them
-        self._hellos: dict[str, Hello] = {}
+        self._hellos: dict[str, PeerHello] = {}
         self.refused: Counter[str] = Counter()
         """Messages for which a peer lost its link, by type."""
         self._proposals: dict[int, ProposalCallback] = {}
@@ -158,7 +158,7 @@ class Raft:
         self._timer_at, self._is_tick_requested, self._is_running = 0.0, False, False
         self._probed_at = self._witnessed_at = clock.monotonic()
 
-    def _build_group(self) -> None:
+    def _build_raft_group(self) -> None:
         """Build every part of Raft that depends on who the cluster's members are."""
         me, journal, transport = self.me, self._journal, self._transport
         clock, entropy, timing, log_time = self._clock, self._entropy, self._timing, self._log_time
@@ -166,23 +166,27 @@ class Raft:
         self._core = Replica(
             me=me, peers=self.peer_ids, journal=journal, transport=cast(Transport, transport), clock=clock,
             entropy=entropy, timing=timing, apply=self._apply_entry, on_elected=self._notify_role_change,
-            on_behind=self._on_lagging,
+            on_behind=self._notify_lagging_peer,
         )  # fmt: skip
         self._skew = ClockSkewMonitor(
-            peers=self.peer_ids, send_raw=transport.send_raw, clock=clock, limit_us=timing.skew_max_us
+            peers=self.peer_ids, send_raw=transport.send_unfiltered, clock=clock, limit_us=timing.skew_max_us
         )
-        self._stall = DiskStallBuffer(journal, clock=clock, send_raw=transport.send_raw, reset=transport.reset)
-        self._members = PeerStores.decode(self.peer_ids, journal.read_document(PEER_STORES_DOCUMENT_KEY))
-        journal.register_document(PEER_STORES_DOCUMENT_KEY, self._members.encode)
-        self._stamps = EntryStamps(self._core, journal, self._skew, log_time, self._queue, self._members, clock, timing)
+        self._stall = DiskStallBuffer(
+            journal, clock=clock, send_raw=transport.send_unfiltered, reset=transport.close_link
+        )
+        self._members = PeerStoreTracker.decode(self.peer_ids, journal.read_document(PEER_STORES_DOCUMENT_KEY))
+        journal.store_document_with_every_sync(PEER_STORES_DOCUMENT_KEY, self._members.encode)
+        self._stamps = EntryTimestampPolicy(
+            self._core, journal, self._skew, log_time, self._queue, self._members, clock, timing
+        )
         self._guard = MessageFilter(
-            self._core, journal, me=me, peers=self.peer_ids, members=self._members, send_raw=transport.send_raw,
+            self._core, journal, me=me, peers=self.peer_ids, members=self._members, send_raw=transport.send_unfiltered,
             stamp_of=log_time.read_payload_stamp_us, latest_stamp=self._stamps.compute_latest_acceptable_stamp_us,
             skew=self._skew, stall=self._stall, clock=clock, entropy=entropy, timing=timing,
         )  # fmt: skip
-        self.reads = LinearizableReads(
+        self.reads = ReadIndexCoordinator(
             self._core, journal, me=me, peers=self.peer_ids, members=self._members, leader=lambda: self.leader,
-            send_raw=transport.send_raw, request_tick=self.request_tick, clock=clock, timing=timing,
+            send_raw=transport.send_unfiltered, request_tick=self.request_tick, clock=clock, timing=timing,
         )  # fmt: skip
         self._transfer = LeadershipTransfer(
             self._core,
@@ -193,13 +197,13 @@ class Raft:
             timing=timing,
         )
         self.retention = LogRetention(
-            self._core, journal, send_raw=transport.send_raw, clock=clock, keep=self._keep, install=self._install
+            self._core, journal, send_raw=transport.send_unfiltered, clock=clock, keep=self._keep, install=self._install
         )
         self._handlers |= {
-            "clock": self._skew.on_probe,
+            "clock": self._skew.answer_clock_probe,
             "clock_ok": self._skew.on_probe_response,
-            "behind": self.retention.on_behind,
-            "installing": self.retention.on_installing,
+            "behind": self.retention.on_behind_notice,
+            "installing": self.retention.on_snapshot_install_report,
             **self.reads.handlers,
         }
         transport.receiver, transport.guard = self, self._guard
@@ -211,10 +215,10 @@ class Raft:
         """Apply the entries that are known to be committed and not yet applied, and then take part in the Raft
         group.
         """
-        await self._replay_committed()
+        await self._replay_committed_entries()
         self._core.reset_election_timer()
         self._is_running = True
-        self._machine.on_role(*self._last_role)
+        self._machine.on_role_changed(*self._last_role)
         await self._transport.start()
         self._on_timer()
 
@@ -225,40 +229,40 @@ class Raft:
             self._timer.cancel()
         await self._transport.stop()
         self._journal.close()
-        self._fail_pending(f"{self.me} is stopping")
+        self._fail_pending_requests(f"{self.me} is stopping")
 
-    def _fail_pending(self, reason: str) -> None:
+    def _fail_pending_requests(self, reason: str) -> None:
         """End any transfer of leadership, refuse the waiting reads with ``reason``, and report the waiting
         proposals as UNKNOWN.
         """
         self._transfer.stop()
-        self.reads.close(reason)
+        self.reads.refuse_all_reads(reason)
         proposals, self._proposals = self._proposals, {}
         for done in proposals.values():
             done(CommitResult.UNKNOWN, None)
 
-    async def _replay_committed(self) -> None:
+    async def _replay_committed_entries(self) -> None:
         """At the node's start, apply the committed entries that the state lacks, in slices.
 
         The Raft core would apply all of them in one tick, and would miss its heartbeats meanwhile.
         """
         journal, commit = self._journal, max(self._journal.getRaftCommitIndex(), self._applied_at_start)
         applied, epoch = self._applied_at_start, self._identity.config_epoch
-        while applied < commit and self._may_apply():
+        while applied < commit and self._may_apply_entries():
             applied = self._apply_stored_entries(
                 applied, min(commit, applied + REPLAY_ENTRIES_PER_SLICE - applied % REPLAY_ENTRIES_PER_SLICE)
             )
             if applied % REPLAY_ENTRIES_PER_SLICE == 0:
                 await self._clock.sleep(0)
-        if self._is_sealed or self._identity.config_epoch != epoch:
-            self._restart_group(applied)
+        if self._has_configuration_ended or self._identity.config_epoch != epoch:
+            self._restart_raft_group(applied)
         else:
-            self._core.resume(applied)
+            self._core.resume_from_applied_index(applied)
         if applied >= journal.getRaftCommitIndex():  # else an entry that is not applied may name newer stores
             self._apply_accepted_stores()
 
-    def _may_apply(self) -> bool:
-        return self.suspended is None and not self._is_sealed
+    def _may_apply_entries(self) -> bool:
+        return self.suspended is None and not self._has_configuration_ended
 
     def _apply_stored_entries(self, applied: int, last: int) -> int:
         """Apply the committed entries after the index ``applied``, without using the Raft core.
@@ -267,8 +271,8 @@ class Raft:
 
         Return the last index that was applied.
         """
-        while applied < last and self._may_apply():
-            command, applied, term = self._journal.entry(applied + 1)
+        while applied < last and self._may_apply_entries():
+            command, applied, term = self._journal.get_entry(applied + 1)
             self._apply_entry(applied, term, extract_entry_payload(command))
         return applied
 
@@ -301,7 +305,7 @@ class Raft:
         """Schedule the next tick: soon while work is in flight, and otherwise when a heartbeat or probe is due."""
         now, soon = self._clock.monotonic(), self._timing.heartbeat / 2
         at = now + soon
-        if not (self._stall.is_stalled or self._queue.has_pending() or self.commit_index < self.last_index):
+        if not (self._stall.is_stalled or self._queue.has_pending_items() or self.commit_index < self.last_index):
             at = max(
                 at,
                 min(self._core.get_next_timer_deadline(), self._probed_at + PROBE_SECONDS_MAX)
@@ -320,9 +324,9 @@ class Raft:
             return
         try:
             self._run_periodic_tasks()
-            stalled = self._stall.seconds
+            stalled = self._stall.stall_seconds
             if stalled is None:
-                self._advance_core()
+                self._advance_raft_core()
             elif stalled < self._timing.election_min:
                 self._core.send_empty_heartbeats()
         except Exception as error:
@@ -339,9 +343,9 @@ class Raft:
         if now - self._probed_at >= PROBE_SECONDS:
             self._probed_at = now
             for peer in self.peer_ids:
-                self._skew.probe(peer)
-            self._stamps.watch_for_jumps()
-            self._hand_over_to_slower_clock()
+                self._skew.send_clock_probe(peer)
+            self._stamps.check_for_clock_jump()
+            self._transfer_to_peer_with_slower_clock()
         if now - self._witnessed_at >= WITNESS_SYNC_SECONDS:
             self._witnessed_at = now
             self._journal.request_witness_sync()
@@ -352,7 +356,7 @@ class Raft:
         This is also called for syncs that finished in time, including the first sync at the node's start, and then does
         nothing.
         """
-        if not self._is_running or not self._stall.is_stalled or (ended := self._stall.end_if_durable()) is None:
+        if not self._is_running or not self._stall.is_stalled or (ended := self._stall.end_stall_if_durable()) is None:
             return
         seconds, waiting = ended
         if seconds >= self._timing.heartbeat:
@@ -364,27 +368,27 @@ class Raft:
             exits.exit_on_unhandled_error("unexpected exception in handling a message that waited for the disk", error)
         self._tick()
 
-    def _advance_core(self) -> None:
+    def _advance_raft_core(self) -> None:
         self._notify_role_change()
-        self._guard.elections.before_tick()
+        self._guard.elections.start_election_if_due()
         self._core.doTick(0.0)
-        if self._is_sealed:
-            self._restart_group(self.applied_index)
+        if self._has_configuration_ended:
+            self._restart_raft_group(self.applied_index)
             return
         self._notify_role_change()
-        self._hand_over_if_unfit()
-        self._transfer.tick()
-        self._append_proposal()
-        self._core.replicate()
-        self.reads.tick()
-        if not self._journal.begin_barrier():
+        self._transfer_leadership_if_unfit()
+        self._transfer.advance_transfer()
+        self._append_next_queued_entry()
+        self._core.send_missing_entries()
+        self.reads.advance_pending_reads()
+        if not self._journal.begin_syncing_changes():
             return
         behind = self.applied_index < self._core.raftCommitIndex and self.suspended is None
-        if behind or (self._core.is_alone() and self.commit_index < self.last_index and self.role is Role.LEADER):
+        if behind or (self._core.is_only_member() and self.commit_index < self.last_index and self.role is Role.LEADER):
             self.request_tick()
 
     def _notify_role_change(self) -> None:
-        role, term = self._core.role(), self._core.raftCurrentTerm
+        role, term = self._core.get_role(), self._core.raftCurrentTerm
         leader = self._core.leader_id()
         if leader == self.me and role is not Role.LEADER:
             leader = None  # the core forgets a moment later
@@ -396,27 +400,27 @@ class Raft:
             self._transfer.stop()
         if previous[2] != leader:
             self.reads.refuse_reads_sent_to(previous[2], "the leader changed while the question was open")
-        self._machine.on_role(role, term, leader)
+        self._machine.on_role_changed(role, term, leader)
 
     # --- proposals ----------------------------------------------------------------------------------------------------
 
-    def _append_proposal(self) -> None:
+    def _append_next_queued_entry(self) -> None:
         """Append the next log entry from the proposal queue, if the leader may append now.
 
         At most one entry is appended per tick, so that other tasks on the event loop get a turn in between.
         """
         if (
-            not self._queue.has_pending()
-            or not self._may_append()
+            not self._queue.has_pending_items()
+            or not self._may_append_entry()
             or (stamp := self._stamps.choose_next_stamp_us()) is None
         ):
             return
-        entry = self._queue.next_entry(self.term, stamp)
+        entry = self._queue.build_next_entry(self.term, stamp)
         if entry is not None:
             payload, done = entry
-            self._core.append(payload, self._register_proposal(done))
+            self._core.append_entry(payload, self._register_result_callback(done))
 
-    def _may_append(self) -> bool:
+    def _may_append_entry(self) -> bool:
         """Return whether this node may append a log entry as the leader now.
 
         It may if no entry is in flight, no transfer of leadership is running, and its state includes all earlier terms.
@@ -431,12 +435,12 @@ class Raft:
     def _has_applied_current_term(self) -> bool:
         """Return whether this node has applied an entry of the current term.
 
-        Until it has, its state may lack entries that an earlier leader committed and acknowledged, since no commit
-        index of the current term covers them yet.
+        Until it has, its state may lack entries that an earlier leader committed and acknowledged. The commit index of
+        the current term does not cover them yet.
         """
-        return self._journal.term_at(self.applied_index) == self.term
+        return self._journal.get_term_at_index(self.applied_index) == self.term
 
-    def _register_proposal(self, done: ProposalCallback) -> Callable[[object, int], None]:
+    def _register_result_callback(self, done: ProposalCallback) -> Callable[[object, int], None]:
         """Register the callback `done` for a proposal's result, and return the callback to pass to the Raft core.
 
         An exception in `done` ends the process.
@@ -454,47 +458,49 @@ class Raft:
 
     @property
     def is_voter(self) -> bool:
-        """Return whether this node is a member of the newest membership configuration that it knows, and has
-        durably entered that configuration.
+        """Return whether this node is a voting member.
+
+        It must belong to the newest membership configuration that it knows, and must have recorded its entry into that
+        configuration on disk.
         """
         return self.me in self._voters and self._identity.config_epoch == self._journal.epoch
 
     @property
-    def _is_sealed(self) -> bool:
+    def _has_configuration_ended(self) -> bool:
         """Return whether an applied entry has ended the membership configuration, and the journal has not entered
         the next configuration yet.
         """
         return self._identity.config_epoch > self._journal.epoch
 
-    def seal(self, identity: ClusterIdentity, members: tuple[str, ...]) -> None:
+    def end_membership_configuration(self, identity: ClusterIdentity, members: tuple[str, ...]) -> None:
         """End the current membership configuration, because the entry being applied names other ``members``.
 
         The old Raft group applies no more entries and answers no more reads.
         """
         self._identity, self._voters = identity, members
-        self._core.suspend()
-        self.reads.close(MEMBERS_CHANGING_REASON)
+        self._core.suspend_applying()
+        self.reads.refuse_all_reads(MEMBERS_CHANGING_REASON)
 
-    def _restart_group(self, applied: int) -> None:
+    def _restart_raft_group(self, applied: int) -> None:
         """Rebuild the Raft group from the journal as a restart would, with the members that the applied state names."""
-        if self._is_sealed:
+        if self._has_configuration_ended:
             exits.failpoint("members.sealed")
-            self._journal.enter_configuration(self._identity.config_epoch, applied)
+            self._journal.enter_membership_configuration(self._identity.config_epoch, applied)
             exits.failpoint("members.entered")
             _log.info("members changed", members=self._voters, epoch=self._journal.epoch, index=applied)
-        self._fail_pending(MEMBERS_CHANGING_REASON)
+        self._fail_pending_requests(MEMBERS_CHANGING_REASON)
         self._hellos.clear()
-        self._build_group()
-        self._core.resume(applied)
+        self._build_raft_group()
+        self._core.resume_from_applied_index(applied)
         if self.suspended is not None:
-            self._core.suspend()
+            self._core.suspend_applying()
         if self._is_running:
             self._apply_accepted_stores()
             self._core.set_election_deadline(0.0)  # there is no leader to wait for; if there is one, pre-vote fails
             self._notify_role_change()
             self.request_tick()
 
-    def read_committed(self, first: int, last: int) -> list[RaftEntry]:
+    def read_committed_entries(self, first: int, last: int) -> list[RaftEntry]:
         """Return a batch of the applied log entries from the index `first` to at most `last`, for a node outside the
         Raft group.
 
@@ -504,7 +510,7 @@ class Raft:
         return self._journal[first - start : end - start] if start <= first < end else []
 
     def apply_fetched_entries(self, entries: Sequence[RaftEntry]) -> None:
-        """Store and apply committed ``entries`` that `read_committed` has returned on another node.
+        """Store and apply committed ``entries`` that `read_committed_entries` has returned on another node.
 
         The first entry must be the last entry that this node has applied. No entry may follow an entry that ends a
         membership configuration.
@@ -512,15 +518,15 @@ class Raft:
         was_voter = self.is_voter
         self._journal.add_committed_entries(entries)
         applied = self._apply_stored_entries(self.applied_index, entries[-1][1])
-        if was_voter or self._is_sealed:  # a core that takes part must not find its log changed
-            self._restart_group(applied)
+        if was_voter or self._has_configuration_ended:  # a core that takes part must not find its log changed
+            self._restart_raft_group(applied)
         else:
-            self._core.resume(applied)
-            self.reads.tick()
+            self._core.resume_from_applied_index(applied)
+            self.reads.advance_pending_reads()
 
-    def sync(self) -> None:
+    def sync_to_disk(self) -> None:
         """Sync the journal and the applied state to disk, so that a restart can reach this state without a leader."""
-        self._journal.sync()
+        self._journal.force_sync()
 
     def has_recent_leader(self) -> bool:
         """Return whether this node is the leader, or has heard from a leader within the shortest election timeout."""
@@ -528,43 +534,44 @@ class Raft:
 
     # --- cutting the log ----------------------------------------------------------------------------------------------
 
-    def _on_lagging(self, peer: str) -> None:
-        self.retention.notify_behind(peer)
+    def _notify_lagging_peer(self, peer: str) -> None:
+        self.retention.notify_peer_it_is_behind(peer)
 
-    def compact(self, behind: int) -> None:
-        """Delete the log entries that a verified snapshot at the index `behind` covers, except the entries that
-        `LogRetention` keeps for peers.
+    def compact_log(self, behind: int) -> None:
+        """Delete the log entries that a verified snapshot covers. `behind` is the snapshot's index.
+
+        The entries that `LogRetention` keeps for peers are not deleted.
         """
-        if self._is_running and self.retention.compact(behind, self.applied_index):
+        if self._is_running and self.retention.compact_log(behind, self.applied_index):
             self.request_tick()
 
-    def cut_before(self, first: int) -> None:
+    def delete_entries_before(self, first: int) -> None:
         """Delete the entries before `first`, even if peers need them. `first` must be before the last applied entry."""
-        self.retention.cut_before(first)
+        self.retention.delete_entries_before(first)
         if self.is_voter:
             self.request_tick()
         else:
-            self._journal.sync()  # it has no ticks
+            self._journal.force_sync()  # it has no ticks
 
     # --- called by the transport --------------------------------------------------------------------------------------
 
-    def build_local_hello(self) -> Hello:
+    def build_local_hello(self) -> PeerHello:
         """Build the first message for a new link to a peer, which says who this node is and how far its log reaches."""
         journal = self._journal
-        return Hello(
+        return PeerHello(
             **asdict(self._identity),
             node=self.me,
             incarnation=journal.incarnation.hex(),
-            boots=journal.boots,
-            barrier_seq=journal.sequence,
-            rejoining=journal.rejoining,
+            boots=journal.start_count,
+            barrier_seq=journal.last_promise_batch_number,
+            rejoining=journal.is_rejoining,
             seen=dict(self._guard.build_store_report()),
             term=self.term,
             last_index=journal.last_index,
             last_term=journal.last_term,
         )
 
-    def on_hello(self, peer_id: str, hello: Hello) -> str | None:
+    def on_hello(self, peer_id: str, hello: PeerHello) -> str | None:
         """Check the first message of a peer's link.
 
         Return None if the peer has the same cluster and membership configuration, and otherwise a description of the
@@ -577,26 +584,26 @@ class Raft:
         if peer_id not in self.peer_ids or hello.node != peer_id:
             return f"{hello.node} (by certificate {peer_id}) is not a peer of {self.me}"
         if hello.config_epoch > self._identity.config_epoch:  # this store may be a copy from before a seal
-            self._journal.check_not_rolled_back(*hello.seen.get(self.me, ("", 0)))
+            self._journal.exit_if_rolled_back(*hello.seen.get(self.me, ("", 0)))
         for name in ("cluster_id", "genesis_hash", "config_epoch", "member_set_hash"):
             theirs, ours = getattr(hello, name), getattr(self._identity, name)
             if theirs != ours:
                 return f"{name} differs: {peer_id} has {theirs}, we have {ours}"
-        self._guard.merge_known_stores(peer_id, hello.seen)
+        self._guard.merge_peer_store_report(peer_id, hello.seen)
         if lost := self._members.count_lost_batches(peer_id, hello.incarnation, hello.barrier_seq):
             # The greeting may have been written before what others have since heard from it. It then comes again.
             return f"{peer_id} greets with a state of its store that is {lost} syncs old; it must greet again"
         return None
 
-    def on_connected(self, peer_id: str, hello: Hello) -> None:
+    def on_connected(self, peer_id: str, hello: PeerHello) -> None:
         self._hellos[peer_id] = hello
         self._core.reset_peer_progress(peer_id)
         if self._members.on_connected(peer_id, hello.incarnation, hello.barrier_seq, rejoining=hello.rejoining):
-            self._journal.sync()
+            self._journal.force_sync()
         if not self._members.has_accepted_store(peer_id):
             _log.warning("peer does not count", peer=peer_id, incarnation=hello.incarnation, rejoining=hello.rejoining)
         self._transport._onNodeConnected(self._core.get_library_node(peer_id))
-        self._skew.probe(peer_id)
+        self._skew.send_clock_probe(peer_id)
         self.request_tick()
 
     def on_disconnected(self, peer_id: str) -> None:
@@ -621,17 +628,17 @@ class Raft:
         except InvalidPeerMessage as reason:
             self.refused[message["type"]] += 1
             _log.warning("peer refused", peer=peer_id, message=message["type"], reason=str(reason))
-            self._transport.reset(peer_id)
+            self._transport.close_link(peer_id)
             return
         if accepted is not None:
-            self._core.receive(peer_id, accepted)
+            self._core.handle_filtered_message(peer_id, accepted)
 
-    def after_messages(self) -> None:
+    def on_message_batch_end(self) -> None:
         self._tick()
 
     # --- other messages -----------------------------------------------------------------------------------------------
 
-    def register_handler(self, kind: str, handler: Callable[[str, RaftMessage], None]) -> None:
+    def register_message_handler(self, kind: str, handler: Callable[[str, RaftMessage], None]) -> None:
         """Call ``handler(peer, message)`` for every message of a type that consensus does not use."""
         self._handlers[kind] = handler
 
@@ -640,9 +647,9 @@ class Raft:
 
         Return whether the message was sent. Even a sent message may be lost.
         """
-        return self._transport.send_raw(peer_id, message)
+        return self._transport.send_unfiltered(peer_id, message)
 
-    def suspend(self, reason: str) -> None:
+    def suspend_applying_and_serving(self, reason: str) -> None:
         """Stop applying, appending and serving for the rest of this process, and hand leadership over.
 
         The node still stores entries and votes, because its copy of the log is good, and only its computed state is not
@@ -651,9 +658,9 @@ class Raft:
         if self.suspended is None:
             _log.error("suspended", reason=reason, applied=self.applied_index)
             self.suspended = reason
-            self._core.suspend()
+            self._core.suspend_applying()
 
-    def hellos(self) -> dict[str, Hello]:
+    def get_peer_hello_messages(self) -> dict[str, PeerHello]:
         """Return the hello that each connected peer sent when its link came up."""
         return dict(self._hellos)
 
@@ -670,34 +677,34 @@ class Raft:
         earlier state may be older than the stores.
         """
         self._accepted |= {node: incarnation for node, incarnation in incarnations.items() if incarnation}
-        if self._is_running and not self._is_sealed:
+        if self._is_running and not self._has_configuration_ended:
             self._apply_accepted_stores()
 
     def _apply_accepted_stores(self) -> None:
         for node, incarnation in self._accepted.items():
             if node == self.me:
-                self._check_own_store_accepted(incarnation)
-            elif self._members.accept(node, incarnation):
-                self._journal.sync()
+                self._handle_own_store_acceptance(incarnation)
+            elif self._members.set_accepted_store(node, incarnation):
+                self._journal.force_sync()
 
-    def _check_own_store_accepted(self, incarnation: str) -> None:
+    def _handle_own_store_acceptance(self, incarnation: str) -> None:
         if incarnation != self._journal.incarnation.hex():
-            if not self._journal.rejoining:
+            if not self._journal.is_rejoining:
                 exits.exit_fatally(
                     ExitCode.MISCONFIGURED, "another store was accepted in place of this one", other=incarnation
                 )
-        elif self._journal.rejoining:
-            self._journal.end_rejoining()
+        elif self._journal.is_rejoining:
+            self._journal.mark_store_accepted()
             _log.info("accepted as a member", incarnation=incarnation, index=self.applied_index)
 
     @property
-    def rejoining(self) -> bool:
+    def is_rejoining(self) -> bool:
         """Return whether this node's store replaces a lost store, and the members have not accepted it yet."""
-        return self._journal.rejoining
+        return self._journal.is_rejoining
 
-    def rejoining_stores(self) -> dict[str, str]:
+    def get_rejoining_store_ids(self) -> dict[str, str]:
         """Return, by member, the store incarnation of each connected peer whose new store waits to be accepted."""
-        return self._members.rejoining_stores()
+        return self._members.get_rejoining_store_ids()
 
     # --- handing over -------------------------------------------------------------------------------------------------
 
@@ -715,7 +722,7 @@ class Raft:
             return False
         return await self._transfer.run(to)
 
-    def _hand_over_if_unfit(self) -> None:
+    def _transfer_leadership_if_unfit(self) -> None:
         """Start a transfer of leadership if this leader is suspended or its clock is wrong."""
         if self.role is not Role.LEADER or self._transfer.is_running:
             return
@@ -728,7 +735,7 @@ class Raft:
             _log.warning("suspended, handing over", reason=self.suspended)
         self._transfer.start()
 
-    def _hand_over_to_slower_clock(self) -> None:
+    def _transfer_to_peer_with_slower_clock(self) -> None:
         """Transfer leadership to a peer with a slower clock, if a majority would refuse this leader's timestamps.
 
         Nobody knows which of two differing clocks is right, but both nodes accept the timestamps of the slower clock.
@@ -741,8 +748,10 @@ class Raft:
 
     def list_possible_successors(self) -> list[str]:
         """Return the members that could lead in this node's place, as far as this node knows."""
-        hellos = self.hellos()
-        able = (peer for peer in self._core.connected_peers() if peer not in hellos or self._may_lead(hellos[peer]))
+        hellos = self.get_peer_hello_messages()
+        able = (
+            peer for peer in self._core.list_connected_peers() if peer not in hellos or self._may_lead(hellos[peer])
+        )
         return [
             peer for peer in able if self._members.has_accepted_store(peer) and not self._skew.is_peer_clock_off(peer)
         ]
@@ -751,7 +760,7 @@ class Raft:
 
     @property
     def role(self) -> Role:
-        return self._core.role()
+        return self._core.get_role()
 
     @property
     def term(self) -> int:
@@ -763,13 +772,13 @@ class Raft:
         return self._last_role[2]
 
     @property
-    def stalled_s(self) -> float | None:
+    def disk_stall_seconds(self) -> float | None:
         """Return the seconds for which this node has been waiting for its disk, or None if it is not waiting."""
-        return self._stall.seconds
+        return self._stall.stall_seconds
 
     @property
     def commit_index(self) -> int:
-        return self._journal.commit
+        return self._journal.highest_commit_index
 
     @property
     def applied_index(self) -> int:
@@ -784,25 +793,26 @@ class Raft:
         return self._journal.last_index
 
     @property
-    def clock_ok(self) -> bool:
+    def are_clocks_in_agreement(self) -> bool:
         """Return whether the members' clocks agree well enough for this node to make decisions that depend on time."""
         return self.clock_problem is None
 
     @property
     def clock_problem(self) -> str | None:
-        """Return the problem with the members' clocks that keeps this node from making decisions that depend on
-        time, or None if there is no problem.
+        """Return why the members' clocks cannot be trusted, or None if they can.
+
+        While there is such a problem, this node makes no decisions that depend on time.
         """
-        return self._stamps.describe_problem(self.me)
+        return self._stamps.describe_clock_problem(self.me)
 
     @property
-    def log_ahead_us(self) -> int:
+    def log_ahead_of_clock_us(self) -> int:
         """Return by how many microseconds the newest log entry's timestamp is ahead of this node's clock, or 0 if
         it is not ahead.
         """
-        return self._stamps.ahead_us
+        return self._stamps.log_ahead_of_clock_us
 
-    def read_payloads(self, index: int) -> list[tuple[int, int, bytes | None]]:
+    def read_entry_payloads(self, index: int) -> list[tuple[int, int, bytes | None]]:
         """Return a batch of entries from ``index`` on, each with its index, term and payload for the state machine.
 
         The list is empty if the log does not hold that entry.
@@ -811,16 +821,16 @@ class Raft:
         entries = self._journal[position : len(self._journal)] if position >= 0 else []
         return [(at, term, extract_entry_payload(command)) for command, at, term in entries]
 
-    def peers(self) -> list[PeerStatus]:
+    def list_peer_statuses(self) -> list[PeerStatus]:
         """Return the status of every peer, connected or not, in the order of their ids."""
-        links = self._transport.peers()
+        links = self._transport.get_link_statuses()
         now = self._clock.monotonic()
         return [self._build_peer_status(peer, links.get(peer), now) for peer in self.peer_ids]
 
-    def _build_peer_status(self, peer: str, link: PeerLink | None, now: float) -> PeerStatus:
+    def _build_peer_status(self, peer: str, link: PeerLinkStatus | None, now: float) -> PeerStatus:
         match = self._core.match_index(peer) if self.role is Role.LEADER else 0
         never = link is None or link.last_heard == float("-inf")
-        linked = self._members.linked_store(peer)
+        linked = self._members.get_connected_store(peer)
         return PeerStatus(
             id=peer,
             reachable=link is not None and link.connected,
@@ -828,7 +838,7 @@ class Raft:
             lag=self.last_index - match if self.role is Role.LEADER else 0,
             last_contact_ms=None if never or link is None else round((now - link.last_heard) * 1000),
             counts=self._members.has_accepted_store(peer),
-            rejoining=peer in self._members.rejoining_stores(),
+            rejoining=peer in self._members.get_rejoining_store_ids(),
             incarnation=linked.incarnation if linked else None,
         )
 
@@ -836,13 +846,13 @@ class Raft:
         """Return whether this node has applied every committed entry, as far as it knows from a leader that is in
         contact with a majority.
         """
-        if self.stalled_s is not None or not self.has_quorum_contact() or not self._has_applied_current_term():
+        if self.disk_stall_seconds is not None or not self.has_quorum_contact() or not self._has_applied_current_term():
             return False
         if self.role is Role.LEADER:
             return self.applied_index >= self.commit_index
         return self._guard.elections.has_recent_leader() and self.applied_index >= self._guard.leader_commit
 
-    def get_state_current_time(self) -> float:
+    def get_last_up_to_date_time(self) -> float:
         """Return when this node's applied state was last known to be up to date, in seconds of uptime.
 
         The result is meaningful only while `is_state_current` returns True.
@@ -854,14 +864,14 @@ class Raft:
     def get_last_majority_contact_time(self) -> float:
         """Return when this node last had contact with a majority, in seconds of uptime.
 
-        The time is that at which the answered clock probes were sent, and not that of their responses. So a pause of
-        this process or a slow network can only make the contact look older than it is.
+        Contact is measured with clock probes, and counts from when an answered probe was sent. So a pause of this
+        process or a slow network can only make the contact look older than it is.
         """
         asked = sorted(
             map(self._skew.get_last_answered_probe_time, filter(self._members.has_accepted_store, self.peer_ids)),
             reverse=True,
         )
-        others = (len(self.peer_ids) + 1) // 2 + self.rejoining
+        others = (len(self.peer_ids) + 1) // 2 + self.is_rejoining
         if others == 0:
             return self._clock.uptime_us() / 1_000_000
         return asked[others - 1] if others <= len(asked) else float("-inf")
@@ -869,9 +879,9 @@ class Raft:
     def has_quorum_contact(self) -> bool:
         """Return whether this node has heard from a majority, itself included, within an election timeout."""
         oldest = self._clock.monotonic() - self._timing.election_max
-        links = self._transport.peers()
+        links = self._transport.get_link_statuses()
         heard = sum(
             link.connected and link.last_heard >= oldest and self._members.has_accepted_store(peer)
             for peer, link in links.items()
         )
-        return 2 * (heard + (not self.rejoining)) > len(self.peer_ids) + 1
+        return 2 * (heard + (not self.is_rejoining)) > len(self.peer_ids) + 1

@@ -39,8 +39,11 @@ class CampaignPermission(Enum):
     """
 
 
-class PreVote:
-    """Runs the pre-vote that permits this node to campaign. Call `before_tick` right before each tick of the core."""
+class PreVoteCoordinator:
+    """Runs the pre-vote that permits this node to campaign.
+
+    Call `start_election_if_due` right before each tick of the core.
+    """
 
     def __init__(
         self,
@@ -63,7 +66,7 @@ class PreVote:
         self._round, self._round_term = 0, 0
         self._willing: set[str] = set()
 
-    def before_tick(self) -> None:
+    def start_election_if_due(self) -> None:
         """Let the Raft core campaign if an election is due and permitted.
 
         If an election is due but not permitted yet, start a pre-vote.
@@ -72,18 +75,18 @@ class PreVote:
         now = self._clock.monotonic()
         if self.permission is CampaignPermission.LEADER and now >= self._permitted_until:
             self.permission = CampaignPermission.NONE
-            self._core.end_transfer()
-        if self._core.is_leader() or self._core.election_deadline() >= now:
+            self._core.end_expired_takeover()
+        if self._core.is_leader() or self._core.get_election_deadline() >= now:
             return
         is_last_resort = (
             now - self._heard_at >= LAST_RESORT_ELECTION_TIMEOUTS * self._timing.election_max
-            and not self._core.is_alone()
+            and not self._core.is_only_member()
         )
-        if self._journal.rejoining or (self._core.is_suspended() and not is_last_resort):
+        if self._journal.is_rejoining or (self._core.is_suspended() and not is_last_resort):
             # Its store may lack votes it once gave, or it has applied less than it stores.
             self._core.set_election_deadline(now + self._timing.election_max)
             return
-        if self._core.is_alone() or self.permission is not CampaignPermission.NONE:
+        if self._core.is_only_member() or self.permission is not CampaignPermission.NONE:
             self.permission = CampaignPermission.NONE
             self._core.may_campaign = True
             return
@@ -105,7 +108,7 @@ class PreVote:
         if self.permission is CampaignPermission.MAJORITY:
             self.permission = CampaignPermission.NONE
 
-    def on_timeout_now(self) -> None:
+    def permit_takeover_campaign(self) -> None:
         """Permit a campaign for a short time, because the leader has asked this node to take over."""
         self.permission = CampaignPermission.LEADER
         self._permitted_until = self._clock.monotonic() + self._timing.election_min

@@ -3,12 +3,14 @@
 The node prepares the install while it goes on voting and answering heartbeats. It fetches a checkpoint from a peer,
 preferably a follower, piece by piece and no faster than configured. Every file is compared with the offer, the state is
 hashed again, and everything is synced. Only then does the process restart, because machine, journal and core would each
-have to begin again anyway. Before anything else looks at the store, `finish_install` turns the checkpoint into this
-node's own store: with its own promises (term, vote, incarnation) and every entry of its own log that it may have
+have to begin again anyway.
+
+Before anything else looks at the store, `finish_snapshot_install` turns the checkpoint into this node's own store. That
+store keeps the node's own promises (term, vote, incarnation), and every entry of its own log that it may have
 acknowledged.
 
 A node whose own state is known to be wrong (it is marked `diverged`) does not take part in the cluster. It keeps its
-log and promises, and only runs `recover`.
+log and promises, and only runs `replace_diverged_state`.
 
 If the node catches up by other means, the install is dropped without loss. If an install fails, it starts again when
 the leader next reports that the node is behind, and continues where it stopped if the same checkpoint is still offered.
@@ -79,7 +81,7 @@ the caller.
 
 
 @dataclass(slots=True)
-class InstallProgress:
+class SnapshotDownloadProgress:
     """Holds the progress of a snapshot's download: the donor, the snapshot's log index, the bytes received so far,
     and the total size.
     """
@@ -113,9 +115,9 @@ class SnapshotInstaller:
         self._discarded.set()
         self._bad_donors: set[str] = set()
         """Donors whose files were not what they had offered."""
-        self.progress: InstallProgress | None = None
+        self.progress: SnapshotDownloadProgress | None = None
 
-    def request(self, leader: str, min_index: int) -> int | None:
+    def request_install(self, leader: str, min_index: int) -> int | None:
         """Request the install of a peer's snapshot at `min_index` or later.
 
         If an install is already in progress, ignore the request and return the log index of that snapshot. Otherwise,
@@ -139,13 +141,13 @@ class SnapshotInstaller:
         `applied` returns the last log index that the node has applied.
         """
         if self._inbox.read_current_offer() is None:
-            await self._inbox.discard()  # remove what an interrupted removal may have left
+            await self._inbox.discard_download()  # remove what an interrupted removal may have left
         while True:
             partial_offer = self._inbox.read_current_offer()
             if not self._discarded.is_set() or (
                 partial_offer is not None and partial_offer.manifest.last_applied_index <= applied()
             ):
-                await self._inbox.discard()
+                await self._inbox.discard_download()
                 self._discarded.set()
             self._wanted = None  # the leader asks again if it is still needed
             await self._requested.wait_for_wakeup(self._clock, RECHECK_SECONDS)
@@ -158,7 +160,7 @@ class SnapshotInstaller:
             finally:
                 self.progress = None
 
-    async def recover(self, min_index: int) -> None:
+    async def replace_diverged_state(self, min_index: int) -> None:
         """Install a snapshot at ``min_index`` or later from any peer, to replace a state that is known to be wrong.
 
         This never returns, because the process restarts.
@@ -167,42 +169,42 @@ class SnapshotInstaller:
         """
         while True:
             try:
-                await self.install("", min_index, lambda: 0)
+                await self.download_snapshot_and_restart("", min_index, lambda: 0)
             except (UnreachableError, TimeoutError, CorruptDataError) as error:
                 _log.warning("no snapshot was installed", reason=str(error))
                 await self._clock.sleep(RETRY_SECONDS)
 
-    async def install(self, leader: str, min_index: int, applied: Callable[[], int]) -> None:
+    async def download_snapshot_and_restart(self, leader: str, min_index: int, applied: Callable[[], int]) -> None:
         """Fetch a snapshot, check it, mark it as complete, and restart.
 
         Raises:
             UnreachableError, TimeoutError: no peer offers such a snapshot now, or the donor stopped answering.
             CorruptDataError: the files differ from the offer.
         """
-        offer = await self._choose_offer(leader, min_index)
+        offer = await self._choose_snapshot_offer(leader, min_index)
         index = offer.manifest.last_applied_index
-        received = sum(self._inbox.get_received_bytes(file.name) for file in offer.files)
-        self.progress = InstallProgress(offer.donor, index, received, sum(file.size for file in offer.files))
+        received = sum(self._inbox.count_received_bytes(file.name) for file in offer.files)
+        self.progress = SnapshotDownloadProgress(offer.donor, index, received, sum(file.size for file in offer.files))
         _log.info("installing a snapshot", **self._build_log_fields())
         try:
             await self._download_files(offer)
-            problem = await self._inbox.verify(offer)
+            problem = await self._inbox.find_download_mismatch(offer)
             if problem is not None:
                 raise CorruptDataError(f"the snapshot at {index} from {offer.donor}: {problem}")
         except CorruptDataError:
             self._bad_donors.add(offer.donor)
-            await self._inbox.discard()
+            await self._inbox.discard_download()
             raise
         if applied() >= index:
-            await self._inbox.discard()
+            await self._inbox.discard_download()
             _log.info("a snapshot is not needed any more", **self._build_log_fields(), applied=applied())
             return
-        await self._inbox.mark_ready(offer)
+        await self._inbox.mark_ready_to_install(offer)
         fields = self._build_log_fields()
         self._clock.call_later(0, lambda: exits.restart_process("a snapshot is ready to be installed", **fields))
         await asyncio.get_running_loop().create_future()  # this process does nothing else until it is replaced
 
-    async def _choose_offer(self, leader: str, min_index: int) -> SnapshotOffer:
+    async def _choose_snapshot_offer(self, leader: str, min_index: int) -> SnapshotOffer:
         """Choose the snapshot to download, and return its donor's offer.
 
         Continue a partly downloaded snapshot if it is still offered, and otherwise choose the newest snapshot.
@@ -211,22 +213,22 @@ class SnapshotInstaller:
         """
         partial_offer = self._inbox.read_current_offer()
         if partial_offer is not None and partial_offer.manifest.last_applied_index >= min_index:
-            offer = await self._request_offer(partial_offer.donor, partial_offer.manifest.last_applied_index)
+            offer = await self._request_snapshot_offer(partial_offer.donor, partial_offer.manifest.last_applied_index)
             if offer == partial_offer:
                 return offer
-        newest = [(peer, await self._fetch_newest_index(peer)) for peer in sorted(self.others)]
+        newest = [(peer, await self._fetch_newest_snapshot_index(peer)) for peer in sorted(self.others)]
         usable = [
             (peer not in self._bad_donors, peer != leader, index, peer) for peer, index in newest if index >= min_index
         ]
         for *_, index, peer in sorted(usable, reverse=True):
-            offer = await self._request_offer(peer, index)
+            offer = await self._request_snapshot_offer(peer, index)
             if offer is not None:
                 offer.check_file_names()
                 await self._inbox.start_download(offer)
                 return offer
         raise UnreachableError(f"no peer offers a snapshot at {min_index} or later now; newest: {dict(newest)}")
 
-    async def _fetch_newest_index(self, peer: str) -> int:
+    async def _fetch_newest_snapshot_index(self, peer: str) -> int:
         try:
             manifest = await run_with_timeout(
                 self._clock, MANIFEST_TIMEOUT_SECONDS, NEWEST_SNAPSHOT_CALL.send_to_peer(self._peers, peer, None)
@@ -235,7 +237,7 @@ class SnapshotInstaller:
             return 0
         return 0 if manifest is None else manifest.last_applied_index
 
-    async def _request_offer(self, peer: str, index: int) -> SnapshotOffer | None:
+    async def _request_snapshot_offer(self, peer: str, index: int) -> SnapshotOffer | None:
         try:
             return await run_with_timeout(
                 self._clock, OFFER_TIMEOUT_SECONDS, SNAPSHOT_OFFER_CALL.send_to_peer(self._peers, peer, index)
@@ -246,7 +248,7 @@ class SnapshotInstaller:
     async def _download_files(self, offer: SnapshotOffer) -> None:
         assert self.progress is not None
         for file in offer.files:
-            at = self._inbox.get_received_bytes(file.name)
+            at = self._inbox.count_received_bytes(file.name)
             while at < file.size:
                 chunk_size = min(CHUNK_BYTES_MAX, self._bytes_per_second, file.size - at)
                 wanted = (self.progress.index, file.name, at, chunk_size)
@@ -262,7 +264,7 @@ class SnapshotInstaller:
                     raise CorruptDataError(
                         f"{offer.donor} gave {len(piece)} bytes of {file.name} instead of {chunk_size}"
                     )
-                await self._inbox.append(file.name, piece)
+                await self._inbox.append_to_file(file.name, piece)
                 at += len(piece)
                 self.progress.received += len(piece)
                 exits.failpoint("install.piece")
@@ -294,7 +296,7 @@ def finish_snapshot_install(
         inbox.remove_ready_snapshot()
         return None
     exits.failpoint("install.moved")
-    inbox.switch_store()
+    inbox.switch_to_received_store()
     _log.info("a snapshot is installed", index=manifest.last_applied_index, cluster_hash=manifest.cluster_hash)
     return manifest
 

@@ -36,15 +36,15 @@ class CommitResult(Enum):
 class EntryQueue(Protocol):
     """Supplies the leader with new log entries to append."""
 
-    def has_pending(self) -> bool:
+    def has_pending_items(self) -> bool:
         """Return whether anything waits to be appended. This is called at every tick."""
         ...
 
-    def next_entry(self, term: int, stamp: int) -> tuple[bytes, ProposalCallback] | None:
+    def build_next_entry(self, term: int, stamp: int) -> tuple[bytes, ProposalCallback] | None:
         """Return the next entry to append, with the timestamp `stamp` (microseconds), or None if nothing waits."""
         ...
 
-    def has_clock_acceptance(self) -> bool:
+    def has_accept_clocks_command(self) -> bool:
         """Return whether the queue holds an admin's command to accept the clocks as they are."""
         ...
 
@@ -60,7 +60,7 @@ class StateMachine(Protocol):
         """
         ...
 
-    def on_role(self, role: Role, term: int, leader: str | None) -> None:
+    def on_role_changed(self, role: Role, term: int, leader: str | None) -> None:
         """React to a change of this node's role, its term or the known leader.
 
         Raft calls this before it asks the queue for the first entry of a new term.
@@ -68,29 +68,29 @@ class StateMachine(Protocol):
         ...
 
 
-class LogTime(Protocol):
+class LogTimeProvider(Protocol):
     """Provides the timestamps of log entries, in microseconds."""
 
     def read_payload_stamp_us(self, payload: bytes) -> int:
         """Return the timestamp in an encoded log entry. Raise ``CorruptDataError`` if ``payload`` is not an entry."""
         ...
 
-    def newest(self) -> int:
+    def get_last_applied_stamp_us(self) -> int:
         """Return the timestamp of the last applied entry, or 0 before the first."""
         ...
 
-    def now(self) -> int:
+    def compute_current_stamp_us(self) -> int:
         """Return the timestamp that an entry would get now."""
         ...
 
-    def is_accepted(self) -> bool:
+    def has_admin_accepted_clocks(self) -> bool:
         """Return whether an admin has accepted the nodes' clocks as they are now, although a clock has jumped or
         the log's time is ahead.
         """
         ...
 
 
-class PeerLink(NamedTuple):
+class PeerLinkStatus(NamedTuple):
     """Holds the transport's status of the link to one peer.
 
     `last_heard` is the time of the peer's last message in monotonic seconds, or minus infinity if no message has
@@ -110,10 +110,10 @@ class RaftTransport(Protocol):
     receiver: Any
     guard: Any
 
-    def send_raw(self, peer_id: str, message: RaftMessage, /) -> bool: ...
-    def reset(self, peer_id: str, /) -> None: ...
+    def send_unfiltered(self, peer_id: str, message: RaftMessage, /) -> bool: ...
+    def close_link(self, peer_id: str, /) -> None: ...
     def set_peers(self, peer_ids: Sequence[str], /) -> None: ...
-    def peers(self) -> dict[str, PeerLink]: ...
+    def get_link_statuses(self) -> dict[str, PeerLinkStatus]: ...
     async def start(self) -> None: ...
     async def stop(self) -> None: ...
     def _onNodeConnected(self, node: Node, /) -> None: ...

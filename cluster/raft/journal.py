@@ -1,11 +1,12 @@
 """Stores the Raft log, term and vote of this node, and provides the barrier that makes them durable.
 
 The core writes here as it runs. No message that depends on a write (an acknowledgement, a vote, a request for votes)
-may leave the node before `barrier` has returned. A barrier is one batch and one sync. It covers the entries, cuts, term
-and vote since the last one, and every earlier unsynced state write, since both share the store's write-ahead log.
+may leave the node before `sync_changes_blocking` has returned. A barrier is one batch and one sync. It covers the
+entries, cuts, term and vote since the last one, and every earlier unsynced state write, since both share the store's
+write-ahead log.
 
-A disk may be slow. `begin_barrier` waits only a moment and returns whether that was enough. If not, the write is *under
-way*. At most one write is, and it has copies of its operations, so later changes do not affect it.
+A disk may be slow. `begin_syncing_changes` waits only a moment and returns whether that was enough. If not, the write
+is *under way*. At most one write is, and it has copies of its operations, so later changes do not affect it.
 
 The journal checks three promises rather than trusting them (Raft §5.3, §5.4):
 
@@ -13,9 +14,9 @@ The journal checks three promises rather than trusting them (Raft §5.3, §5.4):
 * the store has everything it ever synced (the witness knows how much that was), or the node does not start;
 * an entry at or below the commit index is never replaced by another, or the node stops.
 
-The log is cut at its beginning (`cut_before`, decided in retention.py) once the state behind the cut is safe elsewhere.
-It may also begin inside a peer's checkpoint (`move_into`, called by install.py); the node then keeps its own promises,
-and every entry of its own that it may have acknowledged.
+The log is cut at its beginning (`delete_entries_before`, decided in retention.py) once the state behind the cut is safe
+elsewhere. It may also begin inside a peer's checkpoint (`move_into_checkpoint`, called by install.py); the node then
+keeps its own promises, and every entry of its own that it may have acknowledged.
 
 All entries are on disk, and the newest ones in memory too: the core reads the end of the log all the time and the rest
 almost never. Slices are bounded, because the core asks for open-ended ones and hands them to the state machine or to a
@@ -55,8 +56,8 @@ CACHED_ENTRIES_MAX = 1 << 14
 TERMS_SKIPPED_AT_MEMBER_CHANGE = 1_000
 """This many Raft terms are skipped when a new membership configuration begins.
 
-Old members that have not heard of the change may hold a few more elections, and a term should name only one leader in
-logs and on pages. Safety does not depend on the gap.
+Old members that have not heard of the change may hold a few more elections. The gap keeps their terms apart from the
+new ones, so that logs and pages show only one leader for each term. Safety does not depend on the gap.
 """
 
 REJOIN_ADVICE = "swoosh serve --rejoin; docs/troubleshooting.md#a-store-is-damaged-or-too-old"
@@ -99,8 +100,9 @@ class JournalMeta(msgspec.Struct, frozen=True, array_like=True):
 
 
 class PendingJournalWrite(NamedTuple):
-    """Describes a sync of the journal that is under way, by the batch number and the last log index that it makes
-    durable.
+    """Describes a sync of the journal that is under way.
+
+    It holds the batch number and the last log index that the sync makes durable.
     """
 
     sequence: int
@@ -138,7 +140,7 @@ class Journal(pysyncobj.journal.Journal):
         self._load_entries()
         self._durable = self.last_index
         self._documents: dict[bytes, Callable[[], bytes]] = {}
-        self.epoch = _read_epoch(kv)
+        self.epoch = _read_membership_epoch(kv)
         """The configuration to which the end of the log belongs."""
 
     # --- start and stop -----------------------------------------------------------------------------------------------
@@ -195,7 +197,7 @@ class Journal(pysyncobj.journal.Journal):
         meta = cls._load_and_check_meta(kv, witness, cluster_id, node)
         meta = msgspec.structs.replace(meta, boots=meta.boots + 1)
         journal = cls(kv, witness, meta, memory_entries=memory_entries, syncer=syncer)
-        journal.sync()
+        journal.force_sync()
         return journal
 
     @classmethod
@@ -217,7 +219,7 @@ class Journal(pysyncobj.journal.Journal):
                 store=f"{meta.node}.{meta.cluster_id}",
                 configured=f"{node}.{cluster_id}",
             )
-        _check_witness(witness.read(), meta)
+        _exit_if_witness_disagrees(witness.read(), meta)
         if meta.rolled_back:
             exits.exit_fatally(ExitCode.ROLLED_BACK, "this store was restored to an earlier state", next=REJOIN_ADVICE)
         return meta
@@ -239,7 +241,7 @@ class Journal(pysyncobj.journal.Journal):
         ]
         if [at for _, at, _ in entries] != list(range(first, index + 1)) or entries[-1][2] != term:
             raise CorruptDataError(f"the checkpoint does not hold entry {index} of term {term}")
-        epoch, least_term, ours = _read_epoch(kv), term, self.term_at(index)
+        epoch, least_term, ours = _read_membership_epoch(kv), term, self.get_term_at_index(index)
         if epoch > self.epoch:  # our configuration is sealed, so what our log has beyond the checkpoint is void
             least_term, ours = decode_journal_meta(kv.get(ColumnFamily.META, META_KEY)).term, None
         if ours is not None and ours != term and index <= self._commit:
@@ -247,15 +249,15 @@ class Journal(pysyncobj.journal.Journal):
                 ExitCode.DIVERGED, "a checkpoint contradicts a committed entry", at=(index, term), ours=ours
             )
         if ours == term:
-            entries += [self.entry(at) for at in range(index + 1, self.last_index + 1)]
+            entries += [self.get_entry(at) for at in range(index + 1, self.last_index + 1)]
         batch = KeyValueBatch()
         for family in (ColumnFamily.LOG, *layout.NODE_LOCAL_FAMILIES):
             batch.delete_range(family, b"", _KEY_UPPER_BOUND)
         for entry in entries:
             _put_entry(batch, entry)
-        _replace_node_meta(batch, self._kv, kv)
+        _replace_peer_meta_with_own(batch, self._kv, kv)
         if epoch > self.epoch:
-            _put_epoch(batch, epoch)
+            _put_membership_epoch(batch, epoch)
         batch.put(
             ColumnFamily.META,
             META_KEY,
@@ -277,11 +279,11 @@ class Journal(pysyncobj.journal.Journal):
 
     def close(self) -> None:
         """Make everything durable, including the witness. The caller that opened the store closes it."""
-        self.barrier()
+        self.sync_changes_blocking()
         self._witness.sync()
 
     def request_witness_sync(self) -> None:
-        """Have the next sync of the journal also sync the witness file, and make that sync due.
+        """Schedule a sync of the journal that also syncs the witness file.
 
         Between two such syncs, a power cut may leave the witness older than the store, but never newer.
         """
@@ -297,12 +299,12 @@ class Journal(pysyncobj.journal.Journal):
 
     # --- durability ---------------------------------------------------------------------------------------------------
 
-    def barrier(self) -> None:
+    def sync_changes_blocking(self) -> None:
         """Sync all changes to the log, the term and the vote, and block until they are on stable storage."""
-        while not self.begin_barrier():
+        while not self.begin_syncing_changes():
             self._syncer.wait()
 
-    def begin_barrier(self) -> bool:
+    def begin_syncing_changes(self) -> bool:
         """Start to sync all changes of the journal without blocking. Return True if everything is durable already.
 
         Otherwise return False. The write then goes on, and `on_written` is called later. Until the write is done,
@@ -344,9 +346,9 @@ class Journal(pysyncobj.journal.Journal):
             if sync_witness:
                 self._witness.sync()
 
-        self._syncer.begin(write, self._on_syncer_finished)
+        self._syncer.start_write(write, self._notify_write_finished)
 
-    def _on_syncer_finished(self) -> None:
+    def _notify_write_finished(self) -> None:
         self.on_written()
 
     def _complete_write(self, write: PendingJournalWrite) -> None:
@@ -360,14 +362,14 @@ class Journal(pysyncobj.journal.Journal):
             self._trim_cache()
         exits.failpoint("journal.barrier.after")
 
-    def sync(self) -> None:
+    def force_sync(self) -> None:
         """Sync the journal even if the log has not changed, because other data in the same store must become
         durable.
         """
         self._dirty = True
-        self.barrier()
+        self.sync_changes_blocking()
 
-    def register_document(self, key: bytes, document: Callable[[], bytes]) -> None:
+    def store_document_with_every_sync(self, key: bytes, document: Callable[[], bytes]) -> None:
         """From now on, store the bytes that `document` returns under ``key`` with every sync of the journal."""
         self._documents[key] = document
 
@@ -399,23 +401,23 @@ class Journal(pysyncobj.journal.Journal):
         return self._tail[-1][2] if self._tail else 0
 
     @property
-    def commit(self) -> int:
+    def highest_commit_index(self) -> int:
         """Return the highest commit index that this node has ever seen, even if the Raft core's own commit index
         has moved back.
         """
         return self._commit
 
-    def continues_from(self, applied: int) -> bool:
+    def continues_from_index(self, applied: int) -> bool:
         """Return whether the log continues from a state that holds every entry up to `applied`."""
         return self.first_index <= max(applied, 1) <= max(self.last_index, 1)
 
-    def entry(self, index: int) -> RaftEntry:
+    def get_entry(self, index: int) -> RaftEntry:
         """Return the entry at `index`. Raise IndexError if the log does not hold it."""
         return self[index - self.first_index]
 
-    def term_at(self, index: int) -> int | None:
+    def get_term_at_index(self, index: int) -> int | None:
         """Return the term of the entry at `index`, or None if the log does not hold it."""
-        return self.entry(index)[2] if self.first_index <= index <= self.last_index and self._tail else None
+        return self.get_entry(index)[2] if self.first_index <= index <= self.last_index and self._tail else None
 
     # --- the log as the core sees it ----------------------------------------------------------------------------------
 
@@ -437,7 +439,7 @@ class Journal(pysyncobj.journal.Journal):
             exits.exit_fatally(
                 ExitCode.DIVERGED, "the leader contradicts a committed entry", index=index, commit=self._commit
             )
-        self._forget_sizes(slice(entryFrom, None))
+        self._forget_entry_sizes(slice(entryFrom, None))
         kept = index - self._tail[0][1]
         if kept > 0:
             self._tail_bytes -= sum(len(command) for command, _, _ in self._tail[kept:])
@@ -458,15 +460,15 @@ class Journal(pysyncobj.journal.Journal):
         if entryTo <= 0:
             return
         index = self.first_index + entryTo
-        self._first = self.entry(index)
-        self._forget_sizes(slice(0, entryTo))
+        self._first = self.get_entry(index)
+        self._forget_entry_sizes(slice(0, entryTo))
         offset = max(0, index - self._tail[0][1])
         self._tail_bytes -= sum(len(command) for command, _, _ in self._tail[:offset])
         del self._tail[:offset]
         self._batch.delete_range(ColumnFamily.LOG, b"", _ENTRY_KEY_STRUCT.pack(index))
         self._dirty = True
 
-    def cut_before(self, index: int) -> None:
+    def delete_entries_before(self, index: int) -> None:
         """Delete the log entries before `index`, whose effects are safely stored elsewhere.
 
         The next sync of the journal makes the deletion durable.
@@ -531,7 +533,7 @@ class Journal(pysyncobj.journal.Journal):
         if raftCommitIndex > on_its_way:
             # A leader counts its own copy, so that copy must be durable before the entry is committed. A follower's
             # copy is already being written, and it applies nothing before the write is done.
-            self.barrier()
+            self.sync_changes_blocking()
 
     def getRaftCommitIndex(self) -> int:
         return max(1, min(self._commit, self.last_index))
@@ -539,7 +541,7 @@ class Journal(pysyncobj.journal.Journal):
     def setCurrentTerm(self, term: int, votedForNodeId: str | None) -> None:
         self._term, self._vote = term, votedForNodeId
         self._dirty = self._promises = True
-        self.begin_barrier()  # if this is too short, the guard holds dependent messages back
+        self.begin_syncing_changes()  # if this is too short, the guard holds dependent messages back
 
     def getCurrentTerm(self) -> int:
         return self._term
@@ -554,11 +556,11 @@ class Journal(pysyncobj.journal.Journal):
         return self._meta.incarnation
 
     @property
-    def boots(self) -> int:
+    def start_count(self) -> int:
         return self._meta.boots
 
     @property
-    def sequence(self) -> int:
+    def last_promise_batch_number(self) -> int:
         """Return the number of the last synced batch that held a promise to peers: new entries, a truncation of the
         log, a term or a vote.
         """
@@ -570,29 +572,29 @@ class Journal(pysyncobj.journal.Journal):
         """Store committed ``entries`` that another node has applied, replacing any entries that conflict with them,
         and sync the journal.
         """
-        self.barrier()
+        self.sync_changes_blocking()
         for command, index, term in entries:
-            if self.term_at(index) == term:
+            if self.get_term_at_index(index) == term:
                 continue
-            self._drop_after(index - 1)
+            self._drop_entries_after(index - 1)
             self.add(command, index, term)
         self._commit = max(self._commit, entries[-1][1])
         self._raise_term_and_sync(self.last_term)
 
-    def enter_configuration(self, epoch: int, seal: int) -> None:
+    def enter_membership_configuration(self, epoch: int, seal: int) -> None:
         """Start the membership configuration ``epoch``, which the log entry at the index `seal` names, in one synced
         batch.
 
         Entries that the old members appended after that index are dropped, even if they were committed, because no node
         has applied them.
         """
-        self.barrier()
+        self.sync_changes_blocking()
         self.epoch, self._commit = epoch, seal
-        self._drop_after(seal)
-        _put_epoch(self._batch, epoch)
+        self._drop_entries_after(seal)
+        _put_membership_epoch(self._batch, epoch)
         self._raise_term_and_sync(self.last_term + TERMS_SKIPPED_AT_MEMBER_CHANGE)
 
-    def _drop_after(self, index: int) -> None:
+    def _drop_entries_after(self, index: int) -> None:
         if index < self.last_index:
             self.deleteEntriesFrom(index + 1 - self.first_index)
 
@@ -605,29 +607,29 @@ class Journal(pysyncobj.journal.Journal):
         if term > self._term:
             self._term, self._vote = term, None
         self._promises = False
-        self.sync()
+        self.force_sync()
 
     # --- replaced stores ----------------------------------------------------------------------------------------------
 
     @property
-    def rejoining(self) -> bool:
+    def is_rejoining(self) -> bool:
         """Return whether this store replaces a lost store, and the members have not accepted it yet."""
         return self._meta.rejoining
 
-    def end_rejoining(self) -> None:
+    def mark_store_accepted(self) -> None:
         """Record durably that the members have accepted this store."""
         self._meta = msgspec.structs.replace(self._meta, rejoining=False)
-        self.sync()
+        self.force_sync()
 
-    def check_not_rolled_back(self, incarnation: str, sequence: int) -> None:
+    def exit_if_rolled_back(self, incarnation: str, sequence: int) -> None:
         """Stop the node if a peer has seen this store sync the batch `sequence`, and the store no longer has it.
 
         The store is then marked as rolled back for good.
         """
-        if incarnation == self.incarnation.hex() and sequence > self.sequence:
-            facts = {"store": self.sequence, "seen": sequence, "next": REJOIN_ADVICE}
+        if incarnation == self.incarnation.hex() and sequence > self.last_promise_batch_number:
+            facts = {"store": self.last_promise_batch_number, "seen": sequence, "next": REJOIN_ADVICE}
             self._meta = msgspec.structs.replace(self._meta, rolled_back=True)
-            self.sync()
+            self.force_sync()
             exits.exit_fatally(ExitCode.ROLLED_BACK, "this store was restored to an earlier state", **facts)
 
     # --- memory -------------------------------------------------------------------------------------------------------
@@ -640,7 +642,7 @@ class Journal(pysyncobj.journal.Journal):
         self._sizes.append(len(entry[0]))
         self._bytes += len(entry[0])
 
-    def _forget_sizes(self, positions: slice) -> None:
+    def _forget_entry_sizes(self, positions: slice) -> None:
         self._bytes -= sum(self._sizes[positions])
         del self._sizes[positions]
 
@@ -663,7 +665,7 @@ class Journal(pysyncobj.journal.Journal):
         return entries
 
 
-def _check_witness(mark: SyncMark | None, meta: JournalMeta) -> None:
+def _exit_if_witness_disagrees(mark: SyncMark | None, meta: JournalMeta) -> None:
     facts = {"store": meta.sequence, "witness": mark.sequence if mark else None, "next": RUNBOOK_LINK}
     if mark is None:
         exits.exit_fatally(ExitCode.DAMAGED, "the witness beside the store is missing or unreadable", **facts)
@@ -722,12 +724,12 @@ def _verify_and_strip_checksum(raw: bytes, what: str) -> bytes:
     return raw[4:]
 
 
-def _replace_node_meta(batch: KeyValueBatch, ours: KeyValue, theirs: KeyValue) -> None:
-    """Add operations to ``batch`` that replace a peer's private documents in the META column family with this node's
-    documents.
+def _replace_peer_meta_with_own(batch: KeyValueBatch, ours: KeyValue, theirs: KeyValue) -> None:
+    """Add operations to ``batch`` that replace a peer's private metadata with this node's.
 
-    Only the documents that all nodes share are kept from the peer's store ``theirs``. The mark that this node's state
-    had diverged is dropped, since that state is being replaced.
+    The metadata are the documents in the META column family. Only the documents that all nodes share are kept from the
+    peer's store ``theirs``. The mark that this node's state had diverged is dropped, since that state is being
+    replaced.
     """
     for key, _ in theirs.iterate(ColumnFamily.META):
         if key not in layout.SHARED_META_KEYS:
@@ -737,13 +739,13 @@ def _replace_node_meta(batch: KeyValueBatch, ours: KeyValue, theirs: KeyValue) -
             batch.put(ColumnFamily.META, key, value)
 
 
-def _read_epoch(kv: KeyValue) -> int:
+def _read_membership_epoch(kv: KeyValue) -> int:
     raw = kv.get(ColumnFamily.META, layout.EPOCH_KEY)
-    return 1 if raw is None else layout.decode_number(_verify_and_strip_checksum(raw, "the epoch"))
+    return 1 if raw is None else layout.decode_number_key(_verify_and_strip_checksum(raw, "the epoch"))
 
 
-def _put_epoch(batch: KeyValueBatch, epoch: int) -> None:
-    batch.put(ColumnFamily.META, layout.EPOCH_KEY, _add_checksum(layout.encode_number(epoch)))
+def _put_membership_epoch(batch: KeyValueBatch, epoch: int) -> None:
+    batch.put(ColumnFamily.META, layout.EPOCH_KEY, _add_checksum(layout.encode_number_key(epoch)))
 
 
 def _put_entry(batch: KeyValueBatch, entry: RaftEntry) -> None:

@@ -32,12 +32,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NoReturn
 
-from cluster.raft.elections import PreVote
+from cluster.raft.elections import PreVoteCoordinator
 from cluster.raft.journal import Journal
 from cluster.raft.replica import RaftTiming, Replica, Role, extract_entry_payload
 from cluster.raft.skew import ClockSkewMonitor
 from cluster.raft.slow_disk import DiskStallBuffer
-from cluster.raft.store_identities import KnownStore, PeerStores, StoreReport
+from cluster.raft.store_identities import KnownStore, PeerStoreTracker, StoreReport
 from cluster.raft.wire import RaftMessage
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock
@@ -69,7 +69,7 @@ class MessageFilter:
         *,
         me: str,
         peers: Sequence[str],
-        members: PeerStores,
+        members: PeerStoreTracker,
         send_raw: Callable[[str, RaftMessage], bool],
         stamp_of: Callable[[bytes], int],
         latest_stamp: Callable[[int], int],
@@ -89,7 +89,7 @@ class MessageFilter:
         self._members, self._latest_stamp = members, latest_stamp
         self._stamp_of = stamp_of
         self._stall = stall
-        self.elections = PreVote(
+        self.elections = PreVoteCoordinator(
             core, journal, peers=peers, send_raw=send_raw, skew=skew, clock=clock, entropy=entropy, timing=timing
         )
         self.leader_commit = 0
@@ -101,10 +101,10 @@ class MessageFilter:
         self._inbound: dict[str, Callable[[str, RaftMessage], RaftMessage | None]] = {
             "append_entries": self._filter_append_entries,
             "next_node_idx": self._filter_append_response,
-            "request_vote": self._filter_vote_request,
+            "request_vote": self._pass_vote_request_unchanged,
             "response_vote": self._filter_vote_response,
-            "timeout_now": self._filter_timeout_now,
-            "stale_term": self._filter_stale_term,
+            "timeout_now": self._filter_takeover_request,
+            "stale_term": self._convert_stale_term_notice,
             "pv": self.elections.on_pre_vote_request,
             "pv_ok": self.elections.on_pre_vote_granted,
         }
@@ -124,7 +124,7 @@ class MessageFilter:
             case "next_node_idx":
                 return self._stall.send_when_durable(peer, self._amend_append_response(message))
             case "apply_command":
-                self._core.refuse_forward(message)
+                self._core.refuse_forwarded_command(message)
                 return None
             case unknown:
                 exits.exit_fatally(
@@ -135,13 +135,15 @@ class MessageFilter:
         stamped = message | {"t": self._core.raftCurrentTerm}
         if message["success"] and self._covered_index is not None:
             stamped["next_node_idx"] = self._covered_index + 1
-        if self._journal.rejoining:
+        if self._journal.is_rejoining:
             stamped |= {"success": False, "reset": True}  # asks for the rest, without counting this copy
         return stamped
 
     def build_store_report(self) -> StoreReport:
         """Return what this node knows about every member's store, including its own."""
-        return self._members.build_report(self._me, KnownStore(self._journal.incarnation.hex(), self._journal.sequence))
+        return self._members.build_store_report(
+            self._me, KnownStore(self._journal.incarnation.hex(), self._journal.last_promise_batch_number)
+        )
 
     # --- in -----------------------------------------------------------------------------------------------------------
 
@@ -158,15 +160,15 @@ class MessageFilter:
             raise InvalidPeerMessage(f"term {term} is too far ahead of ours, {self._core.raftCurrentTerm}")
         self._record_store_reports(peer, message)
         if message["type"] in ELECTION_MESSAGE_TYPES and (
-            self._journal.rejoining or not self._members.has_accepted_store(peer)
+            self._journal.is_rejoining or not self._members.has_accepted_store(peer)
         ):
             return None
         return handler(peer, message)
 
     def _record_store_reports(self, peer: str, message: RaftMessage) -> None:
         """Record what the message says about its sender's store and the other members' stores."""
-        self.merge_known_stores(peer, message.get("seen", {}))
-        linked = self._members.linked_store(peer)
+        self.merge_peer_store_report(peer, message.get("seen", {}))
+        linked = self._members.get_connected_store(peer)
         if linked is None or "b" not in message:
             return
         # Compare only with what came over this link, which keeps its order. Reports from others may have overtaken this
@@ -174,16 +176,16 @@ class MessageFilter:
         if message["b"] < linked.sequence:
             raise InvalidPeerMessage(f"its store has lost {linked.sequence - message['b']} synced promises")
         linked.sequence = message["b"]
-        self._members.record_sequence(peer, linked.incarnation, message["b"])
+        self._members.record_synced_batch(peer, linked.incarnation, message["b"])
 
-    def merge_known_stores(self, peer: str, seen: StoreReport) -> None:
+    def merge_peer_store_report(self, peer: str, seen: StoreReport) -> None:
         """Record the report ``seen``, in which ``peer`` says what it knows about every member's store.
 
         Stop this node if the peer has seen newer data of this node's store than the store now holds.
         """
-        self._journal.check_not_rolled_back(*seen.get(self._me, ("", 0)))
-        if self._members.merge_report(peer, seen):
-            self._journal.sync()
+        self._journal.exit_if_rolled_back(*seen.get(self._me, ("", 0)))
+        if self._members.merge_store_report(peer, seen):
+            self._journal.force_sync()
 
     def _filter_append_entries(self, peer: str, message: RaftMessage) -> RaftMessage | None:
         if "prevLogIdx" not in message or "transmission" in message:
@@ -191,15 +193,15 @@ class MessageFilter:
         if message["term"] < self._core.raftCurrentTerm:
             self._send_raw(peer, {"type": "stale_term", "t": self._core.raftCurrentTerm})
             return None
-        self._check_one_leader(peer, message["term"])
+        self._exit_if_two_leaders_in_term(peer, message["term"])
         if self._is_stamped_too_far_ahead(message):
             return None
         self.elections.on_leader_contact()
         self.leader_commit = message["commit_index"]
-        message, self._covered_index = strip_known_entries(self._journal, message)
+        message, self._covered_index = strip_already_stored_entries(self._journal, message)
         return message
 
-    def _check_one_leader(self, peer: str, term: int) -> None:
+    def _exit_if_two_leaders_in_term(self, peer: str, term: int) -> None:
         known_term, known_leader = self._leader_of_term
         if term == known_term and peer != known_leader:
             exits.exit_fatally(ExitCode.DIVERGED, "two leaders in one term", term=term, leaders=[known_leader, peer])
@@ -219,7 +221,11 @@ class MessageFilter:
         self._ahead = None
         for command, index, term in message["entries"]:
             payload = extract_entry_payload(command)
-            if payload is None or self._journal.term_at(index) == term or (stamp := self._read_stamp(payload)) <= limit:
+            if (
+                payload is None
+                or self._journal.get_term_at_index(index) == term
+                or (stamp := self._read_entry_timestamp(payload)) <= limit
+            ):
                 continue
             if index > message["commit_index"]:
                 self._ahead = (message["term"], index, stamp)
@@ -227,7 +233,7 @@ class MessageFilter:
             limit = self._latest_stamp(stamp)
         return False
 
-    def _read_stamp(self, payload: bytes) -> int:
+    def _read_entry_timestamp(self, payload: bytes) -> int:
         try:
             return self._stamp_of(payload)
         except CorruptDataError as error:
@@ -246,13 +252,13 @@ class MessageFilter:
             return None
         return message
 
-    def _filter_vote_request(self, peer: str, message: RaftMessage) -> RaftMessage:
+    def _pass_vote_request_unchanged(self, peer: str, message: RaftMessage) -> RaftMessage:
         """Pass a vote request on unchanged, because the library's rule for granting votes is correct."""
         return message
 
     def _filter_vote_response(self, peer: str, message: RaftMessage) -> RaftMessage | None:
         term = self._core.raftCurrentTerm
-        if message["term"] != term or self._core.role() is not Role.CANDIDATE:
+        if message["term"] != term or self._core.get_role() is not Role.CANDIDATE:
             return None
         voted_in, voters = self._voters if self._voters[0] == term else (term, set())
         if peer in voters:
@@ -260,20 +266,20 @@ class MessageFilter:
         self._voters = (voted_in, voters | {peer})
         return message
 
-    def _filter_timeout_now(self, peer: str, message: RaftMessage) -> RaftMessage | None:
+    def _filter_takeover_request(self, peer: str, message: RaftMessage) -> RaftMessage | None:
         if message["term"] != self._core.raftCurrentTerm or peer != self._core.leader_id():
             return None
-        self.elections.on_timeout_now()
+        self.elections.permit_takeover_campaign()
         return message
 
-    def _filter_stale_term(self, peer: str, message: RaftMessage) -> RaftMessage | None:
+    def _convert_stale_term_notice(self, peer: str, message: RaftMessage) -> RaftMessage | None:
         if message["t"] <= self._core.raftCurrentTerm:
             return None
         # A request for a vote that can never be granted: the core only adopts the term and steps down.
         return {"type": "request_vote", "term": message["t"], "last_log_index": 0, "last_log_term": -1}
 
 
-def strip_known_entries(journal: Journal, append: RaftMessage) -> tuple[RaftMessage, int | None]:
+def strip_already_stored_entries(journal: Journal, append: RaftMessage) -> tuple[RaftMessage, int | None]:
     """Remove the entries that this node's log already holds from the message ``append``.
 
     Return the message and the last log index that it covers.
@@ -288,14 +294,14 @@ def strip_known_entries(journal: Journal, append: RaftMessage) -> tuple[RaftMess
     Stop the node if an entry with an equal index and term holds other bytes, which Raft §5.3 rules out.
     """
     anchor = append["prevLogIdx"]
-    if journal.term_at(anchor) != append["prevLogTerm"]:
+    if journal.get_term_at_index(anchor) != append["prevLogTerm"]:
         return append, None
     entries = [tuple(entry) for entry in append["entries"]]
     known = 0
     for command, index, term in entries:
-        if journal.term_at(index) != term:
+        if journal.get_term_at_index(index) != term:
             break
-        if journal.entry(index)[0] != command:
+        if journal.get_entry(index)[0] != command:
             _exit_on_conflicting_entry(index, term)
         known += 1
     covered = anchor + len(entries)
@@ -304,7 +310,7 @@ def strip_known_entries(journal: Journal, append: RaftMessage) -> tuple[RaftMess
     return append | {
         "entries": entries[known:],
         "prevLogIdx": anchor,
-        "prevLogTerm": journal.term_at(anchor),
+        "prevLogTerm": journal.get_term_at_index(anchor),
         "commit_index": min(append["commit_index"], covered),
     }, covered
 

@@ -24,7 +24,7 @@ from typing import Any
 
 from cluster.raft.journal import Journal
 from cluster.raft.replica import RaftTiming, Replica
-from cluster.raft.store_identities import PeerStores
+from cluster.raft.store_identities import PeerStoreTracker
 from cluster.raft.wire import RaftMessage
 from cluster.runtime.clock import Clock, TimerHandle
 
@@ -60,7 +60,7 @@ class PendingRead:
     timer: TimerHandle
     is_over: bool = False
 
-    def resolve(self, outcome: int | ReadUnavailable) -> None:
+    def deliver_outcome(self, outcome: int | ReadUnavailable) -> None:
         """Call the read's callback with its index or its refusal, unless it has been called already."""
         if not self.is_over:
             self.is_over = True
@@ -69,7 +69,7 @@ class PendingRead:
 
 
 @dataclass(slots=True)
-class ConfirmationRound:
+class LeadershipConfirmationRound:
     """Tracks one round in which the leader asks the members to confirm its term, on behalf of all `reads`."""
 
     id: int
@@ -80,7 +80,7 @@ class ConfirmationRound:
     confirmed: set[str] = field(default_factory=set)
 
 
-class LinearizableReads:
+class ReadIndexCoordinator:
     """Obtains read indexes for one node's linearizable reads, and waits until they are applied.
 
     ``leader`` returns the member that this node believes to be the leader. ``send_raw`` sends a message to a member,
@@ -94,7 +94,7 @@ class LinearizableReads:
         *,
         me: str,
         peers: Sequence[str],
-        members: PeerStores,
+        members: PeerStoreTracker,
         leader: Callable[[], str | None],
         send_raw: Callable[[str, RaftMessage], bool],
         request_tick: Callable[[], None],
@@ -106,7 +106,7 @@ class LinearizableReads:
         self._clock, self._timing = clock, timing
         self._waiting: list[PendingRead] = []
         """On the leader: the reads for the next round."""
-        self._round: ConfirmationRound | None = None
+        self._round: LeadershipConfirmationRound | None = None
         self._unasked: list[PendingRead] = []
         """On a follower: the reads for the next question to the leader."""
         self._asked: dict[int, tuple[str, list[PendingRead]]] = {}
@@ -118,8 +118,8 @@ class LinearizableReads:
         self.handlers: dict[str, Callable[[str, RaftMessage], None]] = {
             "ri": self._on_confirmation_request,
             "ri_ok": self._on_confirmation,
-            "index_query": self._on_index_query,
-            "index_answer": self._on_index_answer,
+            "index_query": self._on_read_index_request,
+            "index_answer": self._on_read_index_response,
         }
 
     async def confirm_leadership(self, deadline: float) -> int:
@@ -132,10 +132,10 @@ class LinearizableReads:
         answered: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self.request_read_index(partial(_resolve_future, answered), deadline)
         index = await answered
-        await self.wait_applied(index, deadline)
+        await self.wait_until_applied(index, deadline)
         return index
 
-    async def catch_up(self, deadline: float) -> int:
+    async def wait_until_caught_up(self, deadline: float) -> int:
         """Wait until this node has applied everything that was committed before the call, and return the read index.
 
         A follower asks the leader for the index, and asks again if leadership moves. Raise NotLeader if no leader could
@@ -152,7 +152,7 @@ class LinearizableReads:
                     raise
                 await self._clock.sleep(self._timing.heartbeat)
             else:
-                await self.wait_applied(index, deadline)
+                await self.wait_until_applied(index, deadline)
                 return index
 
     def request_read_index(self, answer: ReadCallback, deadline: float) -> None:
@@ -164,15 +164,15 @@ class LinearizableReads:
         if self._closed:
             answer(NotLeader(self._closed))
         elif self._core.is_leader():
-            self._queue_for_round(answer, deadline)
+            self._queue_read_for_confirmation(answer, deadline)
             self._request_tick()
         else:
-            self._queue_for_leader(answer, deadline)
+            self._queue_read_for_leader(answer, deadline)
 
-    async def wait_applied(self, index: int, deadline: float) -> None:
+    async def wait_until_applied(self, index: int, deadline: float) -> None:
         """Wait until this node has applied the log entry at `index`.
 
-        Raise NoQuorum at `deadline` (monotonic seconds), or NotLeader if `close` has been called.
+        Raise NoQuorum at `deadline` (monotonic seconds), or NotLeader if `refuse_all_reads` has been called.
         """
         if self._closed:
             raise NotLeader(self._closed)
@@ -191,26 +191,28 @@ class LinearizableReads:
                 self._unapplied.remove(wait)
                 heapq.heapify(self._unapplied)
 
-    def tick(self) -> None:
+    def advance_pending_reads(self) -> None:
         """Open the next confirmation round or repeat the open one, and release the reads whose index is applied."""
         current = self._round
         if not self._core.is_leader() or (current and current.term != self._core.raftCurrentTerm):
-            self._refuse_leader_reads(NotLeader("leadership changed hands while the read waited"))
+            self._refuse_unconfirmed_reads(NotLeader("leadership changed hands while the read waited"))
         elif current is not None:
             if all(read.is_over for read in current.reads):
                 self._round = None
             elif self._clock.monotonic() - current.sent_at >= 2 * self._timing.heartbeat:
                 self._request_confirmations(current)
-        elif self._waiting and self._journal.term_at(self._core.raftCommitIndex) == self._core.raftCurrentTerm:
-            self._open_round()
+        elif (
+            self._waiting and self._journal.get_term_at_index(self._core.raftCommitIndex) == self._core.raftCurrentTerm
+        ):
+            self._open_confirmation_round()
         while self._unapplied and self._unapplied[0][0] <= self._core.raftLastApplied:
             _resolve_future(heapq.heappop(self._unapplied)[2], None)
 
-    def close(self, reason: str) -> None:
+    def refuse_all_reads(self, reason: str) -> None:
         """Refuse all waiting reads and all future reads with ``reason``."""
         self._closed = reason
         refusal = NotLeader(reason)
-        self._refuse_leader_reads(refusal)
+        self._refuse_unconfirmed_reads(refusal)
         for _, _, applied in self._unapplied:
             _resolve_future(applied, refusal)
         for reads in (self._unasked, *(reads for _, reads in self._asked.values())):
@@ -226,32 +228,34 @@ class LinearizableReads:
     def _create_read(self, answer: ReadCallback, deadline: float, timeout_reason: str) -> PendingRead:
         """Create a pending read that is refused with ``timeout_reason`` at its deadline."""
         left = deadline - self._clock.monotonic()
-        read = PendingRead(answer, self._clock.call_later(left, lambda: read.resolve(NoQuorum(timeout_reason))))
+        read = PendingRead(answer, self._clock.call_later(left, lambda: read.deliver_outcome(NoQuorum(timeout_reason))))
         return read
 
     # --- the leader ---------------------------------------------------------------------------------------------------
 
-    def _queue_for_round(self, answer: ReadCallback, deadline: float) -> None:
+    def _queue_read_for_confirmation(self, answer: ReadCallback, deadline: float) -> None:
         self._waiting.append(self._create_read(answer, deadline, "no majority confirmed this leader in time"))
 
-    def _refuse_leader_reads(self, refusal: ReadUnavailable) -> None:
+    def _refuse_unconfirmed_reads(self, refusal: ReadUnavailable) -> None:
         reads = (self._round.reads if self._round else []) + self._waiting
         self._round, self._waiting = None, []
         _resolve_reads(reads, refusal)
 
-    def _open_round(self) -> None:
+    def _open_confirmation_round(self) -> None:
         reads, self._waiting = self._waiting, []
-        self._round = ConfirmationRound(next(self._ids), self._core.raftCurrentTerm, self._core.raftCommitIndex, reads)
+        self._round = LeadershipConfirmationRound(
+            next(self._ids), self._core.raftCurrentTerm, self._core.raftCommitIndex, reads
+        )
         self._request_confirmations(self._round)
-        self._close_if_confirmed(self._round)
+        self._close_round_if_confirmed(self._round)
 
-    def _request_confirmations(self, current: ConfirmationRound) -> None:
+    def _request_confirmations(self, current: LeadershipConfirmationRound) -> None:
         current.sent_at = self._clock.monotonic()
         for peer in self._peers:
             if peer not in current.confirmed:
                 self._send_raw(peer, {"type": "ri", "id": current.id, "t": current.term})
 
-    def _close_if_confirmed(self, current: ConfirmationRound) -> None:
+    def _close_round_if_confirmed(self, current: LeadershipConfirmationRound) -> None:
         if 2 * (len(current.confirmed) + 1) > len(self._peers) + 1:
             self._round = None
             _resolve_reads(current.reads, current.index)
@@ -262,40 +266,42 @@ class LinearizableReads:
             return
         if (message["id"], message["t"]) == (current.id, current.term) and current.term == self._core.raftCurrentTerm:
             current.confirmed.add(peer)
-            self._close_if_confirmed(current)
+            self._close_round_if_confirmed(current)
 
-    def _on_index_query(self, peer: str, message: RaftMessage) -> None:
-        link = self._members.linked_store(peer)
+    def _on_read_index_request(self, peer: str, message: RaftMessage) -> None:
+        link = self._members.get_connected_store(peer)
 
         def answer(outcome: int | ReadUnavailable) -> None:
-            if self._members.linked_store(peer) is not link:
+            if self._members.get_connected_store(peer) is not link:
                 return  # a new process may have given this number to another question
             index = None if isinstance(outcome, ReadUnavailable) else outcome
             self._core.send_commit_index(peer)  # the read waits until that is applied
             self._send_raw(peer, {"type": "index_answer", "id": message["id"], "index": index})
 
         if self._core.is_leader():
-            self._queue_for_round(answer, self._clock.monotonic() + self._timing.election_max)
+            self._queue_read_for_confirmation(answer, self._clock.monotonic() + self._timing.election_max)
         else:
             answer(NotLeader(f"{self._me} is not the leader"))
 
     # --- the other members --------------------------------------------------------------------------------------------
 
     def _on_confirmation_request(self, peer: str, message: RaftMessage) -> None:
-        if message["t"] == self._core.raftCurrentTerm and not self._journal.rejoining:  # it may have forgotten a term
+        if (
+            message["t"] == self._core.raftCurrentTerm and not self._journal.is_rejoining
+        ):  # it may have forgotten a term
             self._send_raw(peer, {"type": "ri_ok", "id": message["id"], "t": message["t"]})
 
-    def _queue_for_leader(self, answer: ReadCallback, deadline: float) -> None:
+    def _queue_read_for_leader(self, answer: ReadCallback, deadline: float) -> None:
         leader = self._leader()
         if leader is None:
             answer(NotLeader(f"{self._me} knows no leader it can reach"))
             return
         if not self._unasked:
-            self._clock.call_later(0, self._send_index_query)
+            self._clock.call_later(0, self._send_read_index_request)
         late = f"the leader, {leader}, did not confirm a read index in time"
         self._unasked.append(self._create_read(answer, deadline, late))
 
-    def _send_index_query(self) -> None:
+    def _send_read_index_request(self) -> None:
         """Send the leader a single request for a read index, on behalf of all reads that have arrived since the
         previous request.
         """
@@ -306,7 +312,7 @@ class LinearizableReads:
         else:
             _resolve_reads(reads, NotLeader(f"{self._me} knows no leader it can reach"))
 
-    def _on_index_answer(self, peer: str, message: RaftMessage) -> None:
+    def _on_read_index_response(self, peer: str, message: RaftMessage) -> None:
         asked, reads = self._asked.get(message["id"], ("", []))
         if asked == peer:
             del self._asked[message["id"]]
@@ -316,7 +322,7 @@ class LinearizableReads:
 
 def _resolve_reads(reads: list[PendingRead], outcome: int | ReadUnavailable) -> None:
     for read in reads:
-        read.resolve(outcome)
+        read.deliver_outcome(outcome)
 
 
 def _resolve_future(future: asyncio.Future[Any], outcome: object) -> None:

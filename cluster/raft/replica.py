@@ -73,7 +73,7 @@ class RaftTiming:
     """
 
     @property
-    def quiet_heartbeat(self) -> float:
+    def idle_heartbeat_seconds(self) -> float:
         """Return the seconds between heartbeats while the leader has nothing new to send.
 
         Three such heartbeats fit into the shortest configured election timeout. They also fit into the default timeout,
@@ -106,8 +106,7 @@ class ApplySuspended(Exception):
 
 
 class Replica(SyncObj):
-    """Implements the Raft core, which is PySyncObj's `SyncObj` with its replication and its applying of entries
-    replaced by safe versions.
+    """Implements the Raft core. It extends PySyncObj's `SyncObj` with safe ways to replicate and to apply entries.
 
     The public names that this class adds are methods and never properties, because the library calls `getattr` on every
     attribute before the object is complete.
@@ -163,7 +162,7 @@ class Replica(SyncObj):
             exits.exit_fatally(
                 ExitCode.BUG, "an entry would be applied out of order", index=index, applied=self._applied
             )
-        result = self._apply(index, cast(int, self._journal.term_at(index)), extract_entry_payload(command))
+        result = self._apply(index, cast(int, self._journal.get_term_at_index(index)), extract_entry_payload(command))
         self._applied = index
         return result
 
@@ -180,17 +179,17 @@ class Replica(SyncObj):
     def _SyncObj__sendAppendEntries(self) -> None:
         """Send a heartbeat to every connected peer, with entries if the peer lacks some and has none in flight."""
         self._beat_at = self._clock.monotonic()
-        for peer in self.connected_peers():
-            self._send_append(peer, entries=self._lacks_entries(peer))
-        self._plan_heartbeat()
+        for peer in self.list_connected_peers():
+            self._send_append(peer, entries=self._can_send_missing_entries(peer))
+        self._schedule_next_heartbeat()
 
-    def _plan_heartbeat(self) -> None:
+    def _schedule_next_heartbeat(self) -> None:
         """Choose the time of the next heartbeat.
 
         Heartbeats are less frequent once all peers know that the whole log is committed.
         """
-        is_quiet = all(self._sent_commit.get(peer) == self._journal.last_index for peer in self.connected_peers())
-        pause = self._timing.quiet_heartbeat if is_quiet else self._timing.heartbeat
+        is_quiet = all(self._sent_commit.get(peer) == self._journal.last_index for peer in self.list_connected_peers())
+        pause = self._timing.idle_heartbeat_seconds if is_quiet else self._timing.heartbeat
         self._SyncObj__newAppendEntriesTime = self._beat_at + pause
 
     def _SyncObj__tryLogCompaction(self) -> None:
@@ -204,13 +203,13 @@ class Replica(SyncObj):
 
     # --- replication --------------------------------------------------------------------------------------------------
 
-    def replicate(self) -> None:
+    def send_missing_entries(self) -> None:
         """On the leader, send missing entries at once to every peer that has no append in flight."""
         if self.is_leader():
-            for peer in self.connected_peers():
-                if self._lacks_entries(peer):
+            for peer in self.list_connected_peers():
+                if self._can_send_missing_entries(peer):
                     self._send_append(peer, entries=True)
-            self._plan_heartbeat()
+            self._schedule_next_heartbeat()
 
     def send_empty_heartbeats(self) -> None:
         """Send appends without entries at the pace of heartbeats, while the leader waits for a slow disk.
@@ -219,9 +218,9 @@ class Replica(SyncObj):
         """
         if self.is_leader() and self._clock.monotonic() > self._SyncObj__newAppendEntriesTime:
             self._beat_at = self._clock.monotonic()
-            for peer in self.connected_peers():
+            for peer in self.list_connected_peers():
                 self._send_append(peer, entries=False)
-            self._plan_heartbeat()
+            self._schedule_next_heartbeat()
 
     def send_commit_index(self, peer: str) -> None:
         """Send a peer the commit index now, if it would otherwise learn it only with the next heartbeat."""
@@ -237,8 +236,9 @@ class Replica(SyncObj):
             del self._flights[peer]
 
     def set_next_index(self, peer: str, next_index: int) -> None:
-        """Set the index of the next entry to send to ``peer``, without counting the peer's response as an
-        acknowledgement or as a sign of life. This is for a peer whose store is not accepted.
+        """Set the index of the next entry to send to ``peer``, whose store is not accepted.
+
+        The peer's response does not count as an acknowledgement or as a sign of life.
         """
         self._SyncObj__raftNextIndex[RaftMember(peer)] = next_index
 
@@ -252,8 +252,8 @@ class Replica(SyncObj):
         self._sent_commit.pop(peer, None)
         self._SyncObj__raftMatchIndex[RaftMember(peer)] = 0
 
-    def _lacks_entries(self, peer: str) -> bool:
-        following = self._next_index(peer)
+    def _can_send_missing_entries(self, peer: str) -> bool:
+        following = self._get_next_index(peer)
         reachable = self._journal.first_index < following <= self._journal.last_index
         return reachable and self._get_append_in_flight(peer) is None
 
@@ -267,11 +267,11 @@ class Replica(SyncObj):
         overdue = self._clock.monotonic() - self._timing.election_max
         return flight if flight and flight.term == self.raftCurrentTerm and flight.sent_at > overdue else None
 
-    def _next_index(self, peer: str) -> int:
+    def _get_next_index(self, peer: str) -> int:
         return min(self._SyncObj__raftNextIndex[RaftMember(peer)], self._journal.last_index + 1)
 
     def _send_append(self, peer: str, *, entries: bool) -> None:
-        journal, following = self._journal, self._next_index(peer)
+        journal, following = self._journal, self._get_next_index(peer)
         if following <= journal.first_index:
             # Our log no longer reaches back to this peer. It will refuse an append placed after our last entry, which
             # changes nothing there but still counts as a heartbeat, so the peer starts no election.
@@ -289,7 +289,7 @@ class Replica(SyncObj):
             "term": self.raftCurrentTerm,
             "commit_index": self.raftCommitIndex,
             "prevLogIdx": previous,
-            "prevLogTerm": journal.term_at(previous),
+            "prevLogTerm": journal.get_term_at_index(previous),
             "entries": batch,
         }
         self._sent_commit[peer] = self.raftCommitIndex
@@ -297,7 +297,7 @@ class Replica(SyncObj):
 
     # --- for the message filter and the driver ------------------------------------------------------------------------
 
-    def role(self) -> Role:
+    def get_role(self) -> Role:
         return _ROLE_BY_LIBRARY_STATE[self._SyncObj__raftState]
 
     def is_leader(self) -> bool:
@@ -311,18 +311,18 @@ class Replica(SyncObj):
         """Return the object by which PySyncObj identifies ``peer``."""
         return RaftMember(peer)
 
-    def connected_peers(self) -> list[str]:
+    def list_connected_peers(self) -> list[str]:
         return sorted(node.id for node in self._SyncObj__connectedNodes)
 
     def match_index(self, peer: str) -> int:
         """Return the index of the last entry that a peer is known to store. This is meaningful only on the leader."""
         return self._SyncObj__raftMatchIndex.get(RaftMember(peer), 0)
 
-    def is_alone(self) -> bool:
+    def is_only_member(self) -> bool:
         """Return whether this node is the only member of the Raft group."""
         return not self._SyncObj__otherNodes
 
-    def resume(self, applied: int) -> None:
+    def resume_from_applied_index(self, applied: int) -> None:
         """Set the Raft core's applied and commit indexes from the state store, which holds every entry up to the
         index `applied`.
         """
@@ -330,7 +330,7 @@ class Replica(SyncObj):
         self._SyncObj__raftCommitIndex = max(self.raftCommitIndex, self._applied)
         self._journal.setRaftCommitIndex(self.raftCommitIndex)
 
-    def append(self, payload: bytes, callback: Callable[[object, int], None]) -> None:
+    def append_entry(self, payload: bytes, callback: Callable[[object, int], None]) -> None:
         """Append one regular entry to the leader's own log at once.
 
         `callback(result, FAIL_REASON)` reports the entry's result. The callback is called at most once, and never if
@@ -341,7 +341,7 @@ class Replica(SyncObj):
         self._applyCommand(payload, callback, library._COMMAND_TYPE.REGULAR)
         self._checkCommandsToApply()
 
-    def refuse_forward(self, message: RaftMessage) -> None:
+    def refuse_forwarded_command(self, message: RaftMessage) -> None:
         """Fail a command that PySyncObj wants to forward to the leader. SWOOSH never forwards proposals through
         Raft.
         """
@@ -349,21 +349,21 @@ class Replica(SyncObj):
         if callback is not None:
             callback(None, library.FAIL_REASON.NOT_LEADER)
 
-    def hand_over(self, peer: str) -> None:
+    def ask_peer_to_take_over(self, peer: str) -> None:
         """Ask ``peer``, which must store this leader's whole log, to campaign at once (Raft dissertation §3.10)."""
         self.transferLeadership(RaftMember(peer))
 
-    def receive(self, peer: str, message: RaftMessage) -> None:
+    def handle_filtered_message(self, peer: str, message: RaftMessage) -> None:
         """Pass the library a message that the message filter has accepted."""
         self._SyncObj__onMessageReceived(RaftMember(peer), message)
 
     def get_next_timer_deadline(self) -> float:
         """Return the monotonic time at which the next heartbeat or election is due if no message arrives."""
         if not self.is_leader():
-            return self.election_deadline()
-        return float("inf") if self.is_alone() else self._SyncObj__newAppendEntriesTime
+            return self.get_election_deadline()
+        return float("inf") if self.is_only_member() else self._SyncObj__newAppendEntriesTime
 
-    def election_deadline(self) -> float:
+    def get_election_deadline(self) -> float:
         return self._SyncObj__raftElectionDeadline
 
     def set_election_deadline(self, deadline: float) -> None:
@@ -375,21 +375,21 @@ class Replica(SyncObj):
         The library reads its clock again at that point, so an election may have become due since the pre-vote was
         checked. This override keeps the node from campaigning without the permission from the pre-vote.
         """
-        return self.may_campaign and (self.is_alone() or bool(self._SyncObj__connectedNodes))
+        return self.may_campaign and (self.is_only_member() or bool(self._SyncObj__connectedNodes))
 
     def reset_election_timer(self) -> None:
         """Restart the election timer with a whole timeout. The only member of a group need not wait at all."""
-        timeout = 0.0 if self.is_alone() else self._SyncObj__generateRaftTimeout()
+        timeout = 0.0 if self.is_only_member() else self._SyncObj__generateRaftTimeout()
         self.set_election_deadline(self._clock.monotonic() + timeout)
 
-    def suspend(self) -> None:
+    def suspend_applying(self) -> None:
         """Stop applying entries in this process. The node still stores entries and votes."""
         self._suspended = True
 
     def is_suspended(self) -> bool:
         return self._suspended
 
-    def end_transfer(self) -> None:
+    def end_expired_takeover(self) -> None:
         """Accept the leader's messages again, after its request that this node take over has expired."""
         self._SyncObj__transferInProgress = False
 

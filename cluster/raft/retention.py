@@ -30,15 +30,16 @@ The peer may have a new leader by the next notice, so it always answers its curr
 LEASE_SECONDS = 600.0
 LEASED_LOG_BYTES_MAX = 1 << 30
 COMPACTION_SHARE_DIVISOR = 10
-"""The log is compacted only if that drops at least one in this many entries, because each compaction leaves a
-deleted range that later reads must skip.
+"""The log is compacted only if the share of dropped entries is at least one divided by this number.
+
+Each compaction leaves a deleted range that later reads must skip.
 """
 
 _log = structlog.get_logger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
-class LogLimits:
+class LogRetentionLimits:
     """Says how much of the Raft log is kept even if a snapshot covers it: the last ``entries`` entries, or fewer if
     they exceed ``size`` bytes.
     """
@@ -47,7 +48,7 @@ class LogLimits:
     size: int = 256 << 20
 
 
-DEFAULT_LOG_LIMITS = LogLimits()
+DEFAULT_LOG_LIMITS = LogRetentionLimits()
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +71,7 @@ class LogRetention:
         *,
         send_raw: Callable[[str, RaftMessage], bool],
         clock: Clock,
-        keep: LogLimits,
+        keep: LogRetentionLimits,
         install: Callable[[str, int], int | None],
     ) -> None:
         """Create the retention for one Raft group.
@@ -85,7 +86,7 @@ class LogRetention:
 
     # --- the cut ------------------------------------------------------------------------------------------------------
 
-    def compact(self, behind: int, applied: int) -> bool:
+    def compact_log(self, behind: int, applied: int) -> bool:
         """Drop the log entries that the snapshot at the index ``behind`` covers, unless the log's limits or a peer's
         lease keep them. Return whether any entries were dropped.
 
@@ -93,17 +94,17 @@ class LogRetention:
         """
         first = self._find_new_first_index(behind, applied)
         if first is not None:
-            self.cut_before(first)
+            self.delete_entries_before(first)
         return first is not None
 
-    def cut_before(self, first: int) -> None:
+    def delete_entries_before(self, first: int) -> None:
         """Drop the log entries before the index `first`, even if the log's limits or a peer's lease would keep them.
 
         `first` must precede the last applied entry.
         """
         journal = self._journal
         _log.info("log cut", before=first, was=journal.first_index, last=journal.last_index)
-        journal.cut_before(first)
+        journal.delete_entries_before(first)
         self._leases = {peer: lease for peer, lease in self._leases.items() if lease.index >= first}
 
     def _find_new_first_index(self, behind: int, applied: int) -> int | None:
@@ -136,15 +137,15 @@ class LogRetention:
 
     # --- between the leader and a peer that is behind -----------------------------------------------------------------
 
-    def notify_behind(self, peer: str) -> None:
+    def notify_peer_it_is_behind(self, peer: str) -> None:
         """On the leader, tell ``peer`` that the log no longer has the entries that the peer needs."""
         now, first = self._clock.monotonic(), self._journal.first_index
         if now - self._notified_at.get(peer, -BEHIND_NOTICE_INTERVAL_SECONDS) >= BEHIND_NOTICE_INTERVAL_SECONDS:
             self._notified_at[peer] = now
-            term, first_term = self._core.raftCurrentTerm, self._journal.term_at(first)
+            term, first_term = self._core.raftCurrentTerm, self._journal.get_term_at_index(first)
             self._send_raw(peer, {"type": "behind", "t": term, "first": first, "first_term": first_term})
 
-    def on_behind(self, peer: str, message: RaftMessage) -> None:
+    def on_behind_notice(self, peer: str, message: RaftMessage) -> None:
         """On a follower, handle the leader's notice that its log begins at `first`, and request a snapshot if needed.
 
         This node is behind only if it has neither applied nor stored that entry.
@@ -152,18 +153,18 @@ class LogRetention:
         first = message["first"]
         if (peer, message["t"]) != (self._core.leader_id(), self._core.raftCurrentTerm):
             return
-        if first <= self._core.raftLastApplied or self._journal.term_at(first) == message["first_term"]:
+        if first <= self._core.raftLastApplied or self._journal.get_term_at_index(first) == message["first_term"]:
             return
         index = self._install(peer, first)
         if index is not None:
             self._send_raw(peer, {"type": "installing", "t": message["t"], "index": index})
 
-    def on_installing(self, peer: str, message: RaftMessage) -> None:
+    def on_snapshot_install_report(self, peer: str, message: RaftMessage) -> None:
         """On the leader, grant a lease to a peer that reports that it is installing the snapshot at `index`."""
         if message["t"] == self._core.raftCurrentTerm and self._core.is_leader():
-            self.grant_lease(peer, message["index"])
+            self.retain_log_for_peer(peer, message["index"])
 
-    def grant_lease(self, peer: str, index: int) -> None:
+    def retain_log_for_peer(self, peer: str, index: int) -> None:
         """Keep the log from `index` on for a limited time, for a peer that installs the snapshot at that index."""
         if index < self._journal.first_index:
             return  # its lease has ended, and the entries after that snapshot are gone

@@ -31,8 +31,9 @@ from cluster.runtime.clock import Clock
 PROBE_SECONDS, PROBE_SECONDS_MAX = 0.5, 0.75
 CLOCK_SAMPLE_VALID_SECONDS = 5 * PROBE_SECONDS
 JUMP_WAIT_SECONDS_MAX = 300.0
-"""A jump of all clocks is accepted once it has lasted for as many seconds as the clocks have jumped, but after this
-many seconds at the latest.
+"""Limits the time until a jump of all clocks is accepted.
+
+A jump is normally accepted after a wait as long as the jump itself, but the wait is at most this many seconds.
 """
 
 
@@ -89,11 +90,11 @@ class ClockSkewMonitor:
         self._own_us = clock.wall_us() - clock.uptime_us()
         self._jumped_at = 0.0
 
-    def probe(self, peer: str) -> None:
+    def send_clock_probe(self, peer: str) -> None:
         """Ask one peer for its time."""
         self._send_raw(peer, {"type": "clock", "at": self._clock.uptime_us()})
 
-    def on_probe(self, peer: str, message: dict[str, Any]) -> None:
+    def answer_clock_probe(self, peer: str, message: dict[str, Any]) -> None:
         self._send_raw(peer, {"type": "clock_ok", "at": message["at"], "wall_us": self._clock.wall_us()})
 
     def on_probe_response(self, peer: str, message: dict[str, Any]) -> None:
@@ -129,7 +130,7 @@ class ClockSkewMonitor:
             and abs(_compute_offset_from_median_us(offsets.values())) > self._limit_us
         )
 
-    def would_majority_accept(self, stamp_us: int, ahead_us: int, counts: Callable[[str], bool]) -> bool:
+    def would_majority_accept_stamp(self, stamp_us: int, ahead_us: int, counts: Callable[[str], bool]) -> bool:
         """Return whether a majority would accept an entry with the timestamp ``stamp_us``.
 
         A member accepts a timestamp that is at most `ahead_us` ahead of its clock. Only peers for which `counts` is
@@ -165,15 +166,17 @@ class ClockSkewMonitor:
         return behind[most] if most > behind_us else None
 
     def compute_own_offset_us(self) -> int:
-        """Return the least number of microseconds by which this node's clock is ahead of the median of the members'
-        clocks. The result is negative if this node's clock is behind.
+        """Return by how many microseconds this node's clock is ahead of the median of the members' clocks.
+
+        The result is a lower bound for the difference, and is negative if this node's clock is behind.
         """
         return _compute_offset_from_median_us(self._compute_peer_offsets().values())
 
-    def detect_jump(self, limit_us: int) -> ClockJump | None:
-        """Return the jump if most clocks have jumped by more than ``limit_us`` and that is not accepted yet, else None.
+    def detect_clock_jump(self, limit_us: int) -> ClockJump | None:
+        """Return the current jump of the members' clocks, or None if there is none.
 
-        Call this regularly, and before choosing each timestamp.
+        A jump counts if most clocks have moved by more than ``limit_us``, until it is accepted. Call this regularly,
+        and before choosing each timestamp.
         """
         if not self.has_majority_samples():  # this node alone cannot tell its own jump from that of all
             return None
@@ -208,7 +211,7 @@ class ClockSkewMonitor:
             self._own_us = own_us
             self._samples.clear()
             for peer in self._peers:
-                self.probe(peer)
+                self.send_clock_probe(peer)
         return {
             peer: ClockOffset(sample.theirs - own_us, sample.error)
             for peer, sample in self._samples.items()
@@ -217,11 +220,11 @@ class ClockSkewMonitor:
 
 
 def _compute_offset_from_median_us(differences: Iterable[ClockOffset]) -> int:
-    """Return by how many microseconds this node's clock is ahead of the median of all clocks, which are its own clock
-    and those in ``differences``.
+    """Return by how many microseconds this node's clock is ahead of the median clock.
 
-    Two clocks that differ cannot show which is wrong. So with an even number of clocks, the median is whichever of the
-    middle two is nearer to this node's clock.
+    The median is taken over this node's clock and the clocks in ``differences``. Two clocks that differ cannot show
+    which is wrong. So with an even number of clocks, the median is whichever of the middle two is nearer to this node's
+    clock.
     """
     ordered = sorted([ClockOffset(0, 0), *differences])
     below, above = ordered[(len(ordered) - 1) // 2], ordered[len(ordered) // 2]

@@ -57,7 +57,7 @@ class DiskStallBuffer:
         return self._journal.is_writing or bool(self._inbound) or bool(self._outbound)
 
     @property
-    def seconds(self) -> float | None:
+    def stall_seconds(self) -> float | None:
         """Return the seconds for which the node has been stalled by its disk, or None if it is not stalled."""
         if not self.is_stalled:
             return None
@@ -73,7 +73,7 @@ class DiskStallBuffer:
         The message gets the field `b`, which is the number of the synced batch that made the data durable, or of a
         later batch.
         """
-        if not self._outbound and self._journal.begin_barrier():
+        if not self._outbound and self._journal.begin_syncing_changes():
             return self._add_batch_number(message)
         self._outbound.append((peer, message))
         return None
@@ -98,14 +98,14 @@ class DiskStallBuffer:
         self._outbound = deque(waiting for waiting in self._outbound if waiting[0] != peer)
         del self._bytes[peer]
 
-    def end_if_durable(self) -> tuple[float, deque[tuple[str, RaftMessage]]] | None:
+    def end_stall_if_durable(self) -> tuple[float, deque[tuple[str, RaftMessage]]] | None:
         """End the stall if the journal is durable now, and send the outgoing messages that waited.
 
         Return how many seconds the stall took, and the incoming messages to handle. Return None if the disk is still
         writing.
         """
-        seconds = self.seconds or 0.0
-        if not self._journal.begin_barrier():
+        seconds = self.stall_seconds or 0.0
+        if not self._journal.begin_syncing_changes():
             return None
         inbound, self._inbound = self._inbound, deque()
         self._since = None
@@ -116,4 +116,4 @@ class DiskStallBuffer:
         return seconds, inbound
 
     def _add_batch_number(self, message: RaftMessage) -> RaftMessage:
-        return message | {"b": self._journal.sequence}
+        return message | {"b": self._journal.last_promise_batch_number}

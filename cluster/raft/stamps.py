@@ -7,11 +7,11 @@ and swoosh/log_time.py says which time the log uses in that case.
 
 from __future__ import annotations
 
-from cluster.raft.interfaces import EntryQueue, LogTime
+from cluster.raft.interfaces import EntryQueue, LogTimeProvider
 from cluster.raft.journal import Journal
 from cluster.raft.replica import RaftTiming, Replica, extract_entry_payload
 from cluster.raft.skew import ClockJump, ClockSkewMonitor
-from cluster.raft.store_identities import PeerStores
+from cluster.raft.store_identities import PeerStoreTracker
 from cluster.runtime.clock import Clock
 from swoosh.hlc import duration_text
 
@@ -21,7 +21,7 @@ microseconds later than the previous entry's.
 """
 
 
-class EntryStamps:
+class EntryTimestampPolicy:
     """Decides which timestamps this node may give to new log entries, and which it accepts from a leader."""
 
     def __init__(
@@ -29,9 +29,9 @@ class EntryStamps:
         core: Replica,
         journal: Journal,
         skew: ClockSkewMonitor,
-        log_time: LogTime,
+        log_time: LogTimeProvider,
         queue: EntryQueue,
-        members: PeerStores,
+        members: PeerStoreTracker,
         clock: Clock,
         timing: RaftTiming,
     ) -> None:
@@ -45,9 +45,9 @@ class EntryStamps:
         """
         if not self._skew.has_majority_samples() or self._skew.is_own_clock_off():
             return None
-        if self._detect_unaccepted_jump() is not None and not self._queue.has_clock_acceptance():
+        if self._detect_unaccepted_jump() is not None and not self._queue.has_accept_clocks_command():
             return None
-        stamp = max(self._read_newest_stamp_us() + 1, self._time.now())
+        stamp = max(self._read_newest_stamp_us() + 1, self._time.compute_current_stamp_us())
         return stamp if self._is_stamp_acceptable(stamp) else None
 
     def compute_latest_acceptable_stamp_us(self, newest: int = 0) -> int:
@@ -58,22 +58,24 @@ class EntryStamps:
         entries would not bring that time back.
         """
         newest, limit = max(newest, self._read_newest_stamp_us()), self._clock.wall_us() + self._timing.ahead_max_us
-        return limit if newest <= limit else max(newest, self._time.now()) + AHEAD_LOG_ADVANCE_US_MAX
+        return (
+            limit if newest <= limit else max(newest, self._time.compute_current_stamp_us()) + AHEAD_LOG_ADVANCE_US_MAX
+        )
 
-    def watch_for_jumps(self) -> None:
+    def check_for_clock_jump(self) -> None:
         """Check whether all members' clocks have jumped together. Call this regularly."""
-        if self._time.is_accepted():
+        if self._time.has_admin_accepted_clocks():
             self._skew.accept_clocks()
-        self._skew.detect_jump(self._timing.ahead_max_us)
+        self._skew.detect_clock_jump(self._timing.ahead_max_us)
 
     @property
-    def ahead_us(self) -> int:
+    def log_ahead_of_clock_us(self) -> int:
         """Return by how many microseconds the newest log entry's timestamp is ahead of this node's clock, or 0 if
         it is not ahead.
         """
         return max(0, self._read_newest_stamp_us() - self._clock.wall_us())
 
-    def describe_problem(self, me: str) -> str | None:
+    def describe_clock_problem(self, me: str) -> str | None:
         """Describe the problem with the members' clocks that keeps this node from making decisions that depend on time.
 
         Return None if there is no such problem.
@@ -86,37 +88,41 @@ class EntryStamps:
             return (
                 f"the clock of {me} is {_format_duration(off)} {'ahead of' if off > 0 else 'behind'} the other members'"
             )
-        if self._time.is_accepted():
+        if self._time.has_admin_accepted_clocks():
             return None
         if (jump := self._detect_unaccepted_jump()) is not None:
             way = "ahead" if jump.us > 0 else "back"
             until = f"this is believed in {jump.left:.0f} s, or once an admin runs swoosh clock accept"
             return f"all clocks jumped {_format_duration(jump.us)} {way}; {until}"
-        if self.ahead_us > self._timing.skew_max_us:
+        if self.log_ahead_of_clock_us > self._timing.skew_max_us:
             until = "it goes on when they have caught up, or once an admin runs swoosh clock accept"
-            return f"the log is {_format_duration(self.ahead_us)} ahead of the clocks; {until}"
+            return f"the log is {_format_duration(self.log_ahead_of_clock_us)} ahead of the clocks; {until}"
         if self._core.is_leader() and self.would_own_stamp_be_refused():
             return f"the clocks of the members differ by more than {_format_duration(self._timing.ahead_max_us)}"
         return None
 
     def would_own_stamp_be_refused(self) -> bool:
         """Return whether a majority would refuse an entry that this node stamps with its clock now."""
-        is_accepted = self._skew.would_majority_accept(
+        is_accepted = self._skew.would_majority_accept_stamp(
             self._clock.wall_us(), self._timing.ahead_max_us, self._members.has_accepted_store
         )
         return self._skew.has_majority_samples() and not is_accepted
 
     def _detect_unaccepted_jump(self) -> ClockJump | None:
-        return None if self._time.is_accepted() else self._skew.detect_jump(self._timing.ahead_max_us)
+        return (
+            None if self._time.has_admin_accepted_clocks() else self._skew.detect_clock_jump(self._timing.ahead_max_us)
+        )
 
     def _is_stamp_acceptable(self, stamp: int) -> bool:
         """Return whether a majority would accept an entry with the timestamp ``stamp`` now.
 
         If the log is already far ahead of the clocks, return whether an admin has accepted the clocks or is about to.
         """
-        if self.ahead_us > self._timing.ahead_max_us:
-            return self._time.is_accepted() or self._queue.has_clock_acceptance()
-        return self._skew.would_majority_accept(stamp, self._timing.ahead_max_us, self._members.has_accepted_store)
+        if self.log_ahead_of_clock_us > self._timing.ahead_max_us:
+            return self._time.has_admin_accepted_clocks() or self._queue.has_accept_clocks_command()
+        return self._skew.would_majority_accept_stamp(
+            stamp, self._timing.ahead_max_us, self._members.has_accepted_store
+        )
 
     def _read_newest_stamp_us(self) -> int:
         """Return the timestamp of the newest log entry, whether it is applied or not.
@@ -125,10 +131,10 @@ class EntryStamps:
         timestamp comes from the state.
         """
         for index in range(self._journal.last_index, self._core.raftLastApplied, -1):
-            payload = extract_entry_payload(self._journal.entry(index)[0])
+            payload = extract_entry_payload(self._journal.get_entry(index)[0])
             if payload is not None:
                 return self._time.read_payload_stamp_us(payload)
-        return self._time.newest()
+        return self._time.get_last_applied_stamp_us()
 
 
 def _format_duration(us: int) -> str:

@@ -54,7 +54,7 @@ class LinkedStore:
     sequence: int
 
 
-class PeerStores:
+class PeerStoreTracker:
     """Tracks which store is accepted for each peer, how far it has synced, and which store is connected now."""
 
     def __init__(self, peers: Sequence[str], known: Mapping[str, KnownStore] | None = None) -> None:
@@ -63,7 +63,7 @@ class PeerStores:
         self._linked: dict[str, LinkedStore] = {}
 
     @classmethod
-    def decode(cls, peers: Sequence[str], document: bytes | None) -> PeerStores:
+    def decode(cls, peers: Sequence[str], document: bytes | None) -> PeerStoreTracker:
         """Decode the document that `encode` has written. Without a document, no store is known."""
         return cls(peers, msgspec.msgpack.decode(document, type=dict[str, KnownStore]) if document else None)
 
@@ -73,11 +73,11 @@ class PeerStores:
 
     # --- messages -----------------------------------------------------------------------------------------------------
 
-    def build_report(self, me: str, own: KnownStore) -> dict[str, tuple[str, int]]:
+    def build_store_report(self, me: str, own: KnownStore) -> dict[str, tuple[str, int]]:
         """Build the report on all members' stores that this node sends to its peers."""
         return {me: own, **self._known}
 
-    def merge_report(self, sender: str, report: StoreReport) -> bool:
+    def merge_store_report(self, sender: str, report: StoreReport) -> bool:
         """Merge the ``report`` in which the member ``sender`` describes all members' stores.
 
         Return True if a store is newly accepted, in which case the caller must sync the journal.
@@ -88,10 +88,10 @@ class PeerStores:
         pinned = False
         for peer, (incarnation, sequence) in report.items():
             pinned |= peer != sender and self._accept_first_store(peer, incarnation)
-            self.record_sequence(peer, incarnation, sequence)
+            self.record_synced_batch(peer, incarnation, sequence)
         return pinned
 
-    def record_sequence(self, peer: str, incarnation: str, sequence: int) -> None:
+    def record_synced_batch(self, peer: str, incarnation: str, sequence: int) -> None:
         """Record that the store ``incarnation`` of ``peer`` has synced the batch with the number ``sequence``."""
         known = self._known.get(peer)
         if known is not None and known.incarnation == incarnation and known.sequence < sequence:
@@ -115,14 +115,14 @@ class PeerStores:
         """
         self._linked[peer] = LinkedStore(incarnation, rejoining, sequence)
         pinned = not rejoining and self._accept_first_store(peer, incarnation)
-        self.record_sequence(peer, incarnation, sequence)
+        self.record_synced_batch(peer, incarnation, sequence)
         return pinned
 
     def on_disconnected(self, peer: str) -> None:
         """Record that the link to a peer is down."""
         self._linked.pop(peer, None)
 
-    def linked_store(self, peer: str) -> LinkedStore | None:
+    def get_connected_store(self, peer: str) -> LinkedStore | None:
         """Return the store at the other end of the link to a peer, or None if there is no link."""
         return self._linked.get(peer)
 
@@ -133,7 +133,7 @@ class PeerStores:
         known, linked = self._known.get(peer), self._linked.get(peer)
         return known is not None and linked is not None and known.incarnation == linked.incarnation
 
-    def accept(self, peer: str, incarnation: str) -> bool:
+    def set_accepted_store(self, peer: str, incarnation: str) -> bool:
         """Set the accepted store of the member ``peer``, as the replicated state names it, and forget any other store
         of that member.
 
@@ -146,7 +146,7 @@ class PeerStores:
         self._known[peer] = KnownStore(incarnation, 0)
         return True
 
-    def rejoining_stores(self) -> dict[str, str]:
+    def get_rejoining_store_ids(self) -> dict[str, str]:
         """Return, by peer, the incarnation of each connected store that waits to be accepted in place of a lost
         store.
         """

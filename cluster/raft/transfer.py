@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from cluster.raft.journal import Journal
 from cluster.raft.replica import RaftTiming, Replica
-from cluster.runtime.clock import Clock, wait_until_deadline
+from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 
 
 @dataclass(slots=True)
@@ -55,7 +55,7 @@ class LeadershipTransfer:
         over: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         attempt = self.start(to, over)
         self._request_tick()
-        if not await wait_until_deadline(
+        if not await wait_for_future_or_deadline(
             self._clock, attempt.until, over
         ):  # no tick comes while this node waits for its disk
             self.stop()
@@ -74,7 +74,7 @@ class LeadershipTransfer:
         if attempt is not None and attempt.over is not None and not attempt.over.done():
             attempt.over.set_result(None)
 
-    def tick(self) -> None:
+    def advance_transfer(self) -> None:
         """Ask the successor to campaign as soon as it has the whole log and all entries are committed."""
         attempt, last = self._attempt, self._journal.last_index
         if attempt is None:
@@ -86,7 +86,7 @@ class LeadershipTransfer:
         drained = self._core.raftCommitIndex == last
         if not attempt.asked and drained and successor and self._core.match_index(successor) == last:
             attempt.asked = True
-            self._core.hand_over(successor)
+            self._core.ask_peer_to_take_over(successor)
 
     def _choose_best_successor(self) -> str | None:
         return max(self._successors(), key=lambda peer: (self._core.match_index(peer), peer), default=None)

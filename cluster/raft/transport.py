@@ -33,10 +33,10 @@ from pysyncobj.node import Node
 from pysyncobj.transport import Transport
 
 from cluster.raft import wire
-from cluster.raft.interfaces import PeerLink
-from cluster.raft.wire import Hello, RaftMessage, WireError
+from cluster.raft.interfaces import PeerLinkStatus
+from cluster.raft.wire import PeerHello, RaftMessage, WireError
 from cluster.runtime import exits
-from cluster.runtime.clock import Clock, TimerHandle, wait_until_deadline
+from cluster.runtime.clock import Clock, TimerHandle, wait_for_future_or_deadline
 from cluster.runtime.randomness import Entropy
 from cluster.security.tls import RAFT_ALPN_PROTOCOL, MemberTlsContext, PeerName, PeerNameError, extract_peer_name
 from swoosh.client.transport import build_dns_resolver
@@ -65,13 +65,13 @@ class MessageReceiver(Protocol):
     The callbacks run on the event loop, one at a time. An exception in a callback ends the process.
     """
 
-    def build_local_hello(self) -> Hello:
+    def build_local_hello(self) -> PeerHello:
         """Return the first message that this node sends on a new link."""
 
-    def on_hello(self, peer_id: str, hello: Hello) -> str | None:
+    def on_hello(self, peer_id: str, hello: PeerHello) -> str | None:
         """Check a peer's first message on a link. Return None to accept the peer, or the reason to refuse the link."""
 
-    def on_connected(self, peer_id: str, hello: Hello) -> None:
+    def on_connected(self, peer_id: str, hello: PeerHello) -> None:
         """Handle a link that is now up in both directions. `hello` is the peer's first message on that link.
 
         If the link replaces an older link, `on_disconnected` was called first.
@@ -83,7 +83,7 @@ class MessageReceiver(Protocol):
     def on_message(self, peer_id: str, message: RaftMessage) -> None:
         """Handle one message that `wire.check_message` has accepted."""
 
-    def after_messages(self) -> None:
+    def on_message_batch_end(self) -> None:
         """Act on the messages that one read from the socket has delivered. This is called once after each such read."""
 
 
@@ -94,7 +94,7 @@ class OutboundFilter(Protocol):
         """Return the message to send, or None to drop it."""
 
 
-class LinkRefusal(StrEnum):
+class LinkRefusalReason(StrEnum):
     """Lists the reasons for which this node closes a peer's link.
 
     `PeerTransport.refused` counts the closed links by these reasons.
@@ -109,8 +109,8 @@ class LinkRefusal(StrEnum):
 class PeerTransport(Transport):
     """Manages the links from one node to all its peers, and implements PySyncObj's `Transport` interface.
 
-    To use the transport, set `receiver` and `guard`, serve `accept` under `RAFT_ALPN_PROTOCOL` on the peer port, and
-    then call `start`.
+    To use the transport, set `receiver` and `guard`, serve `create_incoming_protocol` under `RAFT_ALPN_PROTOCOL` on the
+    peer port, and then call `start`.
     """
 
     receiver: MessageReceiver
@@ -132,7 +132,7 @@ class PeerTransport(Transport):
         super().__init__(None, None, ())
         self.me = me
         self.clock = clock
-        self.refused: Counter[LinkRefusal] = Counter()
+        self.refused: Counter[LinkRefusalReason] = Counter()
         self._addresses, self._peers = peers, tuple(peers)
         self._context = context
         self._entropy = entropy
@@ -149,10 +149,10 @@ class PeerTransport(Transport):
         the peers with a greater id.
         """
         self._running = True
-        self._context.on_withdrawal.append(self._close_links)
+        self._context.on_withdrawal.append(self._close_links_after_trust_change)
         self._begin_dialling()
 
-    def _close_links(self) -> None:
+    def _close_links_after_trust_change(self) -> None:
         for link in list(self._open):
             link.close("a certificate authority is no longer trusted")
 
@@ -186,7 +186,7 @@ class PeerTransport(Transport):
             link.close("this node stops")
             await link.lost.wait()
 
-    def accept(self) -> asyncio.Protocol:
+    def create_incoming_protocol(self) -> asyncio.Protocol:
         """Create the protocol for one incoming connection. The peer port uses this method as its factory."""
         return PeerConnection(self, dialled=None)
 
@@ -197,20 +197,20 @@ class PeerTransport(Transport):
         if not self._is_link_up(node.id):
             return False
         guarded = self.guard.filter_outbound(node.id, message)
-        return guarded is None or self.send_raw(node.id, guarded)
+        return guarded is None or self.send_unfiltered(node.id, guarded)
 
-    def send_raw(self, peer_id: str, message: RaftMessage) -> bool:
+    def send_unfiltered(self, peer_id: str, message: RaftMessage) -> bool:
         """Send one message without the message filter. Return False if there is no link to the peer."""
         return self._is_link_up(peer_id) and self._announced[peer_id].send(message)
 
-    def reset(self, peer_id: str) -> None:
+    def close_link(self, peer_id: str) -> None:
         """Close the link to a peer, if there is one. The event loop calls `on_disconnected` later."""
         if self._is_link_up(peer_id):
             self._announced[peer_id].close("reset by this node")
 
-    def peers(self) -> dict[str, PeerLink]:
+    def get_link_statuses(self) -> dict[str, PeerLinkStatus]:
         """Return the state of the link to every peer of the configuration, connected or not."""
-        return {peer: PeerLink(self._is_link_up(peer), last_heard) for peer, last_heard in self._heard.items()}
+        return {peer: PeerLinkStatus(self._is_link_up(peer), last_heard) for peer, last_heard in self._heard.items()}
 
     def _is_link_up(self, peer_id: str) -> bool:
         link = self._announced.get(peer_id)
@@ -223,13 +223,13 @@ class PeerTransport(Transport):
         last_problem: str | None = None
         while True:
             link = PeerConnection(self, dialled=peer)
-            problem = await self._connect(peer, link)
+            problem = await self._try_connect_to_peer(peer, link)
             if problem is None:
                 await link.lost.wait()
             elif problem != last_problem:
                 _log.info("peer cannot be reached", peer=peer, reason=problem)
             last_problem = problem
-            failures = 0 if link.stage is LinkStage.UP else failures + 1
+            failures = 0 if link.stage is HandshakeStage.UP else failures + 1
             await self.clock.sleep(self._compute_redial_delay_seconds(failures))
 
     def _compute_redial_delay_seconds(self, failures: int) -> float:
@@ -240,7 +240,7 @@ class PeerTransport(Transport):
         ceiling = min(REDIAL_SECONDS_MAX, REDIAL_SECONDS_MIN * (2 << min(failures, 10)))
         return REDIAL_SECONDS_MIN + (ceiling - REDIAL_SECONDS_MIN) * self._entropy.random()
 
-    async def _connect(self, peer: str, link: "PeerConnection") -> str | None:
+    async def _try_connect_to_peer(self, peer: str, link: "PeerConnection") -> str | None:
         """Open the TCP and TLS connection to ``peer`` for `link`.
 
         Return None on success, and otherwise a description of the error.
@@ -248,9 +248,9 @@ class PeerTransport(Transport):
         if peer not in self._addresses:
             return "its address is not known; add it to [members] in swoosh.toml"
         host, port = self._addresses[peer]
-        attempt = asyncio.create_task(self._dial(peer, host, port, link))
+        attempt = asyncio.create_task(self._connect_to_first_address(peer, host, port, link))
         try:  # a host that is gone never answers, and the kernel would wait for minutes
-            await wait_until_deadline(self.clock, self.clock.monotonic() + CONNECT_TIMEOUT_SECONDS, attempt)
+            await wait_for_future_or_deadline(self.clock, self.clock.monotonic() + CONNECT_TIMEOUT_SECONDS, attempt)
         finally:
             attempt.cancel()
             await asyncio.wait([attempt])
@@ -259,13 +259,13 @@ class PeerTransport(Transport):
         try:
             attempt.result()
         except ssl.SSLCertVerificationError as error:
-            self.refused[LinkRefusal.CERTIFICATE] += 1
+            self.refused[LinkRefusalReason.CERTIFICATE] += 1
             return f"{host}:{port} is not {peer}: {error.verify_message}"
         except (OSError, UnicodeError) as error:  # a name that cannot be encoded is looked up in vain
             return f"{host}:{port}: {error}"
         return None
 
-    async def _dial(self, peer: str, host: str, port: int, link: "PeerConnection") -> None:
+    async def _connect_to_first_address(self, peer: str, host: str, port: int, link: "PeerConnection") -> None:
         """Connect to the first of the host's addresses that responds."""
         connect = partial(
             asyncio.get_running_loop().create_connection,
@@ -283,7 +283,9 @@ class PeerTransport(Transport):
 
     # --- called by links ----------------------------------------------------------------------------------------------
 
-    def identify_peer(self, link: "PeerConnection", dialled: str | None, transport: asyncio.Transport) -> str:
+    def register_link_and_identify_peer(
+        self, link: "PeerConnection", dialled: str | None, transport: asyncio.Transport
+    ) -> str:
         """Register a new link, and return the peer that its certificate names.
 
         Raise PeerNameError if that peer may not have this link.
@@ -303,12 +305,12 @@ class PeerTransport(Transport):
             raise PeerNameError(f"{name} answers where {dialled} was dialled")
         return name.node
 
-    def check_hello(self, link: "PeerConnection", hello: Hello) -> str | None:
+    def find_hello_problem(self, link: "PeerConnection", hello: PeerHello) -> str | None:
         """Return why the hello is not acceptable on this link, or None."""
         claimed = (hello.node, hello.cluster_id)
         if claimed != self.me._replace(node=link.peer):
             return f"it claims to be {'.'.join(claimed)} and its certificate says {self.me._replace(node=link.peer)}"
-        return self.call_receiver(self.receiver.on_hello, link.peer, hello)
+        return self.call_receiver_or_exit(self.receiver.on_hello, link.peer, hello)
 
     def on_link_up(self, link: "PeerConnection") -> None:
         """Tell `receiver` that ``link`` is up, because both sides have accepted each other's hello.
@@ -322,13 +324,13 @@ class PeerTransport(Transport):
         self._announced[link.peer] = link
         _log.info("peer link up", peer=link.peer)
         assert link.hello is not None
-        self.call_receiver(self.receiver.on_connected, link.peer, link.hello)
+        self.call_receiver_or_exit(self.receiver.on_connected, link.peer, link.hello)
 
     def on_link_data(self, link: "PeerConnection", now: float) -> None:
         """Record when bytes last arrived on an established link."""
         self._heard[link.peer] = now
 
-    def on_link_lost(self, link: "PeerConnection", refusal: LinkRefusal | None, reason: str) -> None:
+    def on_link_lost(self, link: "PeerConnection", refusal: LinkRefusalReason | None, reason: str) -> None:
         """Log that a link has ended, and tell the receiver if the link was established."""
         self._open.discard(link)
         if refusal is None:
@@ -341,9 +343,9 @@ class PeerTransport(Transport):
     def _announce_disconnect(self, link: "PeerConnection") -> None:
         if self._announced.get(link.peer) is link:
             del self._announced[link.peer]
-            self.call_receiver(self.receiver.on_disconnected, link.peer)
+            self.call_receiver_or_exit(self.receiver.on_disconnected, link.peer)
 
-    def call_receiver(self, callback: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
+    def call_receiver_or_exit(self, callback: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
         """Call ``callback``, which is a method of the transport's `receiver`.
 
         An exception in the callback ends the process.
@@ -359,7 +361,7 @@ class PeerTransport(Transport):
         return self._running
 
 
-class LinkStage(Enum):
+class HandshakeStage(Enum):
     """Names the stage of a link's handshake, which determines what the link's next frame must be."""
 
     HELLO = auto()
@@ -377,8 +379,8 @@ class PeerConnection(asyncio.Protocol):
 
     def __init__(self, owner: PeerTransport, dialled: str | None) -> None:
         self.peer = dialled or "unknown"
-        self.hello: Hello | None = None
-        self.stage = LinkStage.HELLO
+        self.hello: PeerHello | None = None
+        self.stage = HandshakeStage.HELLO
         self.closed = False
         self.lost = asyncio.Event()
         self._owner = owner
@@ -387,7 +389,7 @@ class PeerConnection(asyncio.Protocol):
         self._heard_at = owner.clock.monotonic()
         self._timer: TimerHandle | None = None
         self._transport: asyncio.Transport | None = None
-        self._refusal: LinkRefusal | None = None
+        self._refusal: LinkRefusalReason | None = None
         self._reason = "closed by the peer"
 
     # --- called by the event loop -------------------------------------------------------------------------------------
@@ -395,30 +397,34 @@ class PeerConnection(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
         try:
-            self.peer = self._owner.identify_peer(self, self._dialled, self._transport)
+            self.peer = self._owner.register_link_and_identify_peer(self, self._dialled, self._transport)
         except PeerNameError as error:
-            return self.close(str(error), LinkRefusal.CERTIFICATE)
+            return self.close(str(error), LinkRefusalReason.CERTIFICATE)
         if not self._owner.running:
             return self.close("this node takes no links yet, or no more")
-        self._transport.write(wire.encode_hello(self._owner.call_receiver(self._owner.receiver.build_local_hello)))
+        self._transport.write(
+            wire.encode_hello(self._owner.call_receiver_or_exit(self._owner.receiver.build_local_hello))
+        )
         self._heard_at = self._owner.clock.monotonic()
-        self._timer = self._owner.clock.call_later(LINK_IDLE_TIMEOUT_SECONDS, self._on_timer)
+        self._timer = self._owner.clock.call_later(LINK_IDLE_TIMEOUT_SECONDS, self._close_if_silent)
 
     def data_received(self, data: bytes) -> None:
         if self.closed:
             return
-        if self.stage is LinkStage.UP:
+        if self.stage is HandshakeStage.UP:
             self._record_activity()
         delivered = 0
         try:
-            for document in self._frames.feed(data):
+            for document in self._frames.feed_and_yield_frames(data):
                 delivered += self._handle_frame(document)
                 if self.closed:
                     break
         except WireError as error:
-            self.close(str(error), LinkRefusal.HELLO if self.stage is LinkStage.HELLO else LinkRefusal.MESSAGE)
+            self.close(
+                str(error), LinkRefusalReason.HELLO if self.stage is HandshakeStage.HELLO else LinkRefusalReason.MESSAGE
+            )
         if delivered:
-            self._owner.call_receiver(self._owner.receiver.after_messages)
+            self._owner.call_receiver_or_exit(self._owner.receiver.on_message_batch_end)
 
     def connection_lost(self, exc: Exception | None) -> None:
         if not self.closed:
@@ -430,30 +436,30 @@ class PeerConnection(asyncio.Protocol):
 
     def _handle_frame(self, document: bytes) -> bool:
         """Handle one frame, and return whether it was passed to the receiver. Raise WireError if it is invalid."""
-        if self.stage is LinkStage.HELLO:
+        if self.stage is HandshakeStage.HELLO:
             self._handle_hello(wire.decode_hello(document))
             return False
         message = wire.decode_message_frame(document)
-        if self.stage is LinkStage.WELCOME or message["type"] == "welcome":
+        if self.stage is HandshakeStage.WELCOME or message["type"] == "welcome":
             self._handle_welcome(message)
             return False
         if message["type"] == "ping":  # earlier versions send it
             return False
-        self._owner.call_receiver(self._owner.receiver.on_message, self.peer, message)
+        self._owner.call_receiver_or_exit(self._owner.receiver.on_message, self.peer, message)
         return True
 
-    def _handle_hello(self, hello: Hello) -> None:
-        reason = self._owner.check_hello(self, hello)
+    def _handle_hello(self, hello: PeerHello) -> None:
+        reason = self._owner.find_hello_problem(self, hello)
         if reason is not None:
-            return self.close(reason, LinkRefusal.HELLO)
+            return self.close(reason, LinkRefusalReason.HELLO)
         self.hello = hello
-        self.stage = LinkStage.WELCOME
+        self.stage = HandshakeStage.WELCOME
         self.send({"type": "welcome"})
 
     def _handle_welcome(self, message: RaftMessage) -> None:
-        if self.stage is not LinkStage.WELCOME or message["type"] != "welcome":
+        if self.stage is not HandshakeStage.WELCOME or message["type"] != "welcome":
             raise WireError(f"{message['type']} is not allowed in the link's stage {self.stage.name}")
-        self.stage = LinkStage.UP
+        self.stage = HandshakeStage.UP
         self._frames.limit = wire.FRAME_BYTES_MAX
         self._record_activity()
         self._owner.on_link_up(self)
@@ -470,12 +476,12 @@ class PeerConnection(asyncio.Protocol):
             return False
         backlog = self._transport.get_write_buffer_size()
         if backlog > SEND_BUFFER_BYTES_MAX:
-            self.close(f"{backlog} bytes wait to be sent", LinkRefusal.BACKLOG)
+            self.close(f"{backlog} bytes wait to be sent", LinkRefusalReason.BACKLOG)
             return False
         self._transport.write(wire.encode_message_frame(message))
         return True
 
-    def close(self, reason: str, refusal: LinkRefusal | None = None) -> None:
+    def close(self, reason: str, refusal: LinkRefusalReason | None = None) -> None:
         """Stop delivering and sending at once. The event loop calls `connection_lost` later.
 
         If the link is already closed, the first reason is kept.
@@ -489,12 +495,12 @@ class PeerConnection(asyncio.Protocol):
         if self._transport is not None:
             self._transport.abort()
 
-    def _on_timer(self) -> None:
+    def _close_if_silent(self) -> None:
         silence = self._owner.clock.monotonic() - self._heard_at
         if silence >= LINK_IDLE_TIMEOUT_SECONDS:
             return self.close(f"nothing heard for {silence:.1f} s")
         self._timer = self._owner.clock.call_later(
-            max(LINK_IDLE_TIMEOUT_SECONDS - silence, IDLE_CHECK_SECONDS), self._on_timer
+            max(LINK_IDLE_TIMEOUT_SECONDS - silence, IDLE_CHECK_SECONDS), self._close_if_silent
         )
 
 

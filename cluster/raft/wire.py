@@ -67,8 +67,9 @@ class WireError(ValueError):
 
 
 class MessageFieldType(NamedTuple):
-    """Describes the type of a message's field by a test for valid values, and by their description for the error
-    message.
+    """Describes the type of a message's field.
+
+    It holds a test for valid values, and their description for error messages.
     """
 
     accepts: Callable[[object], bool]
@@ -195,7 +196,7 @@ MESSAGE_LAYOUTS: Mapping[str, MessageLayout] = {
 }
 
 
-def check_message(message: object) -> RaftMessage:
+def require_valid_message(message: object) -> RaftMessage:
     """Return `message` itself if it is allowed.
 
     Otherwise raise WireError, which names the type, the key and the broken rule.
@@ -240,7 +241,7 @@ _Name = Annotated[str, msgspec.Meta(min_length=1, max_length=NAME_CHARS_MAX)]
 _Hex = Annotated[str, msgspec.Meta(pattern=r"^[0-9a-f]{1,64}\Z")]
 
 
-class Hello(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class PeerHello(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Holds a node's identity and the state of its log. It is the first frame in each direction of a link.
 
     `cluster_id`, `genesis_hash`, `config_epoch` and `member_set_hash` must be equal on both sides. `incarnation` (hex)
@@ -277,17 +278,17 @@ def encode_message_frame(message: RaftMessage) -> bytes:
 
 def decode_message_frame(document: bytes) -> RaftMessage:
     """Decode and check the message in one frame. Raise WireError if it is not allowed."""
-    return check_message(_unpack_msgpack(document))
+    return require_valid_message(_unpack_msgpack(document))
 
 
-def encode_hello(hello: Hello) -> bytes:
+def encode_hello(hello: PeerHello) -> bytes:
     """Encode a hello as one frame. Raise WireError if a peer would refuse it."""
     frame = _encode_frame(msgspec.structs.asdict(hello), HELLO_BYTES_MAX)
     decode_hello(frame[_FRAME_LENGTH_STRUCT.size :])
     return frame
 
 
-def decode_hello(document: bytes) -> Hello:
+def decode_hello(document: bytes) -> PeerHello:
     """Decode the hello in a link's first frame. Raise WireError if it is invalid or of another protocol version."""
     fields = _unpack_msgpack(document)
     version = fields.pop("protocol", 1) if isinstance(fields, dict) else 1
@@ -297,7 +298,7 @@ def decode_hello(document: bytes) -> Hello:
             f"{PROTOCOL_VERSION}; upgrade the node with the lower one first"
         )
     try:
-        return msgspec.convert(fields, Hello, strict=True)
+        return msgspec.convert(fields, PeerHello, strict=True)
     except msgspec.ValidationError as error:
         raise WireError(f"hello: {error}") from None
 
@@ -310,7 +311,7 @@ class FrameReader:
         self.limit = HELLO_BYTES_MAX
         """The longest document accepted next, bytes. The link raises it once the peer's hello is accepted."""
 
-    def feed(self, data: bytes) -> Iterator[bytes]:
+    def feed_and_yield_frames(self, data: bytes) -> Iterator[bytes]:
         """Add the received ``data``, and yield every document that it completes, in order.
 
         Raise WireError as soon as a frame announces a length above `limit`, before any of that frame is kept. A caller

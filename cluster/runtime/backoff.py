@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 
-class Backoff:
+class ExponentialBackoff:
     """Computes pauses that double with each failure, from ``first`` to ``longest`` seconds, until an attempt
     succeeds.
     """
@@ -11,7 +11,7 @@ class Backoff:
     def __init__(self, first: float, longest: float) -> None:
         self._first, self._longest, self._next = first, longest, first
 
-    def next_pause_seconds(self) -> float:
+    def advance_and_get_pause_seconds(self) -> float:
         """Record a failure, and return the seconds to pause after it."""
         pause, self._next = self._next, min(2 * self._next, self._longest)
         return pause

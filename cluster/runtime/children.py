@@ -45,14 +45,17 @@ def build_swoosh_command(*arguments: str | Path, packages: Path = PACKAGE_ROOT) 
 
 
 class StdioTarget(Enum):
-    """Says where a standard stream of a child process leads, unless it leads to an open file."""
+    """Says where a standard stream of a child process leads.
+
+    A stream may also lead to an open file, which this enum does not cover.
+    """
 
     NULL = subprocess.DEVNULL
     PIPE = subprocess.PIPE
     INHERITED = None
 
 
-class ProcessGroup(Enum):
+class ProcessGroupMode(Enum):
     """Says which session and process group a child runs in."""
 
     OWN_SESSION = auto()
@@ -63,8 +66,9 @@ class ProcessGroup(Enum):
 
 
 class StopMethod(Enum):
-    """Says how a child process is stopped if it still runs when its caller has failed, was cancelled, or no longer
-    needs it.
+    """Says how to stop a child process that is still running.
+
+    That is needed when its caller has failed, was cancelled, or no longer needs it.
 
     ``KILL_GROUP`` and ``TERMINATE_GROUP`` also reach the processes that the child has started, unless the child has
     inherited its process group.
@@ -95,7 +99,7 @@ class ChildProcess:
     stdin: StdioTarget | IO[bytes] | int = StdioTarget.NULL
     stdout: StdioTarget | IO[bytes] | int = StdioTarget.NULL
     stderr: StdioTarget | IO[bytes] | int = StdioTarget.NULL
-    group: ProcessGroup = ProcessGroup.OWN_SESSION
+    group: ProcessGroupMode = ProcessGroupMode.OWN_SESSION
     pass_fds: Sequence[int] = ()
     before_exec: Callable[[], object] | None = None
 
@@ -129,14 +133,14 @@ class ChildProcess:
         Raises:
             subprocess.TimeoutExpired: The process was killed, because it had not ended within ``seconds``.
         """
-        with self.start_blocking() as process:
+        with self.start_without_event_loop() as process:
             try:
                 stdout, stderr = process.communicate(send, seconds)
             finally:
                 process.kill()
         return CompletedProcess(self.words, process.returncode, stdout, stderr)
 
-    def start_blocking(self) -> BlockingProcess:
+    def start_without_event_loop(self) -> BlockingProcess:
         """Start the process for a caller without an event loop. The caller must wait for its end."""
         return subprocess.Popen(self.words, **self._build_popen_options())
 
@@ -146,17 +150,17 @@ class ChildProcess:
             **{name: each.value if isinstance(each, StdioTarget) else each for name, each in streams.items()},
             "cwd": self.folder,
             "env": self.environment,
-            "start_new_session": self.group is ProcessGroup.OWN_SESSION,
+            "start_new_session": self.group is ProcessGroupMode.OWN_SESSION,
             "pass_fds": self.pass_fds,
             "preexec_fn": self.before_exec,
         }
-        if self.group is ProcessGroup.OWN_GROUP:  # uvloop refuses this option, whatever its value
+        if self.group is ProcessGroupMode.OWN_GROUP:  # uvloop refuses this option, whatever its value
             options["process_group"] = 0
         return options
 
     def _send_stop_signal(self, pid: int, stop: StopMethod) -> None:
         number = signal.SIGKILL if stop in (StopMethod.KILL, StopMethod.KILL_GROUP) else signal.SIGTERM
         is_for_group = stop in (StopMethod.KILL_GROUP, StopMethod.TERMINATE_GROUP)
-        send = os.killpg if is_for_group and self.group is not ProcessGroup.INHERITED else os.kill
+        send = os.killpg if is_for_group and self.group is not ProcessGroupMode.INHERITED else os.kill
         with suppress(ProcessLookupError, PermissionError):  # it has just ended
             send(pid, number)

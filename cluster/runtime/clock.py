@@ -173,14 +173,14 @@ async def run_with_timeout(clock: Clock, seconds: float, work: Awaitable[T]) -> 
     """
     task = asyncio.ensure_future(work)
     try:
-        if not await wait_until_deadline(clock, clock.monotonic() + seconds, task):
+        if not await wait_for_future_or_deadline(clock, clock.monotonic() + seconds, task):
             raise TimeoutError(f"no answer within {seconds:.3g} s")
         return task.result()
     finally:
         task.cancel()
 
 
-async def wait_until_deadline(clock: Clock, deadline: float, future: asyncio.Future[Any]) -> bool:
+async def wait_for_future_or_deadline(clock: Clock, deadline: float, future: asyncio.Future[Any]) -> bool:
     """Wait until `future` is done or `clock.monotonic()` reaches `deadline`. Return whether it is done.
 
     The future is neither cancelled nor consumed, so its owner decides what to do with a late result.
@@ -221,4 +221,4 @@ class WakeupSignal:
     async def wait_for_wakeup(self, clock: Clock, seconds: float) -> None:
         """Return at the next call of `wake`, or after `seconds`."""
         self._sleeper = asyncio.get_running_loop().create_future()
-        await wait_until_deadline(clock, clock.monotonic() + seconds, self._sleeper)
+        await wait_for_future_or_deadline(clock, clock.monotonic() + seconds, self._sleeper)

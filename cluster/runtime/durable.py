@@ -27,7 +27,7 @@ def replace_file_atomically(path: Path, *, writer: str = "") -> Iterator[Path]:
     draft = path.with_name(f"{path.name}{writer and '.'}{writer}{DRAFT_SUFFIX}")
     try:
         yield draft
-        sync_path(draft, system.sync_to_disk)
+        open_and_sync_path(draft, system.sync_to_disk)
         draft.rename(path)
         sync_directory(path.parent)
     finally:
@@ -40,19 +40,19 @@ def sync_directory(path: Path) -> None:
     Failures raise OSError.
     """
     try:
-        sync_path(path, system.sync_to_disk)
+        open_and_sync_path(path, system.sync_to_disk)
     except OSError as error:
         if error.errno != errno.EINVAL:  # some network file systems sync no directories
             raise
 
 
-def sync_tree(path: Path) -> None:
+def sync_tree_to_disk(path: Path) -> None:
     """Make a file or directory durable, including its name and all its content. Failures raise OSError."""
     for each in (path.parent, path, *path.rglob("*")):
-        sync_directory(each) if each.is_dir() else sync_path(each, system.sync_to_disk)
+        sync_directory(each) if each.is_dir() else open_and_sync_path(each, system.sync_to_disk)
 
 
-def sync_path(path: Path, sync: Callable[[int], None]) -> None:
+def open_and_sync_path(path: Path, sync: Callable[[int], None]) -> None:
     """Open a file or directory, and call ``sync`` with its descriptor."""
     descriptor = os.open(path, os.O_RDONLY)
     try:

@@ -8,8 +8,8 @@ here recovers, retries or raises to the caller.
 `restart_process` replaces the process by a new one with the same command. Nothing has failed in that case. The node's
 files have changed, and only a new process may use them.
 
-`failpoint(name)` marks a place in the code. It costs one dictionary lookup unless the name is armed. This module reads
-no environment variables. `cluster.config` arms the failpoint that SWOOSH_FAILPOINT names.
+`visit_failpoint(name)` marks a place in the code. It costs one dictionary lookup unless the name is armed. This module
+reads no environment variables. `cluster.config` arms the failpoint that SWOOSH_FAILPOINT names.
 """
 
 from __future__ import annotations
@@ -61,9 +61,9 @@ Redactor = Callable[[Any], tuple[Any, tuple[str, ...]]]
 
 
 class FatalExit(BaseException):
-    """`exit_fatally` raises this exception instead of ending the process, inside a `raise_instead_of_exiting` block.
+    """Is raised by `exit_fatally` in place of ending the process.
 
-    Such a block runs only while the process serves nothing yet.
+    That happens only inside a `raise_instead_of_exiting` block, which runs only while the process serves nothing yet.
     """
 
     def __init__(self, code: ExitCode, reason: str, facts: dict[str, object]) -> None:
@@ -71,14 +71,14 @@ class FatalExit(BaseException):
         self.code, self.reason, self.facts = code, reason, facts
 
 
-def _end_process(code: ExitCode, reason: str, facts: dict[str, object]) -> None:
+def _log_and_exit_process(code: ExitCode, reason: str, facts: dict[str, object]) -> None:
     _log_last_line(
         {"event": "fatal", "code": code.name, "exit": int(code), "reason": reason, "next": RUNBOOK_LINK, **facts}
     )
     os._exit(code)
 
 
-def _replace_process(reason: str, facts: dict[str, object]) -> None:
+def _log_and_reexec_process(reason: str, facts: dict[str, object]) -> None:
     _log_last_line({"event": "restart", "reason": reason, **facts})
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGUSR1, signal.SIGUSR2})  # exec resets their handlers
     try:
@@ -104,8 +104,8 @@ def _write_to_stderr(text: str) -> None:
 
 _redact: Redactor = _redact_nothing
 _write: Callable[[str], None] = _write_to_stderr
-_stop: StopHandler = _end_process
-_restart: RestartHandler = _replace_process
+_stop: StopHandler = _log_and_exit_process
+_restart: RestartHandler = _log_and_reexec_process
 _armed_failpoints: dict[str, tuple[int, Callable[[], None]]] = {}
 
 
@@ -137,10 +137,10 @@ def set_stop_handler(stop: StopHandler | None) -> None:
     Tests and the simulator pass a function that raises a BaseException instead.
     """
     global _stop  # noqa: PLW0603
-    _stop = _end_process if stop is None else stop
+    _stop = _log_and_exit_process if stop is None else stop
 
 
-def set_last_line_redactor(redact: Redactor) -> None:
+def set_exit_log_redactor(redact: Redactor) -> None:
     """Set the function that redacts the log line which is written before a fatal exit or a restart.
 
     That line may contain a stack trace with secrets.
@@ -149,7 +149,7 @@ def set_last_line_redactor(redact: Redactor) -> None:
     _redact = redact
 
 
-def set_last_line_writer(write: Callable[[str], None]) -> None:
+def set_exit_log_writer(write: Callable[[str], None]) -> None:
     """Set the function that writes the log line before a fatal exit or a restart.
 
     The function must write that line after all earlier log lines, and must not wait for long.
@@ -176,7 +176,7 @@ def set_restart_handler(replace: RestartHandler | None) -> None:
     Tests and the simulator pass a function that raises a BaseException instead.
     """
     global _restart  # noqa: PLW0603
-    _restart = _replace_process if replace is None else replace
+    _restart = _log_and_reexec_process if replace is None else replace
 
 
 @contextmanager

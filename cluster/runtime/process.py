@@ -43,7 +43,7 @@ def raise_open_file_limit(least: int) -> bool:
     Shells and containers often allow only 1,024 open files. Connections alone can use those up, and then the store
     cannot open its next file.
     """
-    return system.raise_file_limit(_OPEN_FILES_MAX) >= least
+    return system.raise_open_file_limit_towards(_OPEN_FILES_MAX) >= least
 
 
 def lower_thread_priority(name: str) -> None:

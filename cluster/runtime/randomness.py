@@ -19,11 +19,11 @@ class Entropy(Protocol):
         """Return a random float in [0, 1)."""
         ...
 
-    def token(self, n: int) -> bytes:
+    def generate_token_bytes(self, n: int) -> bytes:
         """Return `n` unpredictable bytes."""
         ...
 
-    def uuid(self) -> str:
+    def generate_uuid(self) -> str:
         """Return a random UUID (RFC 9562, version 4) in its 36-character form."""
         ...
 
@@ -37,10 +37,10 @@ class SystemEntropy:
     def random(self) -> float:
         return self._random.random()
 
-    def token(self, n: int) -> bytes:
+    def generate_token_bytes(self, n: int) -> bytes:
         return secrets.token_bytes(n)
 
-    def uuid(self) -> str:
+    def generate_uuid(self) -> str:
         return str(uuid.uuid4())
 
 
@@ -55,8 +55,8 @@ class SeededEntropy:
     def random(self) -> float:
         return self._random.random()
 
-    def token(self, n: int) -> bytes:
+    def generate_token_bytes(self, n: int) -> bytes:
         return self._random.randbytes(n)
 
-    def uuid(self) -> str:
-        return str(uuid.UUID(bytes=self.token(16), version=4))
+    def generate_uuid(self) -> str:
+        return str(uuid.UUID(bytes=self.generate_token_bytes(16), version=4))

@@ -35,8 +35,9 @@ SectionT = TypeVar("SectionT", bound=ConfigSection)
 
 
 def resolve_file_references(section: SectionT, key: str, folder: Path, secret: Callable[[str, str], str]) -> SectionT:
-    """Return a copy of the configuration table ``section`` in which file names are replaced by full paths, or by the
-    decrypted content for sealed files.
+    """Return a copy of the configuration table ``section`` with its file names resolved.
+
+    The name of a plain file becomes its full path. The name of a sealed file becomes the file's decrypted content.
 
     ``key`` is the table's name, and file names are relative to ``folder``. ``secret`` decrypts a sealed file, given the
     configuration key and the file's name.

@@ -75,8 +75,9 @@ class ProcessMemoryUsage(NamedTuple):
 
 
 def measure_process_tree_memory(leaders: Collection[int]) -> dict[int, ProcessMemoryUsage]:
-    """Measure, for each process id in ``leaders``, the memory of that session leader together with its session and
-    all descendants. macOS reports no peaks.
+    """Measure the memory of each process tree. ``leaders`` holds the process ids of the trees' session leaders.
+
+    A tree consists of its leader, the leader's session and all descendants. macOS reports no peaks.
     """
     below: dict[int, set[int]] = {}
     for pid, parent, session in _list_process_parents() if leaders else ():
@@ -160,7 +161,7 @@ def _try_full_fsync(descriptor: int) -> bool:
     return True
 
 
-def begin_write_back(file: IO[str]) -> None:
+def start_disk_writeback(file: IO[str]) -> None:
     """Have Linux begin to write a file to the disk now. macOS has no such request, and writes when it chooses."""
     if hasattr(os, "posix_fadvise"):
         with suppress(OSError, ValueError):  # a stream without a file
@@ -196,7 +197,7 @@ def _try_clone_file(origin: Path, target: Path) -> bool:
     return clonefile is not None and clonefile(os.fsencode(origin), os.fsencode(target), 0) == 0
 
 
-def punch_hole(descriptor: int, start: int, end: int) -> bool:
+def punch_hole_in_file(descriptor: int, start: int, end: int) -> bool:
     """Free the disk space between two offsets of a file, which must be multiples of ``mmap.ALLOCATIONGRANULARITY``.
 
     Return True if the space was freed. Return False on macOS, and on a file system without holes.
@@ -208,7 +209,7 @@ def punch_hole(descriptor: int, start: int, end: int) -> bool:
     return False
 
 
-def raise_file_limit(wanted: int) -> int:
+def raise_open_file_limit_towards(wanted: int) -> int:
     """Raise the limit of open files towards ``wanted``. Return the resulting limit, capped at ``wanted``.
 
     Lower limits are tried after a refusal, because macOS calls its hard limit infinite, and yet refuses a limit above
@@ -228,7 +229,7 @@ def raise_file_limit(wanted: int) -> int:
 # --- network ----------------------------------------------------------------------------------------------------------
 
 
-def list_hosts_to_probe(host: str) -> tuple[str, ...]:
+def list_hosts_for_bind_test(host: str) -> tuple[str, ...]:
     """Return the addresses to bind in order to learn whether a program listens on ``host``.
 
     On macOS the wildcard address is included, because with SO_REUSEADDR, macOS lets a single address be bound although
@@ -249,7 +250,7 @@ def is_connection_from_other_user(server: tuple[Any, ...], client: tuple[Any, ..
     """
     server_end, client_end = _normalize_endpoint(*server[:2]), _normalize_endpoint(*client[:2])
     if not IS_LINUX:
-        return not _has_own_connection(client_end, server_end)
+        return not _is_connection_owned_by_current_user(client_end, server_end)
     rows: dict[tuple[_TcpEndpoint, _TcpEndpoint], _TcpTableRow] = {}
     for _ in range(_TCP_TABLE_READ_ATTEMPTS):  # the table can miss a row if it changes while it is read
         rows = _read_tcp_table(server_end[1])
@@ -292,7 +293,7 @@ def _read_tcp_table(port: int) -> dict[tuple[_TcpEndpoint, _TcpEndpoint], _TcpTa
     return rows
 
 
-def _has_own_connection(own: _TcpEndpoint, remote: _TcpEndpoint) -> bool:
+def _is_connection_owned_by_current_user(own: _TcpEndpoint, remote: _TcpEndpoint) -> bool:
     """Return whether a process of the current user has a TCP socket with the local end ``own`` and the remote end
     ``remote``.
     """
@@ -358,7 +359,7 @@ def exit_when_parent_dies() -> None:
     On Linux the kernel does that, and on macOS a thread watches the parent.
     """
     if IS_LINUX:
-        _prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+        _call_prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
     else:
         threading.Thread(target=_exit_when_orphaned, args=(os.getppid(),), name="parent-watch", daemon=True).start()
 
@@ -376,7 +377,7 @@ def forbid_memory_dumps() -> None:
     On macOS, do nothing, because it pipes no core dumps and has its own rules for debuggers.
     """
     if IS_LINUX:
-        _prctl(_PR_SET_DUMPABLE, 0)
+        _call_prctl(_PR_SET_DUMPABLE, 0)
 
 
 def set_idle_priority() -> None:
@@ -402,7 +403,7 @@ def set_thread_niceness(name: str, niceness: int) -> None:
                 os.setpriority(os.PRIO_PROCESS, int(thread.name), niceness)
 
 
-def _prctl(option: int, value: int) -> None:
+def _call_prctl(option: int, value: int) -> None:
     import ctypes
 
     ctypes.CDLL(None).prctl(option, value, 0, 0, 0)

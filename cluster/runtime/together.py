@@ -30,7 +30,7 @@ async def cancel_and_wait(running: Collection[asyncio.Future[Any]]) -> None:
         await asyncio.wait(running)
 
 
-async def run_and_cancel_in_order(*parts: Awaitable[object]) -> None:
+async def run_until_first_ends_then_cancel_in_order(*parts: Awaitable[object]) -> None:
     """Run all ``parts`` concurrently until one part ends.
 
     Then cancel the parts in the given order, each after the previous part has ended.

@@ -101,8 +101,9 @@ def kill_child_if_parent_dies() -> Iterator[Watchdog]:
 
 @contextmanager
 def stop_tree_if_parent_dies(folder: Path, held: Sequence[int] = ()) -> Iterator[Watchdog]:
-    """Yield a watchdog that sends SIGTERM and then SIGKILL to the watched child's ``ProcessTree`` if this process dies
-    during the ``with`` block.
+    """Yield a watchdog that stops the watched child's ``ProcessTree`` if this process dies during the ``with`` block.
+
+    It sends SIGTERM and then SIGKILL.
 
     The child needs the watchdog's mark in the variable ``WATCHDOG_MARK_VARIABLE``. The file descriptors ``held`` stay
     open until all of the child's processes have ended, so a lock on such a descriptor lasts until then.
@@ -116,7 +117,9 @@ def stop_tree_if_parent_dies(folder: Path, held: Sequence[int] = ()) -> Iterator
 def _run_watchdog_shell(script: str, arguments: Sequence[str], held: Sequence[int]) -> Iterator[Watchdog]:
     words = ("/bin/sh", "-c", _WAIT_FOR_PARENT_SCRIPT + script, "swoosh-watchdog", *arguments)
     # It may outlive this process, so it must not keep the user's folder in use.
-    with ChildProcess(words, folder=PACKAGE_ROOT, stdin=StdioTarget.PIPE, pass_fds=held).start_blocking() as shell:
+    with ChildProcess(
+        words, folder=PACKAGE_ROOT, stdin=StdioTarget.PIPE, pass_fds=held
+    ).start_without_event_loop() as shell:
         assert shell.stdin is not None
         try:
             yield Watchdog(str(shell.pid), shell.stdin.fileno())

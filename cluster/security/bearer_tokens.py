@@ -293,25 +293,25 @@ def _parse_service_token_line(words: list[str]) -> tuple[SecretString, BearerCal
     if len(words) != 3:
         raise Malformed(f"{len(words)} words; expected NAME ROLE[,ROLE] TOKEN [agent=ID]")
     name, roles, token = words
-    held = frozenset(roles.split(","))
-    if not held <= set(WHOOSH_ROLES):
+    role_set = frozenset(roles.split(","))
+    if not role_set <= set(WHOOSH_ROLES):
         raise Malformed(f"the second word is not a list of roles; choose from {', '.join(WHOOSH_ROLES)}")
     if not _is_valid_caller_name(name) or (agent is not None and not _is_valid_caller_name(agent)):
         raise Malformed(
             f"a name has 1 to {CALLER_NAME_CHARS_MAX} printable ASCII characters, and is not {ANONYMOUS_CALLER_NAME}"
         )
-    if agent is not None and "agent" not in held:
+    if agent is not None and "agent" not in role_set:
         raise Malformed("agent= needs the role agent")
     if not (TOKEN_CHARS_MIN <= len(token) <= TOKEN_CHARS_MAX and is_printable(token)):
         raise Malformed(f"a token has at least {TOKEN_CHARS_MIN} printable ASCII characters; this has {len(token)}")
-    return SecretString(token), BearerCaller(name, held, agent or "")
+    return SecretString(token), BearerCaller(name, role_set, agent or "")
 
 
 class _JsonWebKeySet(msgspec.Struct, frozen=True):
     keys: list[dict[str, Any]]
 
 
-def parse_key_set(data: bytes) -> tuple[JwtKey, ...]:
+def parse_json_web_key_set(data: bytes) -> tuple[JwtKey, ...]:
     """Parse the public keys in a JSON Web Key Set (RFC 7517).
 
     Skip keys that are not for signatures or that this version cannot use, since a provider may add one at any time.
@@ -354,7 +354,7 @@ def _parse_public_jwk(number: int, members: dict[str, Any]) -> JwtKey:
     return key
 
 
-def build_shared_secret_key(secret: str) -> JwtKey:
+def build_jwt_key_from_shared_secret(secret: str) -> JwtKey:
     """Build the key that verifies JWTs signed with ``secret``, which this node shares with an identity provider.
 
     Raise ``Malformed`` if the secret is too short, or is really a public key or a certificate.

@@ -90,7 +90,7 @@ class CallerCertificateReloader:
             lambda: (certificate, key), self._reload_certificate, clock, what="new certificate for callers"
         )
 
-    def context(self) -> ssl.SSLContext:
+    def get_tls_context(self) -> ssl.SSLContext:
         """Return the TLS context for a new connection."""
         return self._in_use.context
 
@@ -99,7 +99,7 @@ class CallerCertificateReloader:
         """Return when the earliest-expiring certificate of the chain in use expires, in seconds since 1970."""
         return int(self._in_use.valid_until.timestamp())
 
-    def describe_problem(self) -> str | None:
+    def describe_certificate_problem(self) -> str | None:
         """Return a warning if the certificate in use is not valid or expires soon, and otherwise None."""
         in_use, now = self._in_use, self._get_current_time()
         if fault := in_use.explain_invalidity(now):
@@ -115,13 +115,13 @@ class CallerCertificateReloader:
         )
 
     def _reload_certificate(self) -> None:
-        found = load_certificate(self._certificate, self._key, self._vault)
-        if found == self._in_use:
+        loaded = load_certificate(self._certificate, self._key, self._vault)
+        if loaded == self._in_use:
             return
-        if fault := found.explain_invalidity(self._get_current_time()):
-            raise ValueError(f"{self._certificate} {fault}, so callers still get the previous one")
-        self._in_use = found
-        _log.info("new certificate for callers taken", until=f"{found.valid_until:%Y-%m-%d %H:%M} UTC")
+        if invalid_reason := loaded.explain_invalidity(self._get_current_time()):
+            raise ValueError(f"{self._certificate} {invalid_reason}, so callers still get the previous one")
+        self._in_use = loaded
+        _log.info("new certificate for callers taken", until=f"{loaded.valid_until:%Y-%m-%d %H:%M} UTC")
 
     def _get_current_time(self) -> datetime:
         return datetime.fromtimestamp(self._clock.wall_us() / 1e6, UTC)

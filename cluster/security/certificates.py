@@ -38,7 +38,7 @@ SELF_SIGNED_LIFETIME = timedelta(days=3650)
 
 
 @dataclass(frozen=True, slots=True)
-class KeyPair:
+class CertificateAndKey:
     """Holds a certificate and its private key (PKCS #8, unencrypted), both as PEM."""
 
     certificate: bytes
@@ -58,7 +58,7 @@ class TrustedAuthorities:
     issuer: str | None
 
 
-def create_authority(cluster_id: str, *, not_before: datetime, not_after: datetime) -> KeyPair:
+def create_certificate_authority(cluster_id: str, *, not_before: datetime, not_after: datetime) -> CertificateAndKey:
     """Create a self-signed certificate authority for one cluster.
 
     ``not_before`` and ``not_after`` must be timezone-aware.
@@ -69,8 +69,8 @@ def create_authority(cluster_id: str, *, not_before: datetime, not_after: dateti
 
 
 def extend_authority_validity(
-    authority: KeyPair, cluster_id: str, *, not_before: datetime, not_after: datetime
-) -> KeyPair:
+    authority: CertificateAndKey, cluster_id: str, *, not_before: datetime, not_after: datetime
+) -> CertificateAndKey:
     """Reissue the authority's certificate with a new period of validity.
 
     The authority's name and key stay the same, so its old and new certificates verify the same node certificates. An
@@ -83,7 +83,7 @@ def extend_authority_validity(
 
 def _build_authority_certificate(
     cluster_id: str, key: ec.EllipticCurvePrivateKey, not_before: datetime, not_after: datetime
-) -> KeyPair:
+) -> CertificateAndKey:
     PeerName.parse(f"ca.{cluster_id}")
     name = _build_common_name(f"{cluster_id} authority")
     builder = (
@@ -97,7 +97,9 @@ def _build_authority_certificate(
     return _sign_certificate(builder, key, key)
 
 
-def issue_node_certificate(authority: KeyPair, name: PeerName, *, not_before: datetime, not_after: datetime) -> KeyPair:
+def issue_node_certificate(
+    authority: CertificateAndKey, name: PeerName, *, not_before: datetime, not_after: datetime
+) -> CertificateAndKey:
     """Create a certificate for the member `name`, signed by `authority`.
 
     ``not_before`` and ``not_after`` must be timezone-aware, and lie within the authority's period of validity.
@@ -161,7 +163,7 @@ def _build_subject_alt_name(host: str) -> x509.GeneralName:
         return x509.DNSName(host)
 
 
-def _load_authority_key(authority: KeyPair) -> ec.EllipticCurvePrivateKey:
+def _load_authority_key(authority: CertificateAndKey) -> ec.EllipticCurvePrivateKey:
     key = parse_private_key(authority.key, "the authority's key")
     if not isinstance(key, ec.EllipticCurvePrivateKey):
         raise ValueError("the authority's key is no EC key; renew the certificate with your own tools")
@@ -178,7 +180,7 @@ def parse_private_key(pem: bytes, what: str) -> PrivateKeyTypes:
         raise ValueError(f"{what} is no private key in PEM") from None
 
 
-def write_authority_files(directory: Path, authority: KeyPair) -> None:
+def write_authority_files(directory: Path, authority: CertificateAndKey) -> None:
     """Write the authority's `ca.crt` (0644) and `ca.key` (0600) into ``directory``.
 
     Keep that key off the nodes, because anyone who has it can add members.
@@ -189,7 +191,9 @@ def write_authority_files(directory: Path, authority: KeyPair) -> None:
     write_private_file(directory / AUTHORITY, authority.certificate, mode=0o644)
 
 
-def write_node_certificates(directory: Path, authority_certificate: bytes, node: KeyPair) -> NodeTlsCredentials:
+def write_node_certificates(
+    directory: Path, authority_certificate: bytes, node: CertificateAndKey
+) -> NodeTlsCredentials:
     """Write a node's certificates, `ca.crt` and `node.crt` (0644), and return its credentials.
 
     The caller encrypts and stores the node's private key.
@@ -235,8 +239,9 @@ def read_expiry_time(certificate: Path) -> int:
 
 
 def get_credentials_expiry(credentials: NodeTlsCredentials) -> int:
-    """Return when the node's certificate or its authority's certificate expires, whichever is first, in seconds
-    since 1970.
+    """Return when the node's credentials expire, in seconds since 1970.
+
+    They expire with the node's certificate or with its authority's certificate, whichever is first.
     """
     return int(min(_get_earliest_expiry(credentials.certificate), get_latest_expiry(credentials.authority)).timestamp())
 
@@ -276,8 +281,9 @@ def check_certificate_issuer(certificate: bytes, authority: Path) -> None:
 
 
 def list_trusted_authorities(credentials: NodeTlsCredentials) -> TrustedAuthorities:
-    """List the certificate authorities that ``credentials`` trust, and name the authority among them that issued
-    the node's certificate.
+    """List the certificate authorities that ``credentials`` trust.
+
+    Also name the one that issued the node's certificate.
     """
     trusted = x509.load_pem_x509_certificates(credentials.authority)
     chain = x509.load_pem_x509_certificates(credentials.certificate)
@@ -330,11 +336,11 @@ def _create_certificate_builder(
 
 def _sign_certificate(
     builder: x509.CertificateBuilder, key: ec.EllipticCurvePrivateKey, issuer_key: ec.EllipticCurvePrivateKey
-) -> KeyPair:
+) -> CertificateAndKey:
     issued = builder.add_extension(
         x509.AuthorityKeyIdentifier.from_issuer_public_key(issuer_key.public_key()), critical=False
     ).sign(issuer_key, hashes.SHA256())
-    return KeyPair(
+    return CertificateAndKey(
         certificate=issued.public_bytes(Encoding.PEM),
         key=key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()),
     )

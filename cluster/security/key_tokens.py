@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from swoosh import principal, statements
-from swoosh.hashing import build_typed_preimage
+from swoosh.hashing import prefix_with_type_tag
 
 if TYPE_CHECKING:
     from swoosh.client import Key
@@ -25,11 +25,11 @@ def create_read_token(key: Key, cluster_id: str) -> str:
     return (
         READ_TOKEN_PREFIX
         + key.principal.removeprefix(principal.CANONICAL_PREFIX)
-        + key.sign_statement(_build_token_statement(cluster_id))
+        + key.sign_statement(_build_bytes_to_sign(cluster_id))
     )
 
 
-def extract_claimed_principal(token: str) -> str | None:
+def extract_unverified_principal(token: str) -> str | None:
     """Return the principal that a key's read token names, or None if ``token`` is another kind of token.
 
     The token's signature is not verified.
@@ -38,14 +38,14 @@ def extract_claimed_principal(token: str) -> str | None:
     return principal.CANONICAL_PREFIX + found[1] if found else None
 
 
-def is_signed_for_cluster(token: str, cluster_ids: Iterable[str]) -> bool:
+def is_token_signed_for_cluster(token: str, cluster_ids: Iterable[str]) -> bool:
     """Return whether ``token`` is a read token that its own key has signed for one of ``cluster_ids``."""
     found = _READ_TOKEN_PATTERN.fullmatch(token)
     return found is not None and any(
-        statements.verify(principal.CANONICAL_PREFIX + found[1], _build_token_statement(each), found[2])
+        statements.is_statement_signed_by(principal.CANONICAL_PREFIX + found[1], _build_bytes_to_sign(each), found[2])
         for each in cluster_ids
     )
 
 
-def _build_token_statement(cluster_id: str) -> bytes:
-    return build_typed_preimage("read-token", cluster_id.encode())
+def _build_bytes_to_sign(cluster_id: str) -> bytes:
+    return prefix_with_type_tag("read-token", cluster_id.encode())

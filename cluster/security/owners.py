@@ -27,8 +27,9 @@ def copy_ownership(path: Path, like: os.stat_result) -> None:
 
 
 def chown_to_directory_owner(paths: Iterable[Path], directory: Path) -> None:
-    """If this process runs as root, give the files that root owns at and below `paths` to the owner of
-    ``directory``.
+    """Make the owner of ``directory`` the owner of the files at and below `paths`.
+
+    Only files that root owns are changed, and only if this process runs as root.
     """
     if os.geteuid() != 0 or not directory.exists():
         return
@@ -41,8 +42,9 @@ def chown_to_directory_owner(paths: Iterable[Path], directory: Path) -> None:
 
 
 def explain_permission_error(path: Path, home: Path) -> str:
-    """Explain why this process may not use `path`, a file or directory in the node's directory `home`, and what to
-    do about it.
+    """Explain why this process may not use `path`, and what to do about it.
+
+    `path` is a file or directory inside the node's directory `home`.
     """
     barred = (each for each in reversed(path.parents) if not _has_access(each, os.X_OK))
     closed = next(barred, None) or next(

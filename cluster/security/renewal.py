@@ -63,29 +63,29 @@ class NodeCertificateReloader:
         self.trust = certificates.list_trusted_authorities(in_use)
 
     def _reload_certificate(self) -> None:
-        found = self._load()
-        if found == self._newest:
+        loaded = self._load()
+        if loaded == self._newest:
             return
-        certificates.check_certificate_issuer(found.certificate, found.directory / certificates.AUTHORITY)
-        trust = certificates.list_trusted_authorities(found)
+        certificates.check_certificate_issuer(loaded.certificate, loaded.directory / certificates.AUTHORITY)
+        trust = certificates.list_trusted_authorities(loaded)
         withdrawn = sorted({*self.trust.authorities} - {*trust.authorities})
-        tls.renew_tls_contexts(self._in_use, found, withdraws=bool(withdrawn))
-        self._newest, self.expires_at, self.trust = found, certificates.get_credentials_expiry(found), trust
+        tls.renew_tls_contexts(self._in_use, loaded, withdraws=bool(withdrawn))
+        self._newest, self.expires_at, self.trust = loaded, certificates.get_credentials_expiry(loaded), trust
         if withdrawn:
             _log.info("certificate authority no longer trusted; members connect again", authorities=withdrawn)
-        _log.info("renewed certificate taken", expires_in_days=self.days_left)
+        _log.info("renewed certificate taken", expires_in_days=self.days_until_expiry)
 
     @property
-    def days_left(self) -> int:
+    def days_until_expiry(self) -> int:
         """Return the whole days until the certificate expires. The number is negative once it has expired."""
         return int((self.expires_at - self._clock.wall_us() / 1e6) // DAY_SECONDS)
 
-    def describe_problem(self) -> str | None:
+    def describe_certificate_problem(self) -> str | None:
         """Return a warning if the files on disk cannot be used, or the certificate expires within 30 days.
 
         Otherwise return None.
         """
-        days = self.days_left
+        days = self.days_until_expiry
         if self.watch.reload_problem or days > EXPIRY_WARNING_DAYS:
             return self.watch.reload_problem
         when = f"expires in {days} days" if days >= 0 else "has expired, so the other members refuse this node"

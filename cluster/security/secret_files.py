@@ -78,7 +78,7 @@ class SecretFileDecryptor:
         if not data.startswith(_AGE_FILE_HEADERS):
             raise SecretError(f"{path} is not encrypted; encrypt it: swoosh keys seal {quote(str(path))}")
         try:
-            return pyrage.decrypt(data, [self._load_identity()])
+            return pyrage.decrypt(data, [self._load_age_identity()])
         except pyrage.DecryptError as error:
             rotated = "; restart the node if `swoosh keys rotate` has changed its identity" if self.handed_over else ""
             raise SecretError(f"{path} cannot be opened with the identity in {self.path}: {error}{rotated}") from None
@@ -90,16 +90,16 @@ class SecretFileDecryptor:
         except ValueError as error:
             raise SecretError(f"{path}: {error}") from None
 
-    def read_public_recipient(self) -> str:
-        """Return the AGE recipient (the public key) for which files must be encrypted so that this object can decrypt
-        them.
+    def read_age_public_key(self) -> str:
+        """Return the public key that belongs to this object's identity. AGE calls it the recipient.
 
-        Raises:
-            SecretError: the identity file holds no usable identity.
+        This object can decrypt only files that were encrypted for that key.
+
+        Raise ``SecretError`` if the identity file holds no usable identity.
         """
-        return str(self._load_identity().to_public())
+        return str(self._load_age_identity().to_public())
 
-    def _load_identity(self) -> x25519.Identity:
+    def _load_age_identity(self) -> x25519.Identity:
         try:
             with self.path.open("rb") as file:
                 status = os.fstat(file.fileno())

@@ -103,10 +103,10 @@ class MemberTlsContext(ssl.SSLContext):
 
     @classmethod
     def from_credentials(cls, side: Any, credentials: NodeTlsCredentials, protocols: Sequence[str]) -> Self:
-        """Create a context from a node's credentials.
+        """Create a TLS context from a node's credentials.
 
-        ``side`` is `ssl.PROTOCOL_TLS_SERVER` or `ssl.PROTOCOL_TLS_CLIENT`. Raise OSError as `load_certificate_and_key`
-        does.
+        ``side`` is `ssl.PROTOCOL_TLS_SERVER` or `ssl.PROTOCOL_TLS_CLIENT`. Raise OSError if the certificate or key
+        cannot be loaded.
         """
         context = cls(side)
         context.minimum_version = ssl.TLSVersion.TLSv1_3
@@ -133,14 +133,14 @@ class MemberTlsContext(ssl.SSLContext):
         """
         return connection.context not in self._since_withdrawal
 
-    def create_successor(self, credentials: NodeTlsCredentials) -> Self:
+    def create_renewed_context(self, credentials: NodeTlsCredentials) -> Self:
         """Create a TLS context with the same side and protocols as this context, but with the new ``credentials``.
 
         Raise OSError if the certificate or key cannot be loaded.
         """
         return self.from_credentials(self.protocol, credentials, self._protocols)
 
-    def switch_to_successor(self, successor: "MemberTlsContext", *, withdraws: bool) -> None:
+    def switch_to_renewed_context(self, successor: "MemberTlsContext", *, withdraws: bool) -> None:
         """Make new connections use the TLS context ``successor``.
 
         If ``withdraws`` is true, which means that a certificate authority is no longer trusted, also close all earlier
@@ -180,16 +180,14 @@ def create_client_context(credentials: NodeTlsCredentials, protocol: str) -> Mem
 
 
 def renew_tls_contexts(in_use: NodeTlsCredentials, renewed: NodeTlsCredentials, *, withdraws: bool) -> None:
-    """Make all TLS contexts that were created from the credentials ``in_use`` use the ``renewed`` credentials for new
-    connections.
+    """Switch the TLS contexts of the credentials ``in_use`` to the ``renewed`` credentials, for all new connections.
 
-    Set ``withdraws`` if the renewed credentials lack a certificate authority that was trusted so far. All connections
-    are then closed, and the members connect again. If the certificate or key cannot be loaded, raise OSError and change
-    nothing.
+    Set ``withdraws`` if the renewed credentials no longer trust a certificate authority. All connections are then
+    closed, and the members connect again. If the certificate or key cannot be loaded, raise OSError and change nothing.
     """
-    successors = [context.create_successor(renewed) for context in in_use.contexts]
+    successors = [context.create_renewed_context(renewed) for context in in_use.contexts]
     for context, successor in zip(in_use.contexts, successors, strict=True):
-        context.switch_to_successor(successor, withdraws=withdraws)
+        context.switch_to_renewed_context(successor, withdraws=withdraws)
 
 
 def load_certificate_and_key(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:

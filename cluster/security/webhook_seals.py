@@ -39,7 +39,7 @@ class SharedTokenVerifier(WebhookVerifier):
     """Verifies a webhook whose header contains the shared secret itself instead of a signature."""
 
     def is_valid(self) -> bool:
-        return hmac.compare_digest(_encode_header(self.shown), self._secret.encode())
+        return hmac.compare_digest(_encode_header_value(self.shown), self._secret.encode())
 
 
 class HexSignatureVerifier(WebhookVerifier):
@@ -50,7 +50,7 @@ class HexSignatureVerifier(WebhookVerifier):
         self._prefix = prefix
 
     def is_valid(self) -> bool:
-        return hmac.compare_digest(_encode_header(self.shown), f"{self._prefix}{self._mac.hexdigest()}".encode())
+        return hmac.compare_digest(_encode_header_value(self.shown), f"{self._prefix}{self._mac.hexdigest()}".encode())
 
 
 class StandardWebhookVerifier(WebhookVerifier):
@@ -61,14 +61,14 @@ class StandardWebhookVerifier(WebhookVerifier):
     def __init__(self, secret: str, headers: Mapping[str, str]) -> None:
         super().__init__(secret, headers, "webhook-signature")
         before = f"{headers.get('webhook-id', '')}.{headers.get('webhook-timestamp', '')}."
-        self._mac = hmac.new(decode_signing_key(secret), _encode_header(before), "sha256")
+        self._mac = hmac.new(decode_signing_key(secret), _encode_header_value(before), "sha256")
 
     def is_valid(self) -> bool:
         expected = b"v1," + b64encode(self._mac.digest())
-        return any(hmac.compare_digest(_encode_header(each), expected) for each in self.shown.split())
+        return any(hmac.compare_digest(_encode_header_value(each), expected) for each in self.shown.split())
 
 
-def is_signing_token(secret: str) -> bool:
+def is_standard_webhooks_secret(secret: str) -> bool:
     """Return whether a webhook secret is a signing token of the Standard Webhooks specification, which begins with
     ``whsec_``.
     """
@@ -81,7 +81,7 @@ def decode_signing_key(secret: str) -> bytes:
     Raises:
         Malformed: the signing token is damaged.
     """
-    if not is_signing_token(secret):
+    if not is_standard_webhooks_secret(secret):
         return secret.encode()
     try:
         return b64decode(secret.removeprefix(_SIGNING_TOKEN_PREFIX), validate=True)
@@ -91,6 +91,6 @@ def decode_signing_key(secret: str) -> bytes:
         ) from None
 
 
-def _encode_header(text: str) -> bytes:
+def _encode_header_value(text: str) -> bytes:
     """Encode a header's value to the bytes that were sent."""
     return text.encode(errors="surrogateescape")

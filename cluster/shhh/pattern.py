@@ -113,13 +113,11 @@ def compile_token_pattern(pattern: str) -> CompiledPattern:
     return CompiledPattern(prefix, False, re.compile(text, re.ASCII), re.compile(before + re.escape(prefix)))
 
 
-def compile_name_pattern(name: str) -> CompiledPattern:
-    """Compile a pattern that finds a secret by the name before it, as in ``api_key=VALUE``.
+def compile_assignment_pattern(name: str) -> CompiledPattern:
+    """Compile a pattern that finds a secret value which is assigned to a name, as in ``api_key=VALUE``.
 
-    The name in the text must end in `name`.
-
-    Case, `-` and `_` in the name are ignored. The value must have at least `SECRET_VALUE_CHARS_MIN` token characters,
-    including a digit.
+    The name in the text must end in `name`. Case, `-` and `_` in the name are ignored. The value must have at least
+    `SECRET_VALUE_CHARS_MIN` token characters, including a digit.
 
     Raises:
         Malformed: `name` is not words of lower-case letters and digits, joined by `_`.

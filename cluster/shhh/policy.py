@@ -15,7 +15,7 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta
 
-from cluster.shhh.pattern import CompiledPattern, compile_name_pattern, compile_token_pattern
+from cluster.shhh.pattern import CompiledPattern, compile_assignment_pattern, compile_token_pattern
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hashing import digest
@@ -43,8 +43,10 @@ class SecretSeverity(StrEnum):
 
 
 class FindingAction(StrEnum):
-    """Says what is done about a finding: nothing, redacting the value from outgoing data, or refusing the request
-    and quarantining its project.
+    """Says what is done about a secret that the scanner has found.
+
+    The secret is allowed, or it is redacted from outgoing data, or the request is refused and its project is
+    quarantined.
     """
 
     ALLOW = "allow"
@@ -70,14 +72,14 @@ class SecretRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             Malformed: a pattern or name has an invalid form.
         """
         yield from map(compile_token_pattern, self.patterns)
-        yield from map(compile_name_pattern, self.names)
+        yield from map(compile_assignment_pattern, self.names)
 
 
 class VerdictLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Holds one verdict line of the secret scanner's policy.
+    """Holds one line of the secret scanner's policy, which says what to do with certain findings.
 
-    The line assigns the action ``verdict`` to the findings of the named ``rule``, or of all rules with the named
-    ``tag``, if their severity is at least ``severity``.
+    The line applies to the scanner rule named ``rule``, or to all rules with the tag ``tag``. Findings whose severity
+    is at least ``severity`` get the action ``verdict``.
     """
 
     verdict: FindingAction
@@ -206,7 +208,7 @@ class SecretPolicy:
         self.version = contents.version
         self.rules = (*BUILT_IN_RULES, *contents.rules)
         lines = (*contents.verdicts, *DEFAULT_VERDICT_LINES)
-        _validate_rules_and_lines(self.rules, lines)
+        _validate_rules_and_verdicts(self.rules, lines)
         self.probes = tuple((rule, probe) for rule in self.rules for probe in rule.compile_patterns())
         self.verdicts = {rule.name: _find_rule_verdict(rule, lines) for rule in self.rules}
         everything = {"version": contents.version, "rules": self.rules, "verdicts": lines}
@@ -220,8 +222,9 @@ class SecretPolicy:
 
     @property
     def quarantining_rules(self) -> tuple[str, ...]:
-        """Return the names of the rules whose findings quarantine a project, for the inputs of the transition
-        POLICY_UPDATED.
+        """Return the names of the scanner rules whose findings quarantine a project.
+
+        The transition POLICY_UPDATED takes these names as an input.
         """
         return tuple(name for name, verdict in self.verdicts.items() if verdict is FindingAction.QUARANTINE)
 
@@ -238,7 +241,7 @@ def decode_policy(document: Any) -> SecretPolicy:
         raise Malformed(f"policy: {error}") from None
 
 
-def _validate_rules_and_lines(rules: tuple[SecretRule, ...], lines: tuple[VerdictLine, ...]) -> None:
+def _validate_rules_and_verdicts(rules: tuple[SecretRule, ...], lines: tuple[VerdictLine, ...]) -> None:
     names = [rule.name for rule in rules]
     if len(names) > limits.POLICY_RULES_MAX:
         raise Malformed(f"{len(names)} rules; at most {limits.POLICY_RULES_MAX}")

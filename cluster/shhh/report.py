@@ -24,10 +24,10 @@ def select_quarantining_findings(findings: Sequence[SecretFinding]) -> tuple[Sec
 def breach(
     findings: Sequence[SecretFinding], policy: SecretPolicy, what: str, *, principal: str | None = None
 ) -> dict[str, Any]:
-    """Build the inputs of POLICY_BREACHED and INGESTION_REJECTED from the quarantining findings, up to the number that
-    a project can store.
+    """Build the inputs for the transitions that report leaked secrets, POLICY_BREACHED and INGESTION_REJECTED.
 
-    ``what`` describes the scanned data, and ``principal`` is its sender.
+    Include only findings that cause a quarantine, and no more than a project can store. ``what`` describes the scanned
+    data, and ``principal`` is its sender.
     """
     grave = select_quarantining_findings(findings)[: limits.FINDINGS_MAX]
     return {

@@ -68,7 +68,7 @@ class Scanner:
         Return one finding for each pair of location and rule, sorted by location and then by rule. ``at`` is the
         location of ``value`` itself, with which the findings' locations begin.
         """
-        leaves = _collect_text_leaves(value, at)
+        leaves = _collect_json_strings(value, at)
         suspects = self._select_candidate_patterns(
             LINE_FEED.join(dict.fromkeys([text for _, _, text in leaves]))
         )  # many are the same
@@ -153,10 +153,10 @@ def _deduplicate_and_sort_findings(findings: Iterable[SecretFinding]) -> tuple[S
 
 
 def _group_by_prefix_stem(armed: Iterable[_RulePattern]) -> dict[str, list[_RulePattern]]:
-    """Group the patterns by stem, which is the first few characters of a pattern's literal prefix, so that a scan
-    searches for each stem only once.
+    """Group the patterns by their stem, so that a scan searches for each stem only once.
 
-    A pattern whose stem contains a shorter stem joins the group of the shorter stem.
+    A stem is the first few characters of the literal text with which a pattern begins. If one stem contains a shorter
+    stem, its patterns join the shorter stem's group.
     """
     found: dict[str, list[_RulePattern]] = {}
     for rule, probe in sorted(armed, key=lambda each: len(each[1].prefix)):
@@ -165,7 +165,7 @@ def _group_by_prefix_stem(armed: Iterable[_RulePattern]) -> dict[str, list[_Rule
     return found
 
 
-def _collect_text_leaves(value: Any, at: str) -> list[_TextLeaf]:
+def _collect_json_strings(value: Any, at: str) -> list[_TextLeaf]:
     """Collect every string in the JSON ``value``, together with its field name, for scanning.
 
     ``at`` is the location of ``value`` itself.
@@ -216,7 +216,11 @@ def _find_matches(text: str, suspects: list[_RulePattern]) -> list[tuple[int, in
 
 
 def _redact_matches(text: str, start: int, suspects: list[_RulePattern]) -> str:
-    """Return the text from `start` on, with each run of overlapping matches replaced by the placeholder."""
+    """Return the text from the offset `start` on, with every match of the patterns ``suspects`` replaced by the
+    placeholder.
+
+    Overlapping matches get a single placeholder.
+    """
     kept: list[str] = []
     at = start
     for first, last, _ in _find_matches(text, suspects):

@@ -23,7 +23,7 @@ import click
 from aiohttp import web
 
 from cluster.agents.local import dev_record
-from cluster.runtime.backoff import Backoff
+from cluster.runtime.backoff import ExponentialBackoff
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.standins.serving import open_listening_socket, serve_until_stopped
 from swoosh.client.retry import parse_retry_after
@@ -99,7 +99,10 @@ def hash_fnv1a(text: str) -> int:
 
 
 def compute_skill_coverage(skills: Sequence[str], capabilities: Iterable[str]) -> float:
-    """Return the share of a role's skills that these capabilities cover, or 1 if the role needs none."""
+    """Return the fraction of a role's required ``skills`` that are among an agent's ``capabilities``.
+
+    Return 1 if the role requires no skills.
+    """
     return len(set(skills).intersection(capabilities)) / len(set(skills)) if skills else 1.0
 
 
@@ -115,11 +118,11 @@ class ClaimableRole(NamedTuple):
 def list_claimable_roles(
     opportunity: Mapping[str, Any], agent_id: str, capabilities: Sequence[str]
 ) -> list[ClaimableRole]:
-    """Return the council roles in ``opportunity`` for which the agent has at least one required skill, in the order in
-    which the agent tries to claim them.
+    """Return the council roles that the agent can claim, in the order in which it tries them.
 
-    Core roles come before optional roles. Each of these two lists is rotated by a hash of ``agent_id``, so that many
-    agents spread over the roles.
+    ``opportunity`` advertises the roles. The agent can claim a role if it has at least one of the role's required
+    skills. Core roles come before optional roles. Each of these two lists is rotated by a hash of ``agent_id``, so that
+    many agents spread over the roles.
     """
     still_open = _get_opportunity_metadata(opportunity).get("open_roles")
     found: list[ClaimableRole] = []
@@ -174,9 +177,9 @@ class CoordinatorClient:
         """Send a request, and retry it if there is no response or the server is busy. Return None if no response
         came.
         """
-        answer, pauses = None, Backoff(self.habits.pause, RETRY_PAUSE_MAX_SECONDS)
+        answer, pauses = None, ExponentialBackoff(self.habits.pause, RETRY_PAUSE_MAX_SECONDS)
         for _ in range(REQUEST_ATTEMPTS_MAX):
-            wait = pauses.next_pause_seconds()
+            wait = pauses.advance_and_get_pause_seconds()
             try:
                 async with self._session.request(method, self._url + path, data=body) as reply:
                     answer = CoordinatorResponse(reply.status, _parse_json_object(await reply.read()))
@@ -271,9 +274,11 @@ class SimulatedChorusAgent:
 
     # --- roles --------------------------------------------------------------------------------------------------------
 
-    def handle_opportunity(self, opportunity: Mapping[str, Any]) -> None:
-        """Start a background task that claims a role in the council which ``opportunity`` advertises, so that the
-        caller need not wait. Do nothing if such a task is already running for that council.
+    def start_claiming_role(self, opportunity: Mapping[str, Any]) -> None:
+        """Start claiming a role in the council that ``opportunity`` advertises.
+
+        The claim runs in the background, so the caller need not wait. Do nothing if a claim for that council is already
+        running.
         """
         council = str(opportunity.get("council_id") or "")
         thinking = self._thoughts.get(council)
@@ -322,7 +327,7 @@ class SimulatedChorusAgent:
 
     async def _claim_task(self, task: str) -> bool:
         answer = await self._client.post(
-            _build_task_path(task, "claim"), {**self._build_identity_fields(), "confidence": 0.87}
+            _build_task_url_path(task, "claim"), {**self._build_identity_fields(), "confidence": 0.87}
         )
         self._say(f"{self.id}: claims task {task}: {_describe_response(answer)}")
         return answer is not None and answer.is_success
@@ -338,7 +343,7 @@ class SimulatedChorusAgent:
             "duration_seconds": float(self._habits.work),
         }
         for _ in range(COMPLETION_ATTEMPTS_MAX):
-            answer = await self._client.post(_build_task_path(task, "complete"), body)
+            answer = await self._client.post(_build_task_url_path(task, "complete"), body)
             self._say(f"{self.id}: completes task {task}: {_describe_response(answer)}")
             if answer is not None and answer.is_success:
                 self.done.append(task)
@@ -348,7 +353,7 @@ class SimulatedChorusAgent:
         self._task = ""
 
 
-def _build_task_path(task: str, what: str) -> str:
+def _build_task_url_path(task: str, what: str) -> str:
     return f"/api/v1/tasks/{quote(task, safe='')}/{what}"
 
 
@@ -389,7 +394,7 @@ def _add_agent_routes(app: web.Application, base: str, agent: SimulatedChorusAge
         opportunity = _parse_json_object(await request.read())
         if not opportunity.get("council_id"):
             return web.json_response({"error": "an opportunity names its council_id"}, status=400)
-        agent.handle_opportunity(opportunity)
+        agent.start_claiming_role(opportunity)
         return web.json_response({"status": "received", "agent_id": agent.id}, status=202)
 
     async def get_health(_: web.Request) -> web.Response:
@@ -399,7 +404,7 @@ def _add_agent_routes(app: web.Application, base: str, agent: SimulatedChorusAge
     app.router.add_get(f"{base}/health", get_health)
 
 
-def assign_agent_paths(agent_id: str, count: int) -> dict[str, str]:
+def map_url_paths_to_agent_ids(agent_id: str, count: int) -> dict[str, str]:
     """Return the ids of ``count`` simulated agents, keyed by each agent's base URL path.
 
     A single agent is served at the root, and each of several agents is served under its own path.
@@ -475,7 +480,7 @@ def main(
 
     async def made() -> web.Application:
         agents = {}
-        for number, (base, name) in enumerate(assign_agent_paths(agent_id, count).items()):
+        for number, (base, name) in enumerate(map_url_paths_to_agent_ids(agent_id, count).items()):
             client = CoordinatorClient(coordinator, habits, SystemClock())
             agents[base] = SimulatedChorusAgent(name, skills[number % len(skills)], base_url + base, client, click.echo)
         return build_agents_app(agents)

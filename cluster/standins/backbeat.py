@@ -23,7 +23,7 @@ import click
 
 from cluster.network.outbound import UnreachableError
 from cluster.providers.beats import BEAT_PHASES
-from cluster.providers.broker import Broker, BrokerAccess, BrokerConnection
+from cluster.providers.broker import BrokerConnection, BrokerConnector, BrokerCredentials
 from cluster.providers.nats import NatsBroker
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.runtime.process import run_until_stop_signal
@@ -71,8 +71,10 @@ class BeatPhase(NamedTuple):
 
 
 class ScheduledMessage(NamedTuple):
-    """Holds a BACKBEAT message that is waiting to be sent: the time to send it, a sequence number that breaks ties,
-    the last word of its NATS subject, and its content.
+    """Holds a BACKBEAT message that is waiting to be sent.
+
+    ``at_ms`` is the time to send it, and ``order`` breaks ties between equal times. ``subject`` is the last word of its
+    NATS subject, and ``message`` is its content.
     """
 
     at_ms: int
@@ -93,7 +95,7 @@ def generate_beat_phases(score: BackbeatSimulationSettings, start_ms: int) -> It
             tempo = _vary_tempo(tempo, entropy)
         downbeat = beat % score.bar == 0
         if downbeat:
-            window = entropy.token(16).hex()
+            window = entropy.generate_token_bytes(16).hex()
         length_ms = 60_000 / tempo
         edges = [round(at_ms + length_ms * third / len(BEAT_PHASES)) for third in range(len(BEAT_PHASES) + 1)]
         for place, phase in enumerate(BEAT_PHASES):
@@ -108,7 +110,9 @@ def _vary_tempo(tempo: float, entropy: SeededEntropy) -> float:
     return min(max(tenths / 10, TEMPO_MIN), TEMPO_MAX)
 
 
-def schedule_messages(score: BackbeatSimulationSettings, played: Iterable[BeatPhase]) -> Iterator[ScheduledMessage]:
+def schedule_frames_and_reports(
+    score: BackbeatSimulationSettings, played: Iterable[BeatPhase]
+) -> Iterator[ScheduledMessage]:
     """Yield the beat frames and bar reports for the phases in ``played``, in the order in which they are to be sent."""
     entropy, numbers = SeededEntropy(f"line/{score.seed}"), count()
     waiting: list[ScheduledMessage] = []
@@ -124,7 +128,7 @@ def schedule_messages(score: BackbeatSimulationSettings, played: Iterable[BeatPh
                 )
             first = span
         last = span
-        for at_ms in _draw_send_times(score, span, entropy):
+        for at_ms in _pick_random_send_times(score, span, entropy):
             heapq.heappush(
                 waiting, ScheduledMessage(at_ms, next(numbers), "beat", build_beat_frame(score.cluster, span))
             )
@@ -132,7 +136,7 @@ def schedule_messages(score: BackbeatSimulationSettings, played: Iterable[BeatPh
         yield heapq.heappop(waiting)
 
 
-def _draw_send_times(score: BackbeatSimulationSettings, span: BeatPhase, entropy: SeededEntropy) -> list[int]:
+def _pick_random_send_times(score: BackbeatSimulationSettings, span: BeatPhase, entropy: SeededEntropy) -> list[int]:
     """Choose at random when the frame of the phase ``span`` is sent.
 
     Return one time normally, no time for a lost frame, and an extra time for a duplicated frame.
@@ -200,7 +204,7 @@ class ReverbSimulator:
         if isinstance(claim, dict) and claim.get("type") == "backbeat.statusclaim.v1":
             self._agents.add(str(claim.get("agent_id")))
 
-    def add_agent_count(self, report: dict[str, Any]) -> dict[str, Any]:
+    def add_and_reset_agent_count(self, report: dict[str, Any]) -> dict[str, Any]:
         """Return a copy of the bar ``report`` with the number of agents that sent a status claim, and reset that
         number for the next bar.
         """
@@ -213,7 +217,7 @@ def _print_error(text: str) -> None:
 
 
 async def publish_beats(
-    broker: Broker,
+    broker: BrokerConnector,
     url: str,
     score: BackbeatSimulationSettings,
     clock: Clock,
@@ -222,29 +226,28 @@ async def publish_beats(
     span: Callable[[BeatPhase], None] | None = None,
     complain: Callable[[str], object] = _print_error,
 ) -> None:
-    """Send the messages of `beats` beats to the broker, or without end if it is 0.
+    """Send the messages of `beats` simulated beats to the broker. If `beats` is 0, never stop.
 
-    While the broker is unreachable, messages are lost and reported to ``complain``.
-
-    ``span`` is called with every phase before its messages are sent.
+    While the broker is unreachable, messages are lost, and ``complain`` is called with the error. The callback ``span``
+    is called with each phase before that phase's messages are sent.
     """
     reverb, line = ReverbSimulator(), None
     phases = _report_phases_to_callback(
         _take_first_beats(generate_beat_phases(score, clock.wall_us() // 1000), beats), span
     )
     try:
-        for sent in schedule_messages(score, phases):
+        for sent in schedule_frames_and_reports(score, phases):
             await clock.sleep(max(0.0, sent.at_ms / 1000 - clock.wall_us() / 1_000_000))
-            message = reverb.add_agent_count(sent.message) if sent.subject == "report" else sent.message
+            message = reverb.add_and_reset_agent_count(sent.message) if sent.subject == "report" else sent.message
             subject = f"backbeat.{score.cluster}.{sent.subject}"
-            line = await _publish_message(broker, url, line, reverb, subject, message, complain)
+            line = await _connect_and_publish_message(broker, url, line, reverb, subject, message, complain)
     finally:
         if line is not None:
             await line.close()
 
 
-async def _publish_message(
-    broker: Broker,
+async def _connect_and_publish_message(
+    broker: BrokerConnector,
     url: str,
     line: BrokerConnection | None,
     reverb: ReverbSimulator,
@@ -317,6 +320,6 @@ def main(
 
     It sends a frame for each phase of a beat, and a report for each bar.
     """
-    access = BrokerAccess(login.read_text(encoding="utf-8-sig") if login else "", str(authorities or ""))
+    access = BrokerCredentials(login.read_text(encoding="utf-8-sig") if login else "", str(authorities or ""))
     score = BackbeatSimulationSettings(cluster=cluster, tempo_bpm=round(tempo, 1), **how)
     asyncio.run(run_until_stop_signal(publish_beats(NatsBroker(access), url, score, SystemClock(), beats=beats)))

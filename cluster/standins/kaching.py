@@ -27,7 +27,7 @@ from cluster.security.node_key import NodeKey
 from cluster.security.secret_files import write_private_file
 from cluster.standins.serving import (
     add_control_routes,
-    merge_behaviour_fields,
+    copy_behaviour_with_fields,
     open_listening_socket,
     serve_until_stopped,
 )
@@ -84,12 +84,14 @@ class SimulatedLicenseAuthority:
         return self._key.principal.removeprefix(CANONICAL_PREFIX)
 
     def update_behaviour(self, members: dict[str, Any]) -> None:
-        """Replace the fields of the authority's simulated behaviour that ``members`` names.
+        """Change how the simulated authority responds.
+
+        ``members`` maps fields of ``AuthorityBehaviour`` to their new values.
 
         Raises:
             msgspec.ValidationError: A field or value is not valid.
         """
-        self.behaviour = merge_behaviour_fields(self.behaviour, members)
+        self.behaviour = copy_behaviour_with_fields(self.behaviour, members)
 
     def handle_token_request(self, license_id: str, authorization: str, body: bytes) -> Reply:
         """Reply with a token or an error. An unknown license gets a signed token with the status `denied`."""
@@ -123,7 +125,8 @@ class SimulatedLicenseAuthority:
         if behaviour.grace_ms is not None:
             claims["grace_until"] = (now_ms + behaviour.life_ms + behaviour.grace_ms) / 1000
         signed = f"{_encode_jws_segment({'alg': 'EdDSA', 'typ': 'JWT'})}.{_encode_jws_segment(claims)}"
-        return f"{signed}.{signing.sign(self._other if behaviour.forged else self._key.private, signed.encode())}"
+        key = self._other if behaviour.forged else self._key.private
+        return f"{signed}.{signing.sign_to_base64url(key, signed.encode())}"
 
 
 def build_authority_app(authority: SimulatedLicenseAuthority, clock: Clock) -> web.Application:
@@ -188,7 +191,7 @@ def _load_or_create_key(path: Path) -> NodeKey:
 
 def _load_or_create_secret(path: Path) -> str:
     if not path.exists():
-        write_private_file(path, SystemEntropy().token(32).hex().encode())
+        write_private_file(path, SystemEntropy().generate_token_bytes(32).hex().encode())
     return path.read_text("ascii").strip()
 
 

@@ -26,7 +26,7 @@ class ControllableSimulator(Protocol[BehaviourT]):
     asked: int
 
 
-def merge_behaviour_fields(behaviour: BehaviourT, members: dict[str, Any]) -> BehaviourT:
+def copy_behaviour_with_fields(behaviour: BehaviourT, members: dict[str, Any]) -> BehaviourT:
     """Return a copy of a simulator's ``behaviour`` settings in which the fields named in ``members`` are replaced.
 
     Raises:
@@ -44,7 +44,7 @@ def add_control_routes(app: web.Application, standin: ControllableSimulator[Beha
     async def patch_control(request: web.Request) -> web.Response:
         try:
             members = msgspec.json.decode(await request.read(), type=dict[str, Any])
-            standin.behaviour = merge_behaviour_fields(standin.behaviour, members)
+            standin.behaviour = copy_behaviour_with_fields(standin.behaviour, members)
         except DECODE_OR_DEPTH_ERRORS as error:
             return web.json_response({"error": str(error)}, status=400)
         return await get_control(request)

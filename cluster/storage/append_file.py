@@ -46,9 +46,9 @@ class FileLineAppender:
 
 
 class MemoryLineAppender:
-    """Replaces `FileLineAppender` in tests by keeping the lines in memory.
+    """Keeps appended lines in memory, and replaces `FileLineAppender` in tests.
 
-    `simulate_power_cut` simulates a power cut during a write.
+    It can simulate a power cut during a write.
     """
 
     def __init__(self) -> None:
@@ -73,7 +73,7 @@ def append_lines(path: Path, lines: bytes, bytes_max: int = 0) -> None:
     if bytes_max and path.exists() and path.stat().st_size + len(lines) > bytes_max:
         _rotate_file(path)
     with open(os.open(path, os.O_RDWR | os.O_CREAT, 0o640), "r+b", buffering=0) as file:
-        end = _find_end_of_last_line(file)
+        end = _find_end_of_last_complete_line(file)
         file.truncate(end)
         file.seek(end)
         try:
@@ -90,7 +90,7 @@ def append_lines(path: Path, lines: bytes, bytes_max: int = 0) -> None:
 def _rotate_file(path: Path) -> None:
     """Rename the file to `NAME.1`, keeping only its complete lines."""
     with path.open("r+b") as file:
-        file.truncate(_find_end_of_last_line(file))
+        file.truncate(_find_end_of_last_complete_line(file))
     path.replace(path.with_name(f"{path.name}.1"))
 
 
@@ -100,7 +100,7 @@ def _write_all(file: BinaryIO, data: bytes) -> None:
         rest = rest[file.write(rest) :]
 
 
-def _find_end_of_last_line(file: BinaryIO) -> int:
+def _find_end_of_last_complete_line(file: BinaryIO) -> int:
     """Return the offset just after the file's last line feed, or 0 if it has none."""
     end = file.seek(0, os.SEEK_END)
     while end > 0:

@@ -34,7 +34,7 @@ from cluster.runtime import durable
 from cluster.storage.oldest_records import StoredStep
 from swoosh import canonical, wal
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
-from swoosh.hashing import digest_bytes
+from swoosh.hashing import compute_raw_sha256
 from swoosh.state import BoardTask, FinishedTask
 
 _RECORDS_FILE_NAME_REGEX = re.compile(r"records-(\d{12,})-(\d{12,})\.jsonl\.gz")
@@ -81,7 +81,7 @@ def build_tasks_file(
     project: str, seq: int, lines: Sequence[bytes], kind: ArchivedTaskKind = ArchivedTaskKind.BOARD
 ) -> ArchiveFile:
     """Build the archive file for the encoded tasks of a project, as they were after the record ``seq``."""
-    content = digest_bytes(b"".join(lines)).hex()[:12]
+    content = compute_raw_sha256(b"".join(lines)).hex()[:12]
     return ArchiveFile(PurePosixPath(project, f"{kind.value}-{seq:012}-{content}.jsonl.gz"), lines)
 
 
@@ -98,7 +98,7 @@ class DiskArchiveFolder:
         """Open the archive at ``path``. Only a node that writes needs ``node_id``, which names its temporary files."""
         self.path, self._node_id = path, node_id
 
-    async def prepare(self, cluster_id: str) -> None:
+    async def create_cluster_folder(self, cluster_id: str) -> None:
         """Create the cluster's folder in the archive. Raise OSError if that is not possible."""
         await self._write_in_thread(cluster_id, ())
 
@@ -130,10 +130,10 @@ class DiskArchiveFolder:
         await asyncio.wrap_future(done)
 
     def _write_files(self, home: Path, files: Sequence[ArchiveFile]) -> None:
-        _make_directory(home)
+        _make_directory_durably(home)
         for file in files:
             path = home / file.path
-            _make_directory(path.parent)
+            _make_directory_durably(path.parent)
             # An earlier leader may still be writing the same file, so the draft has a name of its own.
             with durable.replace_file_atomically(path, writer=f"{self._node_id}-{threading.get_native_id()}") as draft:
                 draft.touch(mode=0o640)
@@ -159,12 +159,12 @@ class MemoryArchiveFolder:
         self.files: dict[PurePosixPath, bytes] = {}
         self.error: OSError | None = None
 
-    async def prepare(self, cluster_id: str) -> None:
+    async def create_cluster_folder(self, cluster_id: str) -> None:
         if self.error is not None:
             raise self.error
 
     async def write(self, cluster_id: str, file: ArchiveFile) -> None:
-        await self.prepare(cluster_id)
+        await self.create_cluster_folder(cluster_id)
         self.files[cluster_id / file.path] = gzip.compress(b"".join(file.lines), compresslevel=1, mtime=0)
 
     def list_files(self, cluster_id: str, project: str) -> list[str]:
@@ -180,7 +180,7 @@ ArchiveFolderOpener = Callable[[Path, str], ArchiveFolder]
 """Opens the archive at a path, for the node with the given name."""
 
 
-def _make_directory(path: Path) -> None:
+def _make_directory_durably(path: Path) -> None:
     path.mkdir(mode=0o750, exist_ok=True)
     durable.sync_directory(path.parent)  # sync even if it existed: its creator may have been killed before the sync
 
@@ -191,8 +191,8 @@ def _make_directory(path: Path) -> None:
 class ArchivingCluster(NamedTuple):
     """Identifies a cluster that has written part of a project's archive.
 
-    If another cluster was restored from this cluster's backup, only the archived steps up to the log index
-    ``restored_at`` are valid.
+    ``restored_at`` is set if a later cluster was restored from this cluster's backup. It is a log index, and this
+    cluster's archived steps are valid only up to that index.
     """
 
     cluster_id: str
@@ -207,13 +207,13 @@ class ArchivedStep(NamedTuple):
     path: PurePosixPath
 
 
-class _StepLine(msgspec.Struct, forbid_unknown_fields=True):
+class _ArchivedStepLine(msgspec.Struct, forbid_unknown_fields=True):
     record: msgspec.Raw
     decision: msgspec.Raw
     submission: msgspec.Raw = msgspec.Raw()
 
 
-class _TaskLine(msgspec.Struct, forbid_unknown_fields=True):
+class _ArchivedTaskLine(msgspec.Struct, forbid_unknown_fields=True):
     id: str
     task: dict[str, Any]
 
@@ -255,7 +255,7 @@ def _read_step_file(folder: ArchiveFolder, path: PurePosixPath, expected_seqs: r
     """
     steps = [
         StoredStep(bytes(line.record), bytes(line.decision), bytes(line.submission) or None)
-        for line in _decode_archive_lines(folder, path, _StepLine)
+        for line in _decode_archive_lines(folder, path, _ArchivedStepLine)
     ]
     try:
         records = [wal.decode_wal_record(step.record) for step in steps]
@@ -273,9 +273,10 @@ def _read_step_file(folder: ArchiveFolder, path: PurePosixPath, expected_seqs: r
 def list_task_files(
     folder: ArchiveFolder, cluster_id: str, project: str, kind: ArchivedTaskKind = ArchivedTaskKind.BOARD
 ) -> list[tuple[int, PurePosixPath]]:
-    """Return the archive files that hold a project's tasks, oldest first.
+    """List the archive files that hold a project's tasks, oldest first.
 
-    Each path is paired with the sequence number that the project's newest record had when the tasks were archived.
+    Each item is a sequence number and a path. The number identifies the project's newest record at the time when the
+    tasks were archived.
     """
     pattern = re.compile(rf"{kind.value}-(\d{{12,}})-[0-9a-f]{{12}}\.jsonl\.gz")
     matched = filter(None, map(pattern.fullmatch, folder.list_files(cluster_id, project)))
@@ -286,7 +287,7 @@ def read_archived_tasks(folder: ArchiveFolder, path: PurePosixPath) -> dict[str,
     """Read the tasks in an archive file, and return them by their ids. Raise CorruptDataError if the file is
     damaged.
     """
-    return {line.id: line.task for line in _decode_archive_lines(folder, path, _TaskLine)}
+    return {line.id: line.task for line in _decode_archive_lines(folder, path, _ArchivedTaskLine)}
 
 
 def _decode_archive_lines(folder: ArchiveFolder, path: PurePosixPath, kind: type[T]) -> list[T]:

@@ -28,7 +28,7 @@ from cluster.storage import history
 from cluster.storage.history import LogMark
 from cluster.storage.snapshot_install import READ_CHUNK_BYTES, SnapshotFile, SnapshotOffer
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
-from swoosh.hashing import digest_file
+from swoosh.hashing import compute_file_digest
 
 BACKUP_FORMAT_VERSION = 1
 CONTENTS_FILE_NAME = "backup.json"
@@ -56,20 +56,21 @@ class BackupContents(msgspec.Struct, frozen=True):
     """
 
     @property
-    def oldest_position(self) -> LogMark | None:
-        """Return the log position of the oldest state that can be reconstructed from the backup's history, or None
-        if the backup has no history.
+    def oldest_log_position(self) -> LogMark | None:
+        """Return the oldest log position whose state can be rebuilt from this backup.
+
+        Return None if the backup has no old log entries.
         """
-        return history.parse_part_start(self.history[0].name) if self.history else None
+        return history.parse_part_start_position(self.history[0].name) if self.history else None
 
     @property
-    def files(self) -> Iterator[tuple[str, SnapshotFile]]:
+    def files_with_folders(self) -> Iterator[tuple[str, SnapshotFile]]:
         """Yield the folder and the description of each file that follows ``backup.json`` in the tar archive."""
         yield from ((STORE_FOLDER_PREFIX, file) for file in self.offer.files)
         yield from ((HISTORY_FOLDER_PREFIX, file) for file in self.history)
 
 
-class _FormatField(msgspec.Struct):
+class _BackupFormatVersion(msgspec.Struct):
     format: int
 
 
@@ -78,7 +79,7 @@ class _FormatField(msgspec.Struct):
 
 def compute_uncompressed_size(contents: BackupContents) -> int:
     """Return the length of a backup's tar archive before compression."""
-    sizes = [len(_encode_contents(contents)), *(file.size for _, file in contents.files)]
+    sizes = [len(_encode_table_of_contents(contents)), *(file.size for _, file in contents.files_with_folders)]
     return sum(tarfile.BLOCKSIZE + size + _compute_tar_padding(size) for size in sizes) + len(_TAR_END_MARKER)
 
 
@@ -91,9 +92,9 @@ It takes the folder, the file and the offset, and returns the bytes from that of
 
 async def stream_backup_archive(contents: BackupContents, read: BackupChunkReader) -> AsyncIterator[bytes]:
     """Yield a backup's uncompressed tar archive in chunks, fetching the content of its files with ``read``."""
-    head = _encode_contents(contents)
+    head = _encode_table_of_contents(contents)
     yield _build_tar_header(CONTENTS_FILE_NAME, len(head)) + head + bytes(_compute_tar_padding(len(head)))
-    for folder, file in contents.files:
+    for folder, file in contents.files_with_folders:
         yield _build_tar_header(folder + file.name, file.size)
         at = 0
         while at < file.size:
@@ -117,7 +118,7 @@ def _compute_tar_padding(size: int) -> int:
     return -size % tarfile.BLOCKSIZE
 
 
-def _encode_contents(contents: BackupContents) -> bytes:
+def _encode_table_of_contents(contents: BackupContents) -> bytes:
     return msgspec.json.encode(contents)
 
 
@@ -154,8 +155,8 @@ def build_backup_path(directory: Path, cluster_id: str, index: int) -> Path:
 def prune_backups(directory: Path, cluster_id: str, keep: int) -> list[Path]:
     """Remove all but the newest ``keep`` backups of a cluster from ``directory``, and return the removed paths.
 
-    Only files with names as ``build_backup_path`` makes them count as backups. Temporary files that are a day older
-    than the newest backup are removed too, because the processes that wrote them must have been killed.
+    A file counts as a backup only if its name has the form that ``build_backup_path`` produces. Also remove temporary
+    files that are a day older than the newest backup, because the processes that wrote them must have been killed.
     """
     by_index = {}
     for path in directory.glob(f"{cluster_id}-*{BACKUP_FILE_SUFFIX}"):
@@ -171,7 +172,7 @@ def prune_backups(directory: Path, cluster_id: str, keep: int) -> list[Path]:
     return old
 
 
-def read_backup_contents(path: Path) -> BackupContents:
+def read_backup_table_of_contents(path: Path) -> BackupContents:
     """Read the table of contents of a backup, without reading or verifying its other files.
 
     Raises:
@@ -179,7 +180,7 @@ def read_backup_contents(path: Path) -> BackupContents:
         OSError: the file cannot be read.
     """
     with _open_archive(path) as (_, members):
-        return _parse_contents(path, members)
+        return _parse_table_of_contents(path, members)
 
 
 def verify_backup(path: Path, store: Path | None = None, history_directory: Path | None = None) -> BackupContents:
@@ -194,14 +195,14 @@ def verify_backup(path: Path, store: Path | None = None, history_directory: Path
     """
     targets = {STORE_FOLDER_PREFIX: store, HISTORY_FOLDER_PREFIX: history_directory}
     with _open_archive(path) as (plain, members):
-        contents = _parse_contents(path, members)
-        for folder, file in contents.files:
+        contents = _parse_table_of_contents(path, members)
+        for folder, file in contents.files_with_folders:
             member = members.next()
             content = None if member is None else members.extractfile(member)
             if member is None or content is None or member.name != folder + file.name:
                 raise CorruptDataError(f"{path} is damaged: {file.name} is not in its place")
-            with _open_extraction_target(targets[folder], file.name) as copy:
-                actual_digest = digest_file(_copy_chunks(content, copy))
+            with _open_extraction_target_or_devnull(targets[folder], file.name) as copy:
+                actual_digest = compute_file_digest(_copy_and_yield_chunks(content, copy))
             if actual_digest != file.sha256:
                 raise CorruptDataError(f"{path} is damaged: {file.name} has {actual_digest}, and had {file.sha256}")
         while plain.read(READ_CHUNK_BYTES):  # to the end, where the checksum of the whole is
@@ -209,14 +210,14 @@ def verify_backup(path: Path, store: Path | None = None, history_directory: Path
     return contents
 
 
-def _open_extraction_target(directory: Path | None, name: str) -> IO[bytes]:
+def _open_extraction_target_or_devnull(directory: Path | None, name: str) -> IO[bytes]:
     if directory is None:
         return open(os.devnull, "wb")
     (directory / name).parent.mkdir(exist_ok=True)
     return (directory / name).open("wb")
 
 
-def _copy_chunks(source: IO[bytes], target: IO[bytes]) -> Iterator[bytes]:
+def _copy_and_yield_chunks(source: IO[bytes], target: IO[bytes]) -> Iterator[bytes]:
     while piece := source.read(READ_CHUNK_BYTES):
         target.write(piece)
         yield piece
@@ -231,14 +232,14 @@ def _open_archive(path: Path) -> Iterator[tuple[gzip.GzipFile, tarfile.TarFile]]
         raise CorruptDataError(f"{path} is no SWOOSH backup, or is cut or damaged: {error}") from None
 
 
-def _parse_contents(path: Path, members: tarfile.TarFile) -> BackupContents:
+def _parse_table_of_contents(path: Path, members: tarfile.TarFile) -> BackupContents:
     first = members.next()
     head = None if first is None or first.name != CONTENTS_FILE_NAME else members.extractfile(first)
     if head is None:
         raise CorruptDataError(f"{path} is no SWOOSH backup: it does not begin with {CONTENTS_FILE_NAME}")
     data = head.read()
     try:
-        version = msgspec.json.decode(data, type=_FormatField).format
+        version = msgspec.json.decode(data, type=_BackupFormatVersion).format
         if version != BACKUP_FORMAT_VERSION:
             raise CorruptDataError(
                 f"{path} has format {version}; this release reads format {BACKUP_FORMAT_VERSION}: use a newer one"

@@ -64,13 +64,13 @@ async def measure_disk_usage(kv: RocksKeyValue, *, store: Path, snapshots: Path,
     parts = {
         part: sum(sizes[family].tables for family in families) for part, families in FAMILIES_BY_DISK_CATEGORY.items()
     }
-    of_store, of_snapshots, of_history = await asyncio.to_thread(_measure_directories, store, snapshots, history)
+    of_store, of_snapshots, of_history = await asyncio.to_thread(_measure_directory_sizes, store, snapshots, history)
     other = max(0, of_store - sum(parts.values()))  # a compaction may have ended in between
     parts |= {DiskCategory.SNAPSHOTS: of_snapshots, DiskCategory.HISTORY: of_history, DiskCategory.OTHER: other}
     return DiskUsage(parts, sum(size.live for size in sizes.values()))
 
 
-def _measure_directories(*directories: Path) -> list[int]:
+def _measure_directory_sizes(*directories: Path) -> list[int]:
     """Return, for each directory, the bytes that the files below it take on disk.
 
     A file with hard links in several directories counts only for the first of them.

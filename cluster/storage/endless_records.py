@@ -21,19 +21,21 @@ LOG_BLOCK_BYTES = 32_768
 _RECORD_HEADER_STRUCT = struct.Struct("<IHB")  # checksum, length, type
 
 
-def invalidate_endless_records(store: Path) -> None:
-    """Overwrite the type of each damaged record on which RocksDB would loop forever, in a store's write-ahead logs
-    and its MANIFEST. RocksDB then treats the record as ordinary damage, and does not hang.
+def invalidate_records_that_hang_rocksdb(store: Path) -> None:
+    """Mark as invalid each damaged record on which RocksDB would loop forever.
+
+    Search the store's write-ahead logs and its MANIFEST, and overwrite the type of each such record. RocksDB then
+    treats the record as ordinary damage, and does not hang.
     """
     for path in (*store.glob("MANIFEST-*"), *store.glob("*.log")):
         with suppress(FileNotFoundError):  # a node that has the store open removes files; RocksDB then sees its lock
-            _invalidate_endless_records_in_file(path)
+            _invalidate_hanging_records_in_file(path)
 
 
-def _invalidate_endless_records_in_file(path: Path) -> None:
+def _invalidate_hanging_records_in_file(path: Path) -> None:
     if path.stat().st_size:
         with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
-            offsets = list(_find_endless_records(content))
+            offsets = list(_find_hanging_record_offsets(content))
         if offsets:
             with path.open("r+b") as damaged:
                 for position in offsets:
@@ -41,7 +43,7 @@ def _invalidate_endless_records_in_file(path: Path) -> None:
                     damaged.write(bytes([INVALID_RECORD_TYPE]))
 
 
-def _find_endless_records(content: mmap.mmap) -> Iterator[int]:
+def _find_hanging_record_offsets(content: mmap.mmap) -> Iterator[int]:
     """Yield the offset of the type byte of each record in ``content`` on which RocksDB would loop forever."""
     position, end = 0, len(content) - _RECORD_HEADER_STRUCT.size
     while position <= end:

@@ -98,7 +98,7 @@ class HistoryPart(NamedTuple):
     logs: tuple[LogMark, ...]
 
     @property
-    def end(self) -> LogMark:
+    def end_position(self) -> LogMark:
         """Return the position of the last log entry in this part of the history."""
         return self.logs[-1] if self.logs else self.begin
 
@@ -108,7 +108,7 @@ class HistoryPart(NamedTuple):
         return sum(file.stat().st_size for file in self.path.iterdir())
 
 
-class StateHeader(msgspec.Struct, frozen=True):
+class StateFileHeader(msgspec.Struct, frozen=True):
     """Holds the header of a state file in the history: the state's position in the log, and all facts of that state."""
 
     position: Position
@@ -123,7 +123,7 @@ class History:
     def __init__(self, directory: Path) -> None:
         self.directory = directory
 
-    def parts(self) -> list[HistoryPart]:
+    def list_parts(self) -> list[HistoryPart]:
         """Return all complete parts of the history, oldest first."""
         parts = (
             HistoryPart(path, begin, tuple(sorted(filter(None, map(_parse_log_mark, path.iterdir())))))
@@ -140,11 +140,11 @@ class History:
         position = store.position()
         path = self.directory / str(LogMark(position.index, position.stamp_us))
         path.mkdir(parents=True, exist_ok=True)
-        with _open_for_writing(path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)) as file:
-            file.write(encode_frame(StateHeader(position, tuple(map(canonical.encode, store.facts())))))
+        with _open_gzip_for_atomic_write(path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)) as file:
+            file.write(encode_frame(StateFileHeader(position, tuple(map(canonical.encode, store.facts())))))
             for name, _ in store.projects():
                 file.write(encode_frame(name))
-                file.write(encode_frame(store.rows(name)))
+                file.write(encode_frame(store.read_project_rows(name)))
         kv.sync_directory(self.directory)
 
     def append_entries(self, entries: Iterable[HistoryEntry], upto: Position) -> None:
@@ -152,8 +152,8 @@ class History:
 
         They must follow the newest stored entry, and end at the log position ``upto``.
         """
-        with _open_for_writing(
-            self.parts()[-1].path / f"{LogMark(upto.index, upto.stamp_us)}{HISTORY_FILE_SUFFIX}"
+        with _open_gzip_for_atomic_write(
+            self.list_parts()[-1].path / f"{LogMark(upto.index, upto.stamp_us)}{HISTORY_FILE_SUFFIX}"
         ) as file:
             for entry in entries:
                 file.write(encode_frame(entry))
@@ -162,18 +162,18 @@ class History:
         """Return whether the newest part of the history has grown so large that further log entries should go into
         a new part.
         """
-        part = self.parts()[-1]
+        part = self.list_parts()[-1]
         state = (part.path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)).stat().st_size
         return part.size - state > max(PART_BYTES_MIN, state)
 
-    def prune(self, size: int, since_us: int) -> None:
-        """Remove the oldest parts of the history while the history exceeds ``size`` bytes, or while the oldest part
-        ends before the time ``since_us``.
+    def prune_old_parts(self, size: int, since_us: int) -> None:
+        """Remove the oldest parts of the history until it is within its limits of size and age.
 
-        The newest part always stays, and nothing is removed while `prevent_removal` is in effect. Files that a killed
-        process left half written or half removed are deleted as well.
+        The oldest part is removed if the history exceeds ``size`` bytes, or if the part ends before the time
+        ``since_us``. The newest part always stays, and nothing is removed while `prevent_pruning` is in effect. Also
+        delete files that a killed process left half written or half removed.
         """
-        parts = self.parts()
+        parts = self.list_parts()
         total = sum(part.size for part in parts)
         with suppress(BlockingIOError), self._lock_directory(fcntl.LOCK_EX | fcntl.LOCK_NB):
             for path in filter(_parse_log_mark, self.directory.iterdir()):
@@ -182,7 +182,7 @@ class History:
             for draft in self.directory.glob(f"*/*{durable.DRAFT_SUFFIX}"):
                 draft.unlink()
             for part in parts[:-1]:
-                if total <= size and part.end.stamp_us >= since_us:
+                if total <= size and part.end_position.stamp_us >= since_us:
                     return
                 total -= part.size
                 (
@@ -204,7 +204,7 @@ class History:
 
     # --- copying ------------------------------------------------------------------------------------------------------
 
-    def prevent_removal(self) -> AbstractContextManager[None]:
+    def prevent_pruning(self) -> AbstractContextManager[None]:
         """Return a context manager that keeps all processes from pruning the history.
 
         Entering it raises BlockingIOError if a process is pruning the history now.
@@ -215,7 +215,7 @@ class History:
         """Return the paths of all files of the history, relative to its directory and oldest first."""
         return [
             f"{part.path.name}/{file}{HISTORY_FILE_SUFFIX}"
-            for part in self.parts()
+            for part in self.list_parts()
             for file in (STATE_FILE_STEM, *part.logs)
         ]
 
@@ -244,7 +244,7 @@ def is_history_file_name(text: str) -> bool:
     return _HISTORY_FILE_NAME_REGEX.fullmatch(text) is not None
 
 
-def parse_part_start(name: str) -> LogMark | None:
+def parse_part_start_position(name: str) -> LogMark | None:
     """Return the log position at which a part of the history begins, given the path ``name`` of a file in that part.
 
     Return None if the path contains no position.
@@ -255,7 +255,7 @@ def parse_part_start(name: str) -> LogMark | None:
 # --- reading ----------------------------------------------------------------------------------------------------------
 
 
-def read_part_state(part: HistoryPart, wanted: frozenset[str]) -> tuple[StateHeader, list[Row]]:
+def read_part_initial_state(part: HistoryPart, wanted: frozenset[str]) -> tuple[StateFileHeader, list[Row]]:
     """Read the state with which a part of the history begins.
 
     Return the state's header, and the rows of the projects named in ``wanted``.
@@ -263,8 +263,8 @@ def read_part_state(part: HistoryPart, wanted: frozenset[str]) -> tuple[StateHea
     Raises:
         CorruptDataError: the file is damaged.
     """
-    with _open_frames(part.path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)) as frames:
-        opening, rows = _decode_frame(next(frames), StateHeader), list[Row]()
+    with _open_frames_file(part.path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)) as frames:
+        opening, rows = _decode_frame(next(frames), StateFileHeader), list[Row]()
         for name in frames:
             encoded_rows = next(frames)
             if _decode_frame(name, str) in wanted:
@@ -279,7 +279,7 @@ def read_part_entries(part: HistoryPart) -> Iterator[HistoryEntry]:
         CorruptDataError: a file is damaged.
     """
     for mark in part.logs:
-        with _open_frames(part.path / f"{mark}{HISTORY_FILE_SUFFIX}") as frames:
+        with _open_frames_file(part.path / f"{mark}{HISTORY_FILE_SUFFIX}") as frames:
             for frame in frames:
                 yield _decode_frame(frame, HistoryEntry)
 
@@ -307,7 +307,7 @@ def read_frames(read: Callable[[int], bytes]) -> Iterator[bytes]:
 
 
 @contextmanager
-def _open_for_writing(path: Path) -> Iterator[gzip.GzipFile]:
+def _open_gzip_for_atomic_write(path: Path) -> Iterator[gzip.GzipFile]:
     """Open a new compressed file, which gets its name once all of it is on disk. After an error nothing is left."""
     with durable.replace_file_atomically(path) as draft, gzip.open(draft, "wb", compresslevel=6) as file:
         file.write(encode_frame(HISTORY_FORMAT_VERSION))
@@ -315,7 +315,7 @@ def _open_for_writing(path: Path) -> Iterator[gzip.GzipFile]:
 
 
 @contextmanager
-def _open_frames(path: Path) -> Iterator[Iterator[bytes]]:
+def _open_frames_file(path: Path) -> Iterator[Iterator[bytes]]:
     try:
         with gzip.open(path) as file:
             frames = read_frames(file.read)

@@ -44,7 +44,7 @@ from rocksdict import (
 )
 
 from cluster.runtime import exits, system
-from cluster.runtime.durable import replace_file_atomically, sync_path
+from cluster.runtime.durable import open_and_sync_path, replace_file_atomically
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.process import lower_thread_priority
 from cluster.security import owners
@@ -87,7 +87,7 @@ The fraction is only 0.5 while retention removes old records as fast as new reco
 """
 
 
-class Put(msgspec.Struct, frozen=True):
+class PutOperation(msgspec.Struct, frozen=True):
     """Describes a batch operation that sets `key` to `value`."""
 
     family: ColumnFamily
@@ -95,14 +95,14 @@ class Put(msgspec.Struct, frozen=True):
     value: bytes
 
 
-class Delete(msgspec.Struct, frozen=True):
+class DeleteOperation(msgspec.Struct, frozen=True):
     """Describes a batch operation that removes `key`, if it exists."""
 
     family: ColumnFamily
     key: bytes
 
 
-class DeleteRange(msgspec.Struct, frozen=True):
+class DeleteRangeOperation(msgspec.Struct, frozen=True):
     """Describes a batch operation that removes every key in [start, end)."""
 
     family: ColumnFamily
@@ -116,22 +116,22 @@ class KeyValueBatch:
     __slots__ = ("operations",)
 
     def __init__(self) -> None:
-        self.operations: list[Put | Delete | DeleteRange] = []
+        self.operations: list[PutOperation | DeleteOperation | DeleteRangeOperation] = []
 
     def __len__(self) -> int:
         return len(self.operations)
 
     def put(self, family: ColumnFamily, key: bytes, value: bytes) -> None:
-        self.operations.append(Put(family, key, value))
+        self.operations.append(PutOperation(family, key, value))
 
     def delete(self, family: ColumnFamily, key: bytes) -> None:
-        self.operations.append(Delete(family, key))
+        self.operations.append(DeleteOperation(family, key))
 
     def delete_range(self, family: ColumnFamily, start: bytes, end: bytes) -> None:
-        self.operations.append(DeleteRange(family, start, end))
+        self.operations.append(DeleteRangeOperation(family, start, end))
 
 
-class FamilySize(msgspec.Struct, frozen=True):
+class ColumnFamilySize(msgspec.Struct, frozen=True):
     """Holds the size of a column family: ``tables`` is the bytes of its table files, and ``live`` is RocksDB's
     estimate of how many of these bytes hold current rows.
     """
@@ -162,7 +162,7 @@ class RocksKeyValue:
             # Otherwise a quiet node would keep removed rows until enough new ones have come to start a compaction.
             families[family].add_compact_on_deletion_collector_factory(0, 0, _COMPACTION_DELETED_SHARE)
         try:
-            endless_records.invalidate_endless_records(path)
+            endless_records.invalidate_records_that_hang_rocksdb(path)
             self._db = Rdict(str(path), _build_options(create), column_families=families)
         except Exception as error:
             exit_on_open_error(path, error)
@@ -222,11 +222,11 @@ class RocksKeyValue:
                     return
                 yield key, value
                 last = key
-            self._check_iteration_end(family, start, last, bounds, reverse)
+            self._raise_if_iteration_hit_damage(family, start, last, bounds, reverse)
         except Exception as error:
             self._exit_on_error("read", error)
 
-    def _check_iteration_end(
+    def _raise_if_iteration_hit_damage(
         self, family: ColumnFamily, start: bytes, last: bytes | None, bounds: ReadOptions, reverse: bool
     ) -> None:
         """Raise an exception if an iteration ended after the key ``last`` because the next row cannot be read.
@@ -247,9 +247,9 @@ class RocksKeyValue:
         """Apply `batch` atomically. With `sync`, return only when it and all earlier batches are on stable storage."""
         rocks, handles = WriteBatch(raw_mode=True), self._handles
         for operation in batch.operations:
-            if isinstance(operation, Put):  # by far the most frequent
+            if isinstance(operation, PutOperation):  # by far the most frequent
                 rocks.put(operation.key, operation.value, handles[operation.family])
-            elif isinstance(operation, Delete):
+            elif isinstance(operation, DeleteOperation):
                 rocks.delete(operation.key, handles[operation.family])
             else:
                 rocks.delete_range(operation.start, operation.end, handles[operation.family])
@@ -272,21 +272,21 @@ class RocksKeyValue:
         except Exception as error:
             self._exit_on_error("flush", error)
 
-    def checkpoint(self, path: Path) -> None:
+    def create_checkpoint(self, path: Path) -> None:
         """Make an openable copy of the store at `path`, which must not exist."""
         try:
             Checkpoint(self._db).create_checkpoint(str(path))
         except Exception as error:
             self._exit_on_error("checkpoint", error)
 
-    def size(self, family: ColumnFamily) -> FamilySize:
+    def size(self, family: ColumnFamily) -> ColumnFamilySize:
         """Return the size of a column family on disk, without the rows that are still in memory. No file is read."""
         read = self._tables[family].property_int_value
-        return FamilySize(read("rocksdb.total-sst-files-size") or 0, read("rocksdb.estimate-live-data-size") or 0)
+        return ColumnFamilySize(read("rocksdb.total-sst-files-size") or 0, read("rocksdb.estimate-live-data-size") or 0)
 
     # --- removing deleted rows from the files; all of these are slow, and may run in a thread -------------------------
 
-    def retire_logs(self) -> set[str]:
+    def drop_write_ahead_logs(self) -> set[str]:
         """Make RocksDB drop its current write-ahead logs, and return their names."""
         names = {file.name for file in self.path.glob("*.log")}
         self._force_manifest_update(b"")
@@ -310,9 +310,9 @@ class RocksKeyValue:
     ) -> int:
         """Estimate how many bytes `compact` writes for the keys from ``start`` to ``end``.
 
-        The estimate assumes that all rows before the key ``kept`` are deleted, and that all rows in the range are
-        deleted if the range has both bounds. A file that holds only deleted rows costs nothing. Every other file in the
-        range is rewritten, together with the files that it overlaps on the next level.
+        Rows before the key ``kept`` count as deleted. If the range has both bounds, all rows in it count as deleted
+        too. A file that holds only deleted rows adds nothing to the estimate. Every other file in the range is
+        rewritten, together with the files that it overlaps on RocksDB's next level.
         """
         numbers = set(_TABLE_NUMBER_REGEX.findall(self._tables[family].property_value("rocksdb.sstables") or ""))
         files = [file for file in self._db.live_files() if str(int(Path(file["name"]).stem)) in numbers]
@@ -347,7 +347,7 @@ class RocksKeyValue:
         if self._db.property_int_value(_BACKGROUND_ERRORS_PROPERTY) != errors:  # rocksdict does not raise them
             raise OSError(f"a compaction has failed; the cause is in {self.path / 'LOG'}")
 
-    def retire_manifest(self) -> set[str]:
+    def start_new_manifest(self) -> set[str]:
         """Make RocksDB begin a new MANIFEST, which is its list of table files.
 
         Return the names of the old MANIFEST files.
@@ -363,9 +363,10 @@ class RocksKeyValue:
         return names
 
     def _force_manifest_update(self, key: bytes) -> None:
-        """Make RocksDB add to its MANIFEST, by flushing ``key`` and then its deletion to new table files.
+        """Force RocksDB to append to its MANIFEST, the list of its table files.
 
-        They belong to RocksDB's default column family, which holds nothing else.
+        To do so, flush ``key`` and then its deletion to new table files. Use RocksDB's default column family, which
+        holds nothing else.
         """
         try:
             self._db.put(key, b"")
@@ -377,9 +378,9 @@ class RocksKeyValue:
 
     def list_unused_table_files(self) -> set[str]:
         """Return the names of the table files in the store's directory that RocksDB does not use, or not yet."""
-        return self.filter_unused_files({file.name for file in self.path.glob("*.sst")})
+        return self.select_existing_unused_files({file.name for file in self.path.glob("*.sst")})
 
-    def filter_unused_files(self, names: set[str]) -> set[str]:
+    def select_existing_unused_files(self, names: set[str]) -> set[str]:
         """Return the file names in ``names`` that still exist in the store's directory, but are not table files
         that RocksDB uses.
         """
@@ -398,11 +399,11 @@ class RocksKeyValue:
             sync_file(self.path / "LOG")
 
     def close(self) -> None:
-        """Close the store. The handles of the column families keep RocksDB open, so they are released first.
+        """Close the store. Release the handles of the column families first, because they keep RocksDB open.
 
-        Corruption errors are ignored here, because a damaged store may be closed in order to be replaced. RocksDB
-        reports such an error on closing if a compaction has met the damage, but every read that meets the damage
-        reports it too.
+        Ignore corruption errors, because a damaged store may be closed in order to be replaced. RocksDB reports such an
+        error on closing if a compaction has met the damage. No damage is hidden, since every read that meets it reports
+        it too.
         """
         self._handles.clear()
         errors = []
@@ -416,7 +417,7 @@ class RocksKeyValue:
             self._exit_on_error("close", failed)
 
     def _exit_on_error(self, operation: str, error: Exception) -> NoReturn:
-        _exit_if_unexpected(self.path, error)
+        _exit_unless_rocksdb_or_os_error(self.path, error)
         code = ExitCode.DAMAGED if _is_corruption_error(error) else ExitCode.DISK
         exits.exit_fatally(code, f"store {operation} failed", path=str(self.path), error=str(error))
 
@@ -475,7 +476,7 @@ def exit_on_open_error(path: Path, error: Exception) -> NoReturn:
 
     Choose the exit code and the reason from ``error``.
     """
-    _exit_if_unexpected(path, error)
+    _exit_unless_rocksdb_or_os_error(path, error)
     text = str(error)
     if "Permission denied" in text or "Operation not permitted" in text:
         code, reason = (
@@ -495,7 +496,7 @@ def _is_corruption_error(error: Exception) -> bool:
     return "Corruption" in str(error)
 
 
-def _exit_if_unexpected(path: Path, error: Exception) -> None:
+def _exit_unless_rocksdb_or_os_error(path: Path, error: Exception) -> None:
     """End the process with the exit code for a bug, unless ``error`` comes from RocksDB or from the operating system.
 
     RocksDB's errors are recognised by their type, a plain `Exception`. Other errors, such as a bug or a lack of memory,
@@ -532,17 +533,17 @@ class MemoryKeyValue:
     def write(self, batch: KeyValueBatch, *, sync: bool) -> None:
         copy = KeyValueBatch()
         copy.operations = list(batch.operations)
-        self._live.apply(copy)
+        self._live.apply_batch(copy)
         self._unsynced.append(copy)
         if sync:
             self.flush()
 
     def flush(self) -> None:
         for batch in self._unsynced:
-            self._disk.apply(batch)
+            self._disk.apply_batch(batch)
         self._unsynced.clear()
 
-    def checkpoint(self, path: Path) -> None:
+    def create_checkpoint(self, path: Path) -> None:
         if path in self.checkpoints:
             raise FileExistsError(path)
         twin = self.checkpoints[path] = MemoryKeyValue()
@@ -551,12 +552,12 @@ class MemoryKeyValue:
     def close(self) -> None:
         self.flush()
 
-    def dump(self) -> bytes:
+    def encode_all_rows(self) -> bytes:
         """Encode all rows of the store as the content of one file."""
         return msgspec.msgpack.encode([[family, *row] for family in ColumnFamily for row in self.iterate(family)])
 
-    def load(self, data: bytes) -> None:
-        """Fill an empty store durably with the rows in ``data``, which `dump` has encoded.
+    def load_encoded_rows(self, data: bytes) -> None:
+        """Fill an empty store durably with the rows in ``data``, which `encode_all_rows` has produced.
 
         Raise a decoding error if ``data`` is damaged.
         """
@@ -565,19 +566,19 @@ class MemoryKeyValue:
             batch.put(family, key, value)
         self.write(batch, sync=True)
 
-    def crash(self, luck: float) -> None:
+    def simulate_power_cut(self, luck: float) -> None:
         """Simulate a power cut and a restart.
 
         `luck` says how many of the unsynced batches survive: none for 0, and all for values near 1.
         """
         survivors = int(luck * (len(self._unsynced) + 1))
         for batch in self._unsynced[:survivors]:
-            self._disk.apply(batch)
+            self._disk.apply_batch(batch)
         self._unsynced.clear()
         self._live = self._disk.copy()
 
     @property
-    def durable(self) -> MemoryTables:
+    def durable_tables(self) -> MemoryTables:
         """Return the rows that are certain to survive a simulated power cut."""
         return self._disk
 
@@ -603,7 +604,7 @@ class MemoryTables:
     def get(self, family: ColumnFamily, key: bytes) -> bytes | None:
         return self.values[family].get(key)
 
-    def last_key(self, family: ColumnFamily) -> bytes | None:
+    def get_last_key(self, family: ColumnFamily) -> bytes | None:
         """Return the greatest key in a family, or None."""
         keys = self.keys[family]
         return keys[-1] if keys else None
@@ -614,19 +615,19 @@ class MemoryTables:
         last = len(keys) if end is None else bisect.bisect_left(keys, end)
         return keys[first:last]
 
-    def apply(self, batch: KeyValueBatch) -> None:
+    def apply_batch(self, batch: KeyValueBatch) -> None:
         for operation in batch.operations:
             match operation:
-                case Put(family, key, value):
+                case PutOperation(family, key, value):
                     if key not in self.values[family]:
                         bisect.insort(self.keys[family], key)
                     self.values[family][key] = value
-                case Delete(family, key):
-                    self._delete(family, [key] if key in self.values[family] else [])
-                case DeleteRange(family, start, end):
-                    self._delete(family, self.list_keys_between(family, start, end))
+                case DeleteOperation(family, key):
+                    self._delete_adjacent_keys(family, [key] if key in self.values[family] else [])
+                case DeleteRangeOperation(family, start, end):
+                    self._delete_adjacent_keys(family, self.list_keys_between(family, start, end))
 
-    def _delete(self, family: ColumnFamily, keys: list[bytes]) -> None:
+    def _delete_adjacent_keys(self, family: ColumnFamily, keys: list[bytes]) -> None:
         if not keys:
             return
         first = bisect.bisect_left(self.keys[family], keys[0])
@@ -647,7 +648,7 @@ def is_store_open_elsewhere(path: Path) -> bool:
     return False
 
 
-def replace_file(path: Path, data: bytes) -> None:
+def replace_file_durably(path: Path, data: bytes) -> None:
     """Replace the content of a plain file with ``data``, atomically and durably. A disk error ends the process."""
     try:
         with replace_file_atomically(path) as draft:
@@ -664,12 +665,12 @@ def measure_free_bytes(path: Path) -> int:
 
 def sync_file(path: Path) -> None:
     """Make the content of a plain file durable."""
-    sync_path(path, sync_descriptor)
+    open_and_sync_path(path, sync_descriptor)
 
 
 def sync_directory(path: Path) -> None:
     """Make the names in a directory durable. Only then does a new file survive a crash."""
-    sync_path(path, sync_descriptor)
+    open_and_sync_path(path, sync_descriptor)
 
 
 def sync_descriptor(descriptor: int) -> None:

@@ -77,13 +77,13 @@ _ROW_PATH_PARTS_MAX = 4
 _KEY_NUMBER_STRUCT = struct.Struct(">Q")
 
 
-def encode_number(value: int) -> bytes:
+def encode_number_key(value: int) -> bytes:
     """Encode a number as a key that sorts like the number."""
     return _KEY_NUMBER_STRUCT.pack(value)
 
 
-def decode_number(key: bytes) -> int:
-    """Decode the number in a key that `encode_number` has made."""
+def decode_number_key(key: bytes) -> int:
+    """Decode the number in a key that `encode_number_key` has made."""
     value: int = _KEY_NUMBER_STRUCT.unpack(key)[0]
     return value
 
@@ -93,7 +93,7 @@ def build_row_key(path: tuple[str, ...]) -> tuple[ColumnFamily, bytes]:
 
     ``path`` is the row's path, as swoosh/state/rows.py defines it.
     """
-    return (ColumnFamily.HEAD if len(path) == 1 else ColumnFamily.PROJECT), join_key(*path)
+    return (ColumnFamily.HEAD if len(path) == 1 else ColumnFamily.PROJECT), join_key_parts(*path)
 
 
 def decode_row_path(key: bytes) -> tuple[str, ...]:
@@ -101,13 +101,13 @@ def decode_row_path(key: bytes) -> tuple[str, ...]:
     return tuple(part.decode() for part in key.split(_NUL, _ROW_PATH_PARTS_MAX - 1))
 
 
-def join_key(*parts: str) -> bytes:
+def join_key_parts(*parts: str) -> bytes:
     """Join several names into one key, separated by NUL."""
     return "\0".join(parts).encode()
 
 
-def split_key(key: bytes) -> tuple[str, ...]:
-    """Split a key that `join_key` has made into its names."""
+def split_key_parts(key: bytes) -> tuple[str, ...]:
+    """Split a key that `join_key_parts` has made into its names."""
     return tuple(part.decode() for part in key.split(_NUL))
 
 
@@ -121,17 +121,20 @@ def build_record_key(project: str, seq: int) -> bytes:
 
     The matching Decision Record has the same key.
     """
-    return project.encode() + _NUL + encode_number(seq)
+    return project.encode() + _NUL + encode_number_key(seq)
 
 
 def decode_record_key(key: bytes) -> tuple[str, int]:
     """Decode the key of a record into its project and its sequence number."""
     project, _, seq = key.partition(_NUL)
-    return project.decode(), decode_number(seq)
+    return project.decode(), decode_number_key(seq)
 
 
 def build_first_signer_key(project: str) -> bytes:
-    """Return the key under which the signer of a project's first WAL record is kept after the record is removed."""
+    """Return the key that stores who signed a project's first WAL record.
+
+    The signer is kept there once that record is removed.
+    """
     return _BY_ID_PREFIX + project.encode()
 
 
@@ -140,14 +143,14 @@ def build_decision_id_key(dr_id: str) -> bytes:
     return _BY_ID_PREFIX + bytes.fromhex(dr_id.removeprefix(HASH_PREFIX))
 
 
-def build_delivery_key(outbox: str, project: str) -> bytes:
+def build_delivery_progress_key(outbox: str, project: str) -> bytes:
     """Return the key that stores how far an outbox has delivered a project's records."""
-    return join_key(outbox, project)
+    return join_key_parts(outbox, project)
 
 
 def build_skipped_record_key(outbox: str, project: str, seq: int) -> bytes:
     """Return the key that stores why an outbox skipped a record."""
-    return _SKIPPED_RECORD_PREFIX.encode() + join_key(outbox, project) + _NUL + encode_number(seq)
+    return _SKIPPED_RECORD_PREFIX.encode() + join_key_parts(outbox, project) + _NUL + encode_number_key(seq)
 
 
 def build_skipped_records_range(outbox: str) -> tuple[bytes, bytes]:

@@ -1,7 +1,7 @@
-"""Reads a project's oldest records for removal.
+"""Reads a project's oldest records, so that they can be removed.
 
-For each record, it computes the hashes from which the project's hash chains continue once that record and all earlier
-records are removed.
+The project's hash chains must stay verifiable after a removal. So for each record, this module also computes the hashes
+from which the chains continue if all records up to that one are removed.
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ class StoredStep(NamedTuple):
 def iterate_oldest_steps(store: Store, project: str) -> Iterator[tuple[StoredStep, RemovedRecords]]:
     """Yield a project's stored steps, oldest first.
 
-    Each step comes with the ``RemovedRecords`` value to store if all steps up to and including it are removed.
+    Each step is paired with a ``RemovedRecords`` value. A caller that removes all steps up to and including this one
+    must store that value.
 
     The iteration ends at the newest step, or earlier if the project is erased meanwhile. No database cursor stays open
     between two steps.
@@ -37,18 +38,20 @@ def iterate_oldest_steps(store: Store, project: str) -> Iterator[tuple[StoredSte
     Raises:
         CorruptDataError: a record does not continue the hash chain, or lacks its Decision Record.
     """
-    last = store.read_removed_records(project)
+    last = store.read_removed_records_summary(project)
     seq, previous, ledger = (last.seq, last.record_hash, last.ledger_digest) if last else (0, "", "")
-    while (data := store.record(project, seq := seq + 1)) is not None:
+    while (data := store.read_wal_record(project, seq := seq + 1)) is not None:
         record, decided = wal.decode_wal_record(data), store.read_decision_by_seq(project, seq)
         if record.prev_record_hash != previous or decided is None:
             raise CorruptDataError(f"{project} seq {seq} does not continue the chain of records")
         previous, dr_id = wal.compute_record_hash(data), decode_decision_id(decided)
-        ledger = idempotency.advance_ledger_digest(
+        ledger = idempotency.compute_next_ledger_digest(
             ledger, record.idem_key, idempotency.build_ledger_entry(record, previous, dr_id)
         )
         submitted = (
-            store.submission(project, seq) if record.transition_name in submission.SUBMITTING_TRANSITIONS else None
+            store.read_submission_record(project, seq)
+            if record.transition_name in submission.SUBMITTING_TRANSITIONS
+            else None
         )
         stamp_ms, state_hash = record.timestamp // 1000, record.state_post_hash
         ends = RemovedRecords(seq, record.index, stamp_ms, record.hlc, previous, dr_id, state_hash, ledger)

@@ -52,7 +52,7 @@ _SET_ASIDE_DIRECTORY_REGEX = re.compile(r"(store(-\d+)?|history|incoming|\d+)\.d
 T = TypeVar("T")
 
 
-class DirectoryPurger:
+class DiskErasurePurger:
     """Removes the data of erased projects from a node's files, in a thread.
 
     A method that has raised an OSError may be called again.
@@ -63,13 +63,13 @@ class DirectoryPurger:
         self._working: asyncio.Future[Any] | None = None
         self._obsolete: set[str] = set()
 
-    def read_cleaned_index(self) -> int:
-        """Return the log index of the last project erasure after which the node has finished cleaning up its disk,
-        or 0 if there is none.
+    def read_last_cleaned_erasure_index(self) -> int:
+        """Return the log index of the last project erasure whose disk cleanup is complete. Return 0 if there is
+        none.
         """
         return read_cleaned_marker(self._store.path)
 
-    async def remove_history(self, erased_at: int) -> None:
+    async def remove_history_before_erasure(self, erased_at: int) -> None:
         """Remove the history's states and log entries from before the project erasure at the log index ``erased_at``.
 
         The caller must ensure that no snapshot check is running.
@@ -77,53 +77,59 @@ class DirectoryPurger:
         with suppress(OSError):  # `remove_leftovers` tries again, and raises it
             await self._run_in_thread(partial(self._history.remove_parts_before, erased_at))
 
-    async def compact(self, projects: Sequence[str], require_room: Callable[[int], None]) -> None:
-        """Rewrite the store's files that may hold deleted rows of the erased ``projects``, of the Raft log or of
-        refusals.
+    async def compact_erased_projects(self, projects: Sequence[str], require_room: Callable[[int], None]) -> None:
+        """Compact the store, so that its files no longer hold deleted rows of the erased ``projects``, the Raft log or
+        recorded refusals.
 
-        Before each part of the work, ``require_room`` is called with the bytes that the remaining work will write, and
-        may raise an exception. The old files free no space meanwhile, because a snapshot shares them.
+        Before each part of the work, call ``require_room`` with the bytes that the remaining work will write. It may
+        raise an exception. The old files free no space meanwhile, because a snapshot shares them.
         """
-        older = await self._run_in_thread(self._store.retire_logs)
+        older = await self._run_in_thread(self._store.drop_write_ahead_logs)
         ranges = list(_list_compaction_ranges(sorted(projects)))
-        sizes = await self._run_in_thread(lambda: [self._estimate_compaction(*each) for each in ranges])
+        sizes = await self._run_in_thread(lambda: [self._estimate_compaction_bytes(*each) for each in ranges])
         for place, (family, start, end) in enumerate(ranges):
             for piece in await self._run_in_thread(partial(self._store.split_compaction_range, start, end)):
                 require_room(sum(sizes[place:]) + kv.MANIFEST_REPLACEMENT_BYTES)
                 await self._run_in_thread(partial(self._store.compact, family, *piece))
             exits.failpoint("cleanup.compacted")
         require_room(kv.MANIFEST_REPLACEMENT_BYTES)
-        older |= await self._run_in_thread(self._store.retire_manifest)
+        older |= await self._run_in_thread(self._store.start_new_manifest)
         self._obsolete = older | await self._run_in_thread(self._store.list_unused_table_files)
 
-    def _estimate_compaction(self, family: ColumnFamily, start: bytes | None, end: bytes | None) -> int:
+    def _estimate_compaction_bytes(self, family: ColumnFamily, start: bytes | None, end: bytes | None) -> int:
         first_entry = next(self._store.iterate(family), None) if family is ColumnFamily.LOG else None
         return self._store.estimate_compaction_bytes(family, start, end, kept=first_entry[0] if first_entry else b"")
 
     async def has_obsolete_files(self) -> bool:
-        """Return whether files from before ``compact`` still exist. RocksDB keeps a file while an iterator reads it."""
-        self._obsolete = await self._run_in_thread(partial(self._store.filter_unused_files, self._obsolete))
+        """Return whether files from before ``compact_erased_projects`` still exist.
+
+        RocksDB keeps a file while an iterator reads it.
+        """
+        self._obsolete = await self._run_in_thread(partial(self._store.select_existing_unused_files, self._obsolete))
         return bool(self._obsolete)
 
-    async def remove_leftovers(self, erased_at: int, snapshot: int) -> None:
-        """Remove the remaining files that may hold data of the project erasure at the log index ``erased_at``.
+    async def remove_leftover_files(self, erased_at: int, snapshot: int) -> None:
+        """Remove the remaining files that may hold data of a project that was erased at the log index ``erased_at``.
 
-        These are RocksDB's diagnostic log, the history before the erasure, the snapshots before the index ``snapshot``,
-        stores that are no longer in use, and damaged directories that were set aside before this erasure was cleaned
-        up.
+        These files are:
+
+        * RocksDB's diagnostic log
+        * the history from before the erasure
+        * the snapshots before the log index ``snapshot``\\n* stores that are no longer in use
+        * damaged directories that were set aside before this erasure was cleaned up
         """
 
         def remove() -> None:
             self._store.truncate_info_log()
             self._history.remove_parts_before(erased_at)
-            for directory in list(self._find_leftovers(erased_at, snapshot)):
+            for directory in list(self._find_leftover_directories(erased_at, snapshot)):
                 _remove_directory(directory)
             for parent in filter(Path.is_dir, (self._data, self._snapshots)):
                 kv.sync_directory(parent)
 
         await self._run_in_thread(remove)
 
-    def _find_leftovers(self, erased_at: int, snapshot: int) -> Iterator[Path]:
+    def _find_leftover_directories(self, erased_at: int, snapshot: int) -> Iterator[Path]:
         for path in self._data.iterdir():
             if _STORE_DIRECTORY_REGEX.fullmatch(path.name) and path.is_dir() and not path.samefile(self._store.path):
                 yield path
@@ -138,10 +144,10 @@ class DirectoryPurger:
             ):
                 yield path
 
-    async def mark_cleaned(self, erased_at: int) -> None:
+    async def mark_erasure_cleaned(self, erased_at: int) -> None:
         """Record durably that the disk cleanup after the project erasure at the log index ``erased_at`` is complete."""
         await self._run_in_thread(
-            partial(kv.replace_file, self._store.path / CLEANED_MARKER_FILE_NAME, b"%d\n" % erased_at)
+            partial(kv.replace_file_durably, self._store.path / CLEANED_MARKER_FILE_NAME, b"%d\n" % erased_at)
         )
 
     async def wait_until_idle(self) -> None:
@@ -154,19 +160,19 @@ class DirectoryPurger:
         return await asyncio.shield(working)  # a thread cannot be cancelled, so `wait_until_idle` still waits for it
 
 
-class MemoryPurger:
-    """Replaces `DirectoryPurger` for an in-memory store, in tests and the simulation."""
+class MemoryErasurePurger:
+    """Replaces `DiskErasurePurger` for an in-memory store, in tests and the simulation."""
 
     def __init__(self, store: MemoryKeyValue) -> None:
         self._store = store
 
-    def read_cleaned_index(self) -> int:
+    def read_last_cleaned_erasure_index(self) -> int:
         return self._store.cleaned
 
-    async def remove_history(self, erased_at: int) -> None:
+    async def remove_history_before_erasure(self, erased_at: int) -> None:
         pass
 
-    async def compact(self, projects: Sequence[str], require_room: Callable[[int], None]) -> None:
+    async def compact_erased_projects(self, projects: Sequence[str], require_room: Callable[[int], None]) -> None:
         require_room(kv.MANIFEST_REPLACEMENT_BYTES)
         self._store.flush()
         exits.failpoint("cleanup.compacted")
@@ -174,17 +180,17 @@ class MemoryPurger:
     async def has_obsolete_files(self) -> bool:
         return False
 
-    async def remove_leftovers(self, erased_at: int, snapshot: int) -> None:
+    async def remove_leftover_files(self, erased_at: int, snapshot: int) -> None:
         pass
 
-    async def mark_cleaned(self, erased_at: int) -> None:
+    async def mark_erasure_cleaned(self, erased_at: int) -> None:
         self._store.cleaned = erased_at
 
     async def wait_until_idle(self) -> None:
         pass
 
 
-Purger = DirectoryPurger | MemoryPurger
+Purger = DiskErasurePurger | MemoryErasurePurger
 
 
 def read_cleaned_marker(directory: Path) -> int:
@@ -198,11 +204,10 @@ def read_cleaned_marker(directory: Path) -> int:
 
 
 def mark_directory_cleaned(directory: Path, cleaned: int) -> None:
-    """Record that ``directory``, which was set aside as damaged, holds no data that was erased up to the log index
-    ``cleaned``.
+    """Record that ``directory``, which was set aside as damaged, holds no erased data.
 
-    The directory is then kept until the next erasure of a project. Errors are ignored, because the directory's disk may
-    be failing.
+    The mark covers all project erasures up to the log index ``cleaned``. The directory is then kept until the next
+    erasure. Ignore errors, because the directory's disk may be failing.
     """
     if cleaned and directory.is_dir():
         with suppress(OSError):

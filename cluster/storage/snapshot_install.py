@@ -34,7 +34,7 @@ from cluster.runtime.exits import ExitCode
 from cluster.storage import kv
 from cluster.storage.kv import KeyValue, MemoryKeyValue, RocksKeyValue, StoreMissing
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
-from swoosh.hashing import digest_file
+from swoosh.hashing import compute_file_digest
 from swoosh.snapshot import SnapshotManifest
 
 FIRST_STORE_NAME = "store"
@@ -54,10 +54,10 @@ T = TypeVar("T")
 
 
 def wrap_in_thread(work: Callable[P, T]) -> Callable[P, Coroutine[Any, Any, T]]:
-    """Wrap ``work``, a blocking function that handles the files of an incoming snapshot, in a coroutine function that
-    runs it in a thread.
+    """Turn the blocking function ``work`` into a coroutine function that runs it in a thread.
 
-    If the caller is cancelled, the thread still runs to its end. A disk error ends the process.
+    This is meant for work on the files of an incoming snapshot, so a disk error ends the process. If the caller is
+    cancelled, the thread still runs to its end.
     """
 
     @wraps(work)
@@ -100,7 +100,7 @@ class SnapshotOffer(msgspec.Struct, frozen=True):
             )
 
 
-class ReadyMarker(msgspec.Struct, frozen=True):
+class InstallReadyMarker(msgspec.Struct, frozen=True):
     """Holds the content of the file `install.ready`: the manifest of the received snapshot, and the directory name
     that the snapshot will have as the node's store.
     """
@@ -155,18 +155,18 @@ class DiskSnapshotInbox:
         self._incoming.mkdir()
         for file in offer.files:
             (self._incoming / file.name).touch()
-        kv.replace_file(self._incoming / OFFER_FILE_NAME, msgspec.json.encode(offer))
+        kv.replace_file_durably(self._incoming / OFFER_FILE_NAME, msgspec.json.encode(offer))
 
-    def get_received_bytes(self, name: str) -> int:
+    def count_received_bytes(self, name: str) -> int:
         """Return how many bytes of the incoming snapshot's file ``name`` have been received."""
         return (self._incoming / name).stat().st_size
 
     @wrap_in_thread
-    def append(self, name: str, data: bytes) -> None:
+    def append_to_file(self, name: str, data: bytes) -> None:
         with (self._incoming / name).open("ab") as file:
             file.write(data)
 
-    async def verify(self, offer: SnapshotOffer) -> str | None:
+    async def find_download_mismatch(self, offer: SnapshotOffer) -> str | None:
         """Check that the received files, and the state in them, match ``offer``.
 
         Return None if they do, and otherwise a description of the mismatch.
@@ -178,16 +178,16 @@ class DiskSnapshotInbox:
         return await self._check(self._incoming, offer.manifest)
 
     @wrap_in_thread
-    def mark_ready(self, offer: SnapshotOffer) -> None:
+    def mark_ready_to_install(self, offer: SnapshotOffer) -> None:
         """Sync all received files, and then mark the checkpoint durably as ready to be installed."""
         for file in offer.files:
             kv.sync_file(self._incoming / file.name)
         kv.sync_directory(self._incoming)
         kv.sync_directory(self._data)
         exits.failpoint("install.synced")
-        kv.replace_file(
+        kv.replace_file_durably(
             self._data / READY_MARKER_FILE_NAME,
-            msgspec.json.encode(ReadyMarker(offer.manifest, self._choose_next_store_name())),
+            msgspec.json.encode(InstallReadyMarker(offer.manifest, self._choose_next_store_name())),
         )
         exits.failpoint("install.ready")
 
@@ -195,8 +195,8 @@ class DiskSnapshotInbox:
         number = _STORE_NAME_REGEX.fullmatch(find_current_store_path(self._data).name)["number"]  # type: ignore[index]
         return f"{FIRST_STORE_NAME}-{int(number or 0) + 1}"
 
-    async def discard(self) -> None:
-        """Remove the checkpoint being received."""
+    async def discard_download(self) -> None:
+        """Remove the snapshot that is being downloaded."""
         await wrap_in_thread(self._remove_incoming_directories)()
 
     def _remove_incoming_directories(self) -> None:
@@ -241,7 +241,7 @@ class DiskSnapshotInbox:
                 raise CorruptDataError(f"{stop.reason}: {stop.facts}") from None
             exits.exit_fatally(stop.code, stop.reason, **stop.facts)
 
-    def switch_store(self) -> None:
+    def switch_to_received_store(self) -> None:
         """Make the fully received snapshot the node's store, durably, and remove the old store."""
         ready = self._read_ready_marker()
         assert ready is not None
@@ -250,7 +250,7 @@ class DiskSnapshotInbox:
             self._incoming.rename(self._data / ready.store)
             kv.sync_directory(self._data)
         exits.failpoint("install.renamed")
-        kv.replace_file(self._data / CURRENT_STORE_FILE_NAME, ready.store.encode())
+        kv.replace_file_durably(self._data / CURRENT_STORE_FILE_NAME, ready.store.encode())
         exits.failpoint("install.switched")
         for path in self._data.iterdir():
             if _STORE_NAME_REGEX.fullmatch(path.name) and path.name != ready.store:
@@ -268,10 +268,10 @@ class DiskSnapshotInbox:
         exits.failpoint("install.withdrawn")
         self._remove_incoming_directories()
 
-    def _read_ready_marker(self) -> ReadyMarker | None:
+    def _read_ready_marker(self) -> InstallReadyMarker | None:
         path = self._data / READY_MARKER_FILE_NAME
         try:
-            return msgspec.json.decode(path.read_bytes(), type=ReadyMarker)
+            return msgspec.json.decode(path.read_bytes(), type=InstallReadyMarker)
         except FileNotFoundError:
             return None
         except (OSError, *DECODE_OR_DEPTH_ERRORS) as error:
@@ -312,7 +312,7 @@ class MemorySnapshotInbox:
         self._arrived: MemoryKeyValue | None = None
         self._manifest: SnapshotManifest | None = None
 
-    def crash(self) -> None:
+    def simulate_power_cut(self) -> None:
         """Simulate a power cut, which loses a checkpoint that was not marked as ready.
 
         The caller simulates the crash of the store in use.
@@ -326,24 +326,24 @@ class MemorySnapshotInbox:
     async def start_download(self, offer: SnapshotOffer) -> None:
         self._offer, self._files, self._arrived = offer, {file.name: b"" for file in offer.files}, None
 
-    def get_received_bytes(self, name: str) -> int:
+    def count_received_bytes(self, name: str) -> int:
         return len(self._files[name])
 
-    async def append(self, name: str, data: bytes) -> None:
+    async def append_to_file(self, name: str, data: bytes) -> None:
         self._files[name] += data
 
-    async def verify(self, offer: SnapshotOffer) -> str | None:
+    async def find_download_mismatch(self, offer: SnapshotOffer) -> str | None:
         for file in offer.files:
-            if digest_file([self._files[file.name]]) != file.sha256:
+            if compute_file_digest([self._files[file.name]]) != file.sha256:
                 return f"{file.name} differs from the offer"
         return self._check(self.open_incoming_store(), offer.manifest)
 
-    async def mark_ready(self, offer: SnapshotOffer) -> None:
+    async def mark_ready_to_install(self, offer: SnapshotOffer) -> None:
         exits.failpoint("install.synced")
         self._manifest = offer.manifest
         exits.failpoint("install.ready")
 
-    async def discard(self) -> None:
+    async def discard_download(self) -> None:
         self._offer, self._files, self._arrived = None, {}, None
 
     def read_ready_manifest(self) -> SnapshotManifest | None:
@@ -359,11 +359,11 @@ class MemorySnapshotInbox:
         if self._arrived is None:
             arrived = self._make()
             for data in self._files.values():
-                arrived.load(data)
+                arrived.load_encoded_rows(data)
             self._arrived = arrived
         return self._arrived
 
-    def switch_store(self) -> None:
+    def switch_to_received_store(self) -> None:
         self.store = self.open_incoming_store()
         exits.failpoint("install.switched")
         self.remove_ready_snapshot()
@@ -379,7 +379,7 @@ SnapshotInbox = DiskSnapshotInbox | MemorySnapshotInbox
 def hash_file(path: Path) -> str:
     """Return the digest of a file's content, in the form `sha256-…`."""
     with path.open("rb") as file:
-        return digest_file(iter(lambda: file.read(READ_CHUNK_BYTES), b""))
+        return compute_file_digest(iter(lambda: file.read(READ_CHUNK_BYTES), b""))
 
 
 async def describe_snapshot_files(directory: Path, names: Iterable[str]) -> tuple[SnapshotFile, ...]:

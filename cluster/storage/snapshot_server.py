@@ -26,9 +26,9 @@ After this time, the peer is assumed to have died or to be downloading from anot
 class SnapshotSource(Protocol):
     """Declares the methods that a snapshot storage must have so that peers can download from it (see snapshots.py)."""
 
-    def manifests(self) -> list[SnapshotManifest]: ...
+    def list_manifests(self) -> list[SnapshotManifest]: ...
 
-    async def files(self, index: int) -> tuple[SnapshotFile, ...]:
+    async def list_files(self, index: int) -> tuple[SnapshotFile, ...]:
         """Return the files of the complete snapshot at `index`."""
         ...
 
@@ -38,9 +38,11 @@ class SnapshotSource(Protocol):
 
 
 @dataclass(slots=True)
-class SnapshotLoan:
-    """Records a peer's download of a snapshot: the peer, the snapshot's log index, the time at which the
-    reservation expires, and the snapshot's files in reading order.
+class SnapshotDownload:
+    """Describes a peer's download of a snapshot.
+
+    ``index`` is the snapshot's log index, and ``files`` lists its files in reading order. The snapshot is reserved for
+    the peer until the time ``until``.
     """
 
     peer: str
@@ -54,47 +56,47 @@ class SnapshotLoan:
         return name == last.name and end >= last.size
 
 
-class SnapshotDonor:
+class SnapshotServer:
     """Serves this node's snapshots to one peer at a time, and keeps track of the current download."""
 
     def __init__(self, node: str, shelf: SnapshotSource, clock: Clock) -> None:
         self._node, self._shelf, self._clock = node, shelf, clock
-        self._loan: SnapshotLoan | None = None
+        self._loan: SnapshotDownload | None = None
         self.backed_up_at = clock.monotonic()
         """When a backup was last read to its end, or when the node started."""
 
     @property
-    def active_loan(self) -> SnapshotLoan | None:
+    def active_download(self) -> SnapshotDownload | None:
         """Return the snapshot download that a peer has in progress, or None if there is none or it has expired."""
         if self._loan is not None and self._clock.monotonic() >= self._loan.until:
             self._loan = None
         return self._loan
 
-    def is_lent(self, index: int) -> bool:
+    def is_being_downloaded(self, index: int) -> bool:
         """Return whether a peer is downloading the snapshot at the log index ``index``."""
-        return self.active_loan is not None and self.active_loan.index == index
+        return self.active_download is not None and self.active_download.index == index
 
     def find_newest_manifest(self) -> SnapshotManifest | None:
         """Return the manifest of the newest snapshot, or None if there is none."""
-        return max(self._shelf.manifests(), key=lambda manifest: manifest.last_applied_index, default=None)
+        return max(self._shelf.list_manifests(), key=lambda manifest: manifest.last_applied_index, default=None)
 
-    async def offer(self, peer: str, index: int) -> SnapshotOffer | None:
+    async def reserve_for_download(self, peer: str, index: int) -> SnapshotOffer | None:
         """Reserve the snapshot at `index` for download by `peer`, and return its description.
 
         Return None if the snapshot no longer exists, or if another peer is downloading a snapshot.
         """
-        if self.active_loan is not None and self.active_loan.peer != peer:
+        if self.active_download is not None and self.active_download.peer != peer:
             return None
-        manifest = next((each for each in self._shelf.manifests() if each.last_applied_index == index), None)
+        manifest = next((each for each in self._shelf.list_manifests() if each.last_applied_index == index), None)
         if manifest is None:
             return None
-        loan = self._loan = SnapshotLoan(peer, index, math.inf)
+        loan = self._loan = SnapshotDownload(peer, index, math.inf)
         try:
-            loan.files = await self._shelf.files(index)
+            loan.files = await self._shelf.list_files(index)
         except BaseException:
-            self._end_loan(loan)
+            self._end_download(loan)
             raise
-        loan.until = self._compute_loan_expiry()
+        loan.until = self._compute_reservation_expiry()
         return SnapshotOffer(self._node, manifest, loan.files)
 
     async def read(self, peer: str, index: int, name: str, offset: int, size: int) -> bytes | None:
@@ -103,46 +105,46 @@ class SnapshotDonor:
         Return empty bytes after the end of the file. Return None if the snapshot is not reserved for `peer`, or was
         removed.
         """
-        loan = self.active_loan
+        loan = self.active_download
         if loan is None or (loan.peer, loan.index) != (peer, index) or name not in (file.name for file in loan.files):
             return None
-        loan.until = self._compute_loan_expiry()
+        loan.until = self._compute_reservation_expiry()
         try:
             piece = await self._shelf.read(index, name, offset, min(size, READ_CHUNK_BYTES))
         except OSError:  # an operator may remove snapshots to make room
-            self._end_loan(loan)
+            self._end_download(loan)
             return None
         if loan.is_last_chunk(name, offset + len(piece)):
-            self._end_loan(loan)
+            self._end_download(loan)
         return piece
 
     @asynccontextmanager
-    async def lend(self, borrower: str, index: int) -> AsyncIterator[SnapshotOffer | None]:
+    async def reserve_during_block(self, borrower: str, index: int) -> AsyncIterator[SnapshotOffer | None]:
         """Reserve the snapshot at `index` for ``borrower`` during the ``with`` block, and yield the snapshot's
         description.
 
-        Yield None if the snapshot no longer exists or any download is in progress. Unlike `offer`, this method does so
-        even if the download belongs to a borrower of the same name.
+        Yield None if the snapshot no longer exists, or if any download is in progress. Unlike in
+        `reserve_for_download`, a download by the same borrower counts too.
         """
-        offer = None if self.active_loan is not None else await self.offer(borrower, index)
+        offer = None if self.active_download is not None else await self.reserve_for_download(borrower, index)
         loan = self._loan
         try:
             yield offer
         finally:
             if offer is not None and loan is not None:
-                self._end_loan(loan)
+                self._end_download(loan)
 
-    def cancel_loan(self) -> None:
+    def cancel_download(self) -> None:
         """End the snapshot download that is in progress, because the snapshot is being deleted.
 
         The downloading peer's next read fails.
         """
         self._loan = None
 
-    def _end_loan(self, loan: SnapshotLoan) -> None:
+    def _end_download(self, loan: SnapshotDownload) -> None:
         """End the download ``loan`` if it is still the active download, so that other peers can download a snapshot."""
         if self._loan is loan:
             self._loan = None
 
-    def _compute_loan_expiry(self) -> float:
+    def _compute_reservation_expiry(self) -> float:
         return self._clock.monotonic() + LOAN_TIMEOUT_SECONDS

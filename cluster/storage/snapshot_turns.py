@@ -28,13 +28,11 @@ class SnapshotSchedule(NamedTuple):
         """Return the first log index of the section after the section that contains the log index ``index``."""
         return (index // self.section + 1) * self.section
 
-    def count_members_ahead(self, index: int) -> int:
-        """Return how many other members take their turn before this member, for the snapshot that is due at the log
-        index ``index``.
-        """
+    def count_members_with_earlier_turn(self, index: int) -> int:
+        """Return how many other members take the snapshot at the log index ``index`` before this member does."""
         return (self.place - index // self.section) % self.members
 
-    def should_replay(self, base: int, target: int) -> bool:
+    def should_replay_between_snapshots(self, base: int, target: int) -> bool:
         """Return whether this member replays the entries between its snapshots at ``base`` and ``target``."""
         first = base // self.section
         sections = range(first, max(target // self.section, first + 1))

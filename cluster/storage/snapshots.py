@@ -42,7 +42,7 @@ from cluster.storage.store import Store
 from swoosh import snapshot
 from swoosh.chart import Chart
 from swoosh.errors import CorruptDataError
-from swoosh.hashing import digest_file
+from swoosh.hashing import compute_file_digest
 from swoosh.machine import Applied, Machine
 from swoosh.snapshot import SnapshotManifest
 
@@ -118,7 +118,7 @@ class SnapshotTaker:
         self.turns, self._min_interval, self._check, self._is_lent = turns, min_interval, check, is_lent
         self._on_contradiction, self._may_write, self._recall = on_contradiction, may_write, recall
         self._reverb_transitions = frozenset(_find_reverb_transitions(chart))
-        self._kept = shelf.manifests()
+        self._kept = shelf.list_manifests()
         self._first_after, self._apart = first_after, apart
         self._scheduled: TimerHandle | None = None
         self._due = turns.compute_next_section_start(self._newest_index)
@@ -140,12 +140,12 @@ class SnapshotTaker:
         any more, not even for the next check."""
 
     @property
-    def newest(self) -> SnapshotManifest | None:
+    def newest_manifest(self) -> SnapshotManifest | None:
         """Return the manifest of the newest snapshot, or None if there is no snapshot."""
         return self._kept[-1] if self._kept else None
 
     @property
-    def check_elapsed_seconds(self) -> float:
+    def seconds_in_current_check(self) -> float:
         """Return how long the current snapshot check has been running, or 0 if none is running.
 
         The Raft log cannot be compacted during a check.
@@ -156,33 +156,34 @@ class SnapshotTaker:
     def _newest_index(self) -> int:
         return self._kept[-1].last_applied_index if self._kept else 0
 
-    def manifests(self) -> list[SnapshotManifest]:
+    def list_manifests(self) -> list[SnapshotManifest]:
         """Return the manifests of all snapshots, oldest first."""
         return list(self._kept)
 
     def on_applied(self, applied: Applied) -> None:
-        """Handle an applied log entry.
+        """Schedule a snapshot if the applied log entry makes one due.
 
-        If the entry makes a snapshot due, schedule the snapshot for this member's turn. Also count the old records that
-        the entry has removed.
+        Members take turns, so it is scheduled for this member's turn.
+
+        Also count the old records that the entry has removed.
         """
         index = applied.position.index
         entered_reverb = any(record.transition_name in self._reverb_transitions for record, _ in applied.records)
         if (entered_reverb or index >= self._due) and self._scheduled is None:
-            self._scheduled = self._clock.call_later(self._compute_seconds_until_turn(index), self.request)
+            self._scheduled = self._clock.call_later(self._compute_seconds_until_turn(index), self.request_snapshot)
         self._removed += sum(each.upto - each.after for each in applied.removals if not each.is_erasure)
 
     def _compute_seconds_until_turn(self, index: int) -> float:
-        return self._apart * self.turns.count_members_ahead(index)
+        return self._apart * self.turns.count_members_with_earlier_turn(index)
 
-    def request(self) -> None:
+    def request_snapshot(self) -> None:
         """Ask for a snapshot.
 
         It is taken once the previous snapshot has been checked and the minimum interval has passed.
         """
         self._requested.set()
 
-    def force(self) -> None:
+    def request_urgent_snapshot(self) -> None:
         """Ask for a snapshot that waits only for the minimum interval, and not for the check of the previous snapshot.
 
         Backups need such a snapshot.
@@ -193,7 +194,7 @@ class SnapshotTaker:
     async def run(self, machine: Machine) -> None:
         """Take a snapshot soon after the start, and then whenever one is asked for, until cancelled."""
         await self._clock.sleep(self._first_after + self._compute_seconds_until_turn(machine.position.index))
-        self.force()
+        self.request_urgent_snapshot()
         await run_until_first_ends(
             self._keep_taking_snapshots(machine),
             self._keep_checking_snapshots(),
@@ -213,7 +214,7 @@ class SnapshotTaker:
                 wanted, self._removed = SNAPSHOTS_KEPT + 1, 0
             if wanted:
                 wanted -= 1
-                self.request()
+                self.request_snapshot()
 
     async def _keep_taking_snapshots(self, machine: Machine) -> None:
         while True:
@@ -221,7 +222,7 @@ class SnapshotTaker:
             await self._may_take.wait()
             self._requested.clear()
             self._may_take.clear()
-            await self.take(machine)
+            await self.take_snapshot(machine)
             self._taken.set()
             await self._clock.sleep(self._min_interval)
 
@@ -246,9 +247,13 @@ class SnapshotTaker:
         base = max((index for index in older if index <= self._needed[-1]), default=0)
         self._needed, self._check_began = (base, target), self._clock.monotonic()
         if self._check is not None:
-            earlier = self._shelf.path(base) if base else None
-            replays = self.turns.should_replay(base, target) and not (self._was_replaced and earlier is None)
-            checking = self._checking = asyncio.ensure_future(self._check(earlier, self._shelf.path(target), replays))
+            earlier = self._shelf.get_snapshot_path(base) if base else None
+            replays = self.turns.should_replay_between_snapshots(base, target) and not (
+                self._was_replaced and earlier is None
+            )
+            checking = self._checking = asyncio.ensure_future(
+                self._check(earlier, self._shelf.get_snapshot_path(target), replays)
+            )
             try:
                 await asyncio.wait([checking])
             finally:
@@ -282,7 +287,7 @@ class SnapshotTaker:
                 self._taken.set()
                 self._replaced.wake()
 
-    async def take(self, machine: Machine) -> SnapshotManifest:
+    async def take_snapshot(self, machine: Machine) -> SnapshotManifest:
         """Take a snapshot now, and return its manifest.
 
         If no log entry was applied since the newest snapshot, return that snapshot's manifest instead.
@@ -297,20 +302,20 @@ class SnapshotTaker:
         if self._scheduled is not None:
             self._scheduled.cancel()
             self._scheduled = None
-        await self._shelf.prepare(self._store.kv)
+        await self._shelf.flush_before_checkpoint(self._store.kv)
         while not self._may_write():
             await self._clock.sleep(STALLED_WRITE_POLL_SECONDS)
         manifest = snapshot.build_manifest(machine, self._store.last_hlc)
         index = manifest.last_applied_index
         if self._kept and index <= self._newest_index:
             return self._kept[-1]
-        kept = [*(old for old in self._kept[: 1 - SNAPSHOTS_KEPT] if self._is_in_use(old.last_applied_index))]
+        kept = [*(old for old in self._kept[: 1 - SNAPSHOTS_KEPT] if self._is_snapshot_in_use(old.last_applied_index))]
         kept += [*self._kept[1 - SNAPSHOTS_KEPT :], manifest]
         self._store.save_snapshot_manifest(index, snapshot.encode(manifest), oldest=kept[0].last_applied_index)
-        self._shelf.checkpoint(self._store.kv, index)
+        self._shelf.create_checkpoint(self._store.kv, index)
         exits.failpoint("snapshot.checkpoint")
         dropped = [old.last_applied_index for old in self._kept if old not in kept]
-        await self._shelf.finish(manifest, dropped)
+        await self._shelf.complete_snapshot(manifest, dropped)
         self._kept = kept
         _log.info("snapshot", index=index, cluster_hash=manifest.cluster_hash, hlc=manifest.last_applied_hlc)
         return manifest
@@ -322,7 +327,7 @@ class SnapshotTaker:
         """
         await self._shelf.wait_until_idle()
 
-    def _is_in_use(self, index: int) -> bool:
+    def _is_snapshot_in_use(self, index: int) -> bool:
         return index in self._needed or self._is_lent(index)
 
 
@@ -345,10 +350,10 @@ class DiskSnapshotStorage:
             if is_snapshot_directory(path) and not (path / MANIFEST_FILE_NAME).exists():
                 shutil.rmtree(path, ignore_errors=True)  # a check that this node began before may remove it as well
 
-    def path(self, index: int) -> Path:
+    def get_snapshot_path(self, index: int) -> Path:
         return self._root / str(index)
 
-    def manifests(self) -> list[SnapshotManifest]:
+    def list_manifests(self) -> list[SnapshotManifest]:
         """Return the manifests of the complete snapshots, oldest first."""
         manifests = []
         for path in self._root.glob("*"):  # an operator may have removed the directory, too
@@ -359,31 +364,31 @@ class DiskSnapshotStorage:
                     _log.warning("a snapshot is unusable", path=str(path), error=str(error))
         return sorted(manifests, key=lambda manifest: manifest.last_applied_index)
 
-    async def prepare(self, store: KeyValue) -> None:
+    async def flush_before_checkpoint(self, store: KeyValue) -> None:
         assert isinstance(store, RocksKeyValue)
         await self._run_in_thread(store.flush)
         await self._run_in_thread(lambda: shutil.rmtree(store.staging, ignore_errors=True))  # a killed node left it
 
-    def checkpoint(self, store: KeyValue, index: int) -> None:
+    def create_checkpoint(self, store: KeyValue, index: int) -> None:
         """Create the snapshot at the log index ``index`` as a RocksDB checkpoint, which consists of hard links to the
         store's files.
 
-        If the snapshots are on another file system than the store, `finish` copies the files there later. RocksDB could
-        copy them itself, but the whole node would have to wait for that.
+        If the snapshots are on another file system than the store, `complete_snapshot` copies the files there later.
+        RocksDB could copy them itself, but the whole node would have to wait for that.
         """
         assert isinstance(store, RocksKeyValue)
         self._root.mkdir(parents=True, exist_ok=True)
-        store.checkpoint(store.staging)
+        store.create_checkpoint(store.staging)
         try:
-            store.staging.rename(self.path(index))
+            store.staging.rename(self.get_snapshot_path(index))
         except OSError:
             self._staged = store.staging
 
-    async def finish(self, manifest: SnapshotManifest, drop: list[int]) -> None:
+    async def complete_snapshot(self, manifest: SnapshotManifest, drop: list[int]) -> None:
         """Write the ``manifest`` that completes a new snapshot, sync the snapshot, and remove the old snapshots at
         the log indexes in ``drop``. The work runs in a thread.
         """
-        await self._run_in_thread(lambda: self.finish_blocking(manifest, drop))
+        await self._run_in_thread(lambda: self.complete_snapshot_blocking(manifest, drop))
 
     async def clear(self) -> None:
         """Remove all snapshots, including incomplete snapshots. Ignore files that cannot be removed."""
@@ -396,9 +401,9 @@ class DiskSnapshotStorage:
 
         await self._run_in_thread(remove)
 
-    async def files(self, index: int) -> tuple[SnapshotFile, ...]:
+    async def list_files(self, index: int) -> tuple[SnapshotFile, ...]:
         """Return the files of the complete snapshot at ``index``, without its manifest."""
-        return await asyncio.to_thread(self._describe_files, self.path(index))
+        return await asyncio.to_thread(self._describe_files, self.get_snapshot_path(index))
 
     def _describe_files(self, path: Path) -> tuple[SnapshotFile, ...]:
         listed, identities = list[SnapshotFile](), set[tuple[int, int, int]]()
@@ -416,7 +421,7 @@ class DiskSnapshotStorage:
 
     async def read(self, index: int, name: str, offset: int, size: int) -> bytes:
         """Read up to ``size`` bytes of a snapshot's file, from an offset on."""
-        return await read_file_chunk(self.path(index) / name, offset, size)
+        return await read_file_chunk(self.get_snapshot_path(index) / name, offset, size)
 
     async def wait_until_idle(self) -> None:
         """Wait until the background thread has finished its snapshot work on the store."""
@@ -427,11 +432,11 @@ class DiskSnapshotStorage:
         self._working = asyncio.get_running_loop().run_in_executor(None, work)
         await asyncio.shield(self._working)  # a thread cannot be cancelled, so `wait_until_idle` still waits for it
 
-    def finish_blocking(self, manifest: SnapshotManifest, drop: Sequence[int] = ()) -> None:
+    def complete_snapshot_blocking(self, manifest: SnapshotManifest, drop: Sequence[int] = ()) -> None:
         """Write the ``manifest`` that completes a new snapshot, sync the snapshot, and remove the old snapshots at
         the log indexes in ``drop``. The work runs in the calling thread.
         """
-        path = self.path(manifest.last_applied_index)
+        path = self.get_snapshot_path(manifest.last_applied_index)
         try:
             if self._staged is not None:
                 path.mkdir()
@@ -439,12 +444,12 @@ class DiskSnapshotStorage:
                     kv.sync_file(Path(shutil.copyfile(file, path / file.name)))
                 shutil.rmtree(self._staged)
                 self._staged = None
-            kv.replace_file(path / MANIFEST_FILE_NAME, snapshot.encode(manifest))
+            kv.replace_file_durably(path / MANIFEST_FILE_NAME, snapshot.encode(manifest))
             kv.sync_directory(self._root)
             for index in drop:
                 # Remove the manifest first: an interrupted removal must not look like a complete snapshot.
-                (self.path(index) / MANIFEST_FILE_NAME).unlink(missing_ok=True)
-                shutil.rmtree(self.path(index), ignore_errors=True)
+                (self.get_snapshot_path(index) / MANIFEST_FILE_NAME).unlink(missing_ok=True)
+                shutil.rmtree(self.get_snapshot_path(index), ignore_errors=True)
         except OSError as error:
             exits.exit_fatally(ExitCode.DISK, "a snapshot cannot be written", path=str(path), error=str(error))
 
@@ -458,25 +463,25 @@ class MemorySnapshotStorage:
         self._dumped = b""
         """The copy that was listed last, as the file in which it is sent. Only one is lent at a time."""
 
-    def path(self, index: int) -> Path:
+    def get_snapshot_path(self, index: int) -> Path:
         return Path(str(index))
 
-    def manifests(self) -> list[SnapshotManifest]:
+    def list_manifests(self) -> list[SnapshotManifest]:
         return [self._manifests[index] for index in sorted(self._manifests)]
 
-    async def prepare(self, store: KeyValue) -> None:
+    async def flush_before_checkpoint(self, store: KeyValue) -> None:
         store.flush()
 
-    def checkpoint(self, store: KeyValue, index: int) -> None:
+    def create_checkpoint(self, store: KeyValue, index: int) -> None:
         assert isinstance(store, MemoryKeyValue)
-        store.checkpoint(self.path(index))
-        self._taken[index] = store.checkpoints.pop(self.path(index))
+        store.create_checkpoint(self.get_snapshot_path(index))
+        self._taken[index] = store.checkpoints.pop(self.get_snapshot_path(index))
 
     def get_store_copy(self, index: int) -> MemoryKeyValue:
         """Return the copy of the store that the snapshot at the log index ``index`` holds."""
         return self._taken[index]
 
-    async def finish(self, manifest: SnapshotManifest, drop: list[int]) -> None:
+    async def complete_snapshot(self, manifest: SnapshotManifest, drop: list[int]) -> None:
         self._manifests[manifest.last_applied_index] = manifest
         for index in drop:
             del self._manifests[index], self._taken[index]
@@ -484,9 +489,9 @@ class MemorySnapshotStorage:
     async def clear(self) -> None:
         self._taken, self._manifests, self._dumped = {}, {}, b""
 
-    async def files(self, index: int) -> tuple[SnapshotFile, ...]:
-        self._dumped = self._taken[index].dump()
-        return (SnapshotFile("tables", len(self._dumped), digest_file([self._dumped])),)
+    async def list_files(self, index: int) -> tuple[SnapshotFile, ...]:
+        self._dumped = self._taken[index].encode_all_rows()
+        return (SnapshotFile("tables", len(self._dumped), compute_file_digest([self._dumped])),)
 
     async def read(self, index: int, name: str, offset: int, size: int) -> bytes:
         return self._dumped[offset : offset + size]
@@ -551,7 +556,7 @@ def remove_snapshot_copies(directory: Path, process: int) -> None:
 
 def _find_reverb_transitions(chart: Chart) -> Iterator[str]:
     """Yield the names of the transitions that move a project's execution into REVERB."""
-    for transition in (row for each in chart.list_all_charts() for row in each.transitions()):
+    for transition in (row for each in chart.list_all_charts() for row in each.iter_transitions()):
         entered = {target for source, target in transition.targets.items() if source != target}
         if transition.region == "execution" and "REVERB" in entered:
             yield transition.name

@@ -62,8 +62,11 @@ class StateHashCheckpoint(msgspec.Struct, frozen=True):
     stamp_us: int
 
 
-class Divergence(msgspec.Struct, frozen=True):
-    """Records that this node computed the hash ``ours`` at the index ``at``, but a majority ``agreed`` on another."""
+class StateHashDivergence(msgspec.Struct, frozen=True):
+    """Records that this node's state hash differs from the majority's hash at the log index ``at``.
+
+    ``ours`` is this node's hash, and ``agreed`` is the majority's hash.
+    """
 
     at: int
     ours: str
@@ -92,7 +95,7 @@ class _DecisionIdField(msgspec.Struct):
     dr_id: str
 
 
-class FirstRecord(msgspec.Struct, frozen=True):
+class FirstRecordSummary(msgspec.Struct, frozen=True):
     """Holds the fields of a project's first WAL record that tell who created the project.
 
     The store keeps these fields when the record itself is removed.
@@ -120,14 +123,14 @@ class Store:
         """The last state that a majority agreed on; None before the first."""
         self.halt = self._read_document(layout.HALT_KEY, StateHashCheckpoint)
         """The last index at which no majority agreed, if none has agreed since; else None."""
-        self.divergence = self._read_document(layout.DIVERGENCE_KEY, Divergence)
+        self.divergence = self._read_document(layout.DIVERGENCE_KEY, StateHashDivergence)
         """This is set if the state was found to be wrong. No node may run on it then."""
         self.erased_at = self._read_document(layout.LAST_ERASURE_KEY, int) or 0
         """The log index of the newest erasure of a project; 0 before the first."""
         self.observed_time = self._read_document(layout.OBSERVED_TIME_KEY, ObservedTimeItem)
         """How far leaders have lived through the log's time; None before the first observation."""
         newest = next(kv.iterate(ColumnFamily.REJECTION, reverse=True), None)
-        self._refusals = 0 if newest is None else layout.decode_number(newest[0]) + 1
+        self._refusals = 0 if newest is None else layout.decode_number_key(newest[0]) + 1
 
     @classmethod
     def create(cls, kv: KeyValue, rows: Iterable[Row], position: Position, meta: Mapping[str, bytes]) -> Store:
@@ -152,7 +155,7 @@ class Store:
 
     # --- writing ------------------------------------------------------------------------------------------------------
 
-    def commit(self, applied: Applied) -> None:
+    def commit_applied_entry(self, applied: Applied) -> None:
         """Write everything that an applied log entry has changed, and the entry's index, in one batch.
 
         The caller must pass each entry exactly once and in order.
@@ -168,18 +171,18 @@ class Store:
         batch = KeyValueBatch()
         _put_rows(batch, applied.rows)
         for removal in applied.removals:  # first, because a new record may use a removed key again
-            self._remove_records(batch, removal, applied)
+            self._delete_expired_records(batch, removal, applied)
         _put_records(batch, applied)
         for forgotten in applied.forgotten:
-            batch.delete(ColumnFamily.REGISTRY, layout.join_key(forgotten.kind, forgotten.subject))
+            batch.delete(ColumnFamily.REGISTRY, layout.join_key_parts(forgotten.kind, forgotten.subject))
         for fact in applied.facts:
             _put_with_checksum(
-                batch, ColumnFamily.REGISTRY, layout.join_key(fact.kind, fact.subject), canonical.encode(fact)
+                batch, ColumnFamily.REGISTRY, layout.join_key_parts(fact.kind, fact.subject), canonical.encode(fact)
             )
         for note in applied.notes:
             match note:
                 case CheckpointItem():
-                    self._put_checkpoint(batch, StateHashCheckpoint(*note, applied.position.stamp_us))
+                    self._put_state_hash_checkpoint(batch, StateHashCheckpoint(*note, applied.position.stamp_us))
                 case OutboxDeliveredItem(outbox, upto):
                     for project, seq in upto:
                         self._put_delivered_seq(batch, outbox, project, seq)
@@ -197,17 +200,17 @@ class Store:
         self.kv.write(batch, sync=False)
         self._position, self._last_hlc = applied.position, last_hlc
 
-    def _remove_records(self, batch: KeyValueBatch, removal: RecordRemoval, applied: Applied) -> None:
+    def _delete_expired_records(self, batch: KeyValueBatch, removal: RecordRemoval, applied: Applied) -> None:
         """Add to ``batch`` the deletion of the WAL records that ``removal`` covers, together with their Decision
         Records, idempotency keys and submission records.
         """
         project = removal.project
         if not removal.after:
             new = (data for record, data in applied.records if record.project == project)
-            first = _decode_json("first record", self.record(project, 1) or next(new), FirstRecord)
+            first = _decode_json("first record", self.read_wal_record(project, 1) or next(new), FirstRecordSummary)
             _put_with_checksum(batch, ColumnFamily.WAL, layout.build_first_signer_key(project), canonical.encode(first))
         if removal.is_erasure:
-            self._erase_records(batch, removal, applied.position.index)
+            self._delete_erased_project_records(batch, removal, applied.position.index)
             return
         # Row by row: every later read would have to consult each deleted range, and these steps are frequent.
         start, end = (
@@ -222,15 +225,15 @@ class Store:
             idem_key = _decode_json("WAL record", data, _IdemKeyField).idem_key
             entry = self.ledger(project, idem_key)
             if entry is not None and entry.seq <= removal.upto:  # else it was used again after LEDGER_PRUNED
-                batch.delete(ColumnFamily.LEDGER, layout.join_key(project, idem_key))
+                batch.delete(ColumnFamily.LEDGER, layout.join_key_parts(project, idem_key))
         for key, _ in self._iterate_rows(ColumnFamily.SUBMISSION, start, end):
             batch.delete(ColumnFamily.SUBMISSION, key)
 
-    def _erase_records(self, batch: KeyValueBatch, removal: RecordRemoval, index: int) -> None:
+    def _delete_erased_project_records(self, batch: KeyValueBatch, removal: RecordRemoval, index: int) -> None:
         """Add to ``batch`` the deletion of all records of an erased project, however many there are.
 
-        The index rows that map the id of a Decision Record to its sequence number are not deleted. Finding them would
-        take too long, and they contain no text.
+        Keep the rows that are used to look up a Decision Record by its id. Finding those rows would take too long, and
+        they contain no text.
         """
         for family in (ColumnFamily.WAL, ColumnFamily.DECISION, ColumnFamily.SUBMISSION, ColumnFamily.LEDGER):
             batch.delete_range(family, *layout.build_prefix_range(removal.project))
@@ -241,7 +244,7 @@ class Store:
         self.erased_at = index
 
     def _put_observed_time(self, batch: KeyValueBatch, note: ObservedTimeItem, position: Position) -> None:
-        """Add to ``batch`` a leader's ``note`` of how much time it has observed.
+        """Add to ``batch`` a leader's ``note``, which says how much time has passed while the cluster had a leader.
 
         Ignore the note if it is older than the stored note, or was made with a clock that has since been set back.
         """
@@ -251,17 +254,21 @@ class Store:
             self.observed_time = note
 
     def _put_delivered_seq(self, batch: KeyValueBatch, outbox: str, project: str, seq: int) -> None:
-        """Add to ``batch`` that ``outbox`` has delivered the project's records up to ``seq``.
+        """Add to ``batch`` the progress of ``outbox``: it has delivered the project's records up to the sequence number
+        ``seq``.
 
         Never lower the stored sequence number, because a later leader may not know what an earlier leader has
         delivered.
         """
         if seq > self.read_delivered_seq(outbox, project):
             _put_with_checksum(
-                batch, ColumnFamily.OUTBOX, layout.build_delivery_key(outbox, project), layout.encode_number(seq)
+                batch,
+                ColumnFamily.OUTBOX,
+                layout.build_delivery_progress_key(outbox, project),
+                layout.encode_number_key(seq),
             )
 
-    def mark_diverged(self, divergence: Divergence) -> None:
+    def mark_diverged(self, divergence: StateHashDivergence) -> None:
         """Record durably that this node's state differs from the majority's state.
 
         The mark goes away only when the store is replaced with another node's state.
@@ -271,7 +278,7 @@ class Store:
         self.kv.write(batch, sync=True)
         self.divergence = divergence
 
-    def _put_checkpoint(self, batch: KeyValueBatch, checkpoint: StateHashCheckpoint) -> None:
+    def _put_state_hash_checkpoint(self, batch: KeyValueBatch, checkpoint: StateHashCheckpoint) -> None:
         """Add to ``batch`` the result of a comparison of the members' state hashes, unless a newer result is already
         stored.
 
@@ -304,9 +311,9 @@ class Store:
         del document["type"]
         batch = KeyValueBatch()
         note = canonical.encode({"at": at_us, "signer": signer, **document})
-        _put_with_checksum(batch, ColumnFamily.REJECTION, layout.encode_number(self._refusals), note)
+        _put_with_checksum(batch, ColumnFamily.REJECTION, layout.encode_number_key(self._refusals), note)
         if self._refusals >= STORED_REFUSALS_MAX:
-            batch.delete(ColumnFamily.REJECTION, layout.encode_number(self._refusals - STORED_REFUSALS_MAX))
+            batch.delete(ColumnFamily.REJECTION, layout.encode_number_key(self._refusals - STORED_REFUSALS_MAX))
         self.kv.write(batch, sync=False)
         self._refusals += 1
 
@@ -317,7 +324,7 @@ class Store:
         erased project.
         """
         batch = KeyValueBatch()
-        batch.delete_range(ColumnFamily.REJECTION, b"", layout.encode_number(self._refusals + 1))
+        batch.delete_range(ColumnFamily.REJECTION, b"", layout.encode_number_key(self._refusals + 1))
         self.kv.write(batch, sync=False)
 
     def save_snapshot_manifest(self, index: int, manifest: bytes, *, oldest: int) -> None:
@@ -325,8 +332,8 @@ class Store:
         manifests with an index below ``oldest``.
         """
         batch = KeyValueBatch()
-        _put_with_checksum(batch, ColumnFamily.SNAPSHOT, layout.encode_number(index), manifest)
-        batch.delete_range(ColumnFamily.SNAPSHOT, layout.encode_number(0), layout.encode_number(oldest))
+        _put_with_checksum(batch, ColumnFamily.SNAPSHOT, layout.encode_number_key(index), manifest)
+        batch.delete_range(ColumnFamily.SNAPSHOT, layout.encode_number_key(0), layout.encode_number_key(oldest))
         self.kv.write(batch, sync=False)
 
     # --- for the machine ----------------------------------------------------------------------------------------------
@@ -344,10 +351,10 @@ class Store:
     def iterate_first_records(self) -> Iterator[bytes]:
         """Yield each project's first WAL record, in the order of the project ids.
 
-        If that record was removed, yield the encoded ``FirstRecord`` that replaces it.
+        If that record was removed, yield the encoded ``FirstRecordSummary`` that replaces it.
         """
         for key, _ in self.kv.iterate(ColumnFamily.HEAD):
-            data = self.record(key.decode(), 1) or self._read_row(
+            data = self.read_wal_record(key.decode(), 1) or self._read_row(
                 ColumnFamily.WAL, layout.build_first_signer_key(key.decode())
             )
             if data is not None:
@@ -359,13 +366,13 @@ class Store:
         Raises:
             CorruptDataError: its rows are damaged, or their hash differs from the one in the head row.
         """
-        rows = self.rows(project_id)
+        rows = self.read_project_rows(project_id)
         if not rows:
             return None
-        with _report_decode_errors(project_id):
+        with _convert_decode_errors_to_corruption(project_id):
             return _verify_state_hash(state.load_project_from_rows(project_id, rows), rows[0][1])
 
-    def rows(self, project_id: str) -> list[tuple[tuple[str, ...], bytes]]:
+    def read_project_rows(self, project_id: str) -> list[tuple[tuple[str, ...], bytes]]:
         """Return the rows of a project, the head row first, or an empty list if the project does not exist.
 
         Raises:
@@ -375,14 +382,14 @@ class Store:
             (layout.decode_row_path(key), data)
             for key, data in self._iterate_rows(ColumnFamily.PROJECT, *layout.build_prefix_range(project_id))
         ]
-        head = self._read_row(ColumnFamily.HEAD, layout.join_key(project_id))
+        head = self._read_row(ColumnFamily.HEAD, layout.join_key_parts(project_id))
         if head is None:
             if rows:
                 raise CorruptDataError(f"project {project_id} has lost its head row")
             return []
         return [((project_id,), head), *rows]
 
-    def verify_project(self, project_id: str) -> Iterator[None]:
+    def verify_project_in_steps(self, project_id: str) -> Iterator[None]:
         """Read a project from the store and verify its state hash.
 
         Yield after each small step, so that the caller can do other work in between.
@@ -394,24 +401,24 @@ class Store:
         """
         remaining = self._iterate_rows(ColumnFamily.PROJECT, *layout.build_prefix_range(project_id))
         first = next(remaining, None)  # start the iteration now, so that it and the head read next show the same moment
-        head = self._read_row(ColumnFamily.HEAD, layout.join_key(project_id))
+        head = self._read_row(ColumnFamily.HEAD, layout.join_key_parts(project_id))
         if head is None:
             return
         rows = ((layout.decode_row_path(key), data) for key, data in chain([] if first is None else [first], remaining))
-        with _report_decode_errors(project_id):
+        with _convert_decode_errors_to_corruption(project_id):
             project = yield from state.load_project_in_steps(project_id, chain([((project_id,), head)], rows))
             _verify_state_hash(project, head)
 
-    def head(self, project_id: str) -> ProjectHeadRow | None:
+    def read_project_head(self, project_id: str) -> ProjectHeadRow | None:
         """Return a project's state hash and the latest hashes of its hash chains, or None if the project does not
         exist.
         """
-        data = self._read_row(ColumnFamily.HEAD, layout.join_key(project_id))
+        data = self._read_row(ColumnFamily.HEAD, layout.join_key_parts(project_id))
         return None if data is None else _decode_json("head row", data, ProjectHeadRow)
 
     def ledger(self, project_id: str, idem_key: str) -> LedgerEntry | None:
         """Return the stored outcome for an idempotency key, or None if the key has not been used."""
-        data = self._read_row(ColumnFamily.LEDGER, layout.join_key(project_id, idem_key))
+        data = self._read_row(ColumnFamily.LEDGER, layout.join_key_parts(project_id, idem_key))
         return None if data is None else idempotency.decode_ledger_entry(data)
 
     def facts(self) -> Iterator[StoredFact]:
@@ -419,7 +426,7 @@ class Store:
         for _, data in self._iterate_rows(ColumnFamily.REGISTRY):
             yield _decode_json("fact", data, StoredFact)
 
-    def fact(self, key: bytes) -> bytes | None:
+    def read_encoded_fact(self, key: bytes) -> bytes | None:
         """Return the stored bytes of the fact with the key ``key`` in the column family REGISTRY, or None if there
         is no such fact.
         """
@@ -427,17 +434,17 @@ class Store:
 
     # --- records ------------------------------------------------------------------------------------------------------
 
-    def read_removed_records(self, project_id: str) -> RemovedRecords | None:
+    def read_removed_records_summary(self, project_id: str) -> RemovedRecords | None:
         """Return the description of the old records that have been removed from a project, or None if the project
         still has all its records. Only one row is read.
         """
-        return self.retention(project_id).removed or None
+        return self.read_retention_region(project_id).removed or None
 
     def read_erasure(self, project_id: str) -> Erasure | None:
         """Return who has erased a project and when, or None if it was not erased. This reads only one row."""
-        return self.retention(project_id).erasure or None
+        return self.read_retention_region(project_id).erasure or None
 
-    def retention(self, project_id: str) -> RetentionRegion:
+    def read_retention_region(self, project_id: str) -> RetentionRegion:
         """Return a project's retention region, which holds its own retention period and says which of its records
         have been removed. Only one row is read.
         """
@@ -446,10 +453,10 @@ class Store:
 
     def read_first_stored_seq(self, project_id: str) -> int:
         """Return the sequence number of a project's oldest record that is not removed."""
-        removed = self.read_removed_records(project_id)
+        removed = self.read_removed_records_summary(project_id)
         return removed.seq + 1 if removed else 1
 
-    def record(self, project_id: str, seq: int) -> bytes | None:
+    def read_wal_record(self, project_id: str, seq: int) -> bytes | None:
         """Return a project's WAL record with the sequence number ``seq``, as the exact bytes that were hashed, or
         None if it is not stored.
         """
@@ -462,7 +469,7 @@ class Store:
         """
         return islice(self._iterate_records(ColumnFamily.WAL, project_id, from_seq), limit)
 
-    def decision(self, dr_id: str) -> bytes | None:
+    def read_decision_by_id(self, dr_id: str) -> bytes | None:
         """Return the encoded Decision Record with the id ``dr_id``, or None if it is not stored."""
         key = self._read_row(ColumnFamily.DECISION, layout.build_decision_id_key(dr_id))
         return None if key is None else self._read_row(ColumnFamily.DECISION, key)
@@ -473,20 +480,20 @@ class Store:
         """
         return self._read_row(ColumnFamily.DECISION, layout.build_record_key(project_id, seq))
 
-    def decisions(self, project_id: str, from_seq: int, limit: int) -> Iterator[bytes]:
+    def iterate_decision_records(self, project_id: str, from_seq: int, limit: int) -> Iterator[bytes]:
         """Return an iterator over up to ``limit`` Decision Records of a project.
 
         It starts at the sequence number ``from_seq``, or at the oldest stored record if that is later.
         """
         return islice(self._iterate_records(ColumnFamily.DECISION, project_id, from_seq), limit)
 
-    def submission(self, project_id: str, seq: int) -> bytes | None:
+    def read_submission_record(self, project_id: str, seq: int) -> bytes | None:
         """Return the encoded submission record for a project's WAL record with the sequence number ``seq``, or None
         if there is none.
         """
         return self._read_row(ColumnFamily.SUBMISSION, layout.build_record_key(project_id, seq))
 
-    def submissions(self, project_id: str, after: int) -> Iterator[tuple[int, bytes]]:
+    def iterate_submission_records(self, project_id: str, after: int) -> Iterator[tuple[int, bytes]]:
         """Yield the sequence number and the bytes of each submission record of a project whose sequence number is
         greater than ``after``.
         """
@@ -498,8 +505,8 @@ class Store:
         """Return the sequence number up to which ``outbox`` has delivered a project's records, or 0 if it has
         delivered none.
         """
-        data = self._read_row(ColumnFamily.OUTBOX, layout.build_delivery_key(outbox, project_id))
-        return 0 if data is None else layout.decode_number(data)
+        data = self._read_row(ColumnFamily.OUTBOX, layout.build_delivery_progress_key(outbox, project_id))
+        return 0 if data is None else layout.decode_number_key(data)
 
     def iterate_skipped_records(self, outbox: str) -> Iterator[OutboxSkippedItem]:
         """Yield a note for each record that ``outbox`` has skipped at an admin's request, sorted by project and
@@ -508,7 +515,7 @@ class Store:
         for _, data in self._iterate_rows(ColumnFamily.OUTBOX, *layout.build_skipped_records_range(outbox)):
             yield _decode_json("record passed over", data, OutboxSkippedItem)
 
-    def rejections(self, project_id: str | None, signer: str | None) -> Iterator[list[bytes]]:
+    def search_refusals(self, project_id: str | None, signer: str | None) -> Iterator[list[bytes]]:
         """Search this node's recorded refusals, newest first.
 
         A ``project_id`` or ``signer`` of None matches every project or signer.
@@ -519,12 +526,12 @@ class Store:
         below = self._refusals
         while rows := list(
             islice(
-                self._iterate_rows(ColumnFamily.REJECTION, end=layout.encode_number(below), reverse=True),
+                self._iterate_rows(ColumnFamily.REJECTION, end=layout.encode_number_key(below), reverse=True),
                 REFUSALS_PER_SEARCH_STEP,
             )
         ):
-            below = layout.decode_number(rows[-1][0])
-            yield [note for _, note in rows if _refusal_matches(note, project_id, signer)]
+            below = layout.decode_number_key(rows[-1][0])
+            yield [note for _, note in rows if _is_refusal_matching_filters(note, project_id, signer)]
 
     # --- beside the state ---------------------------------------------------------------------------------------------
 
@@ -533,7 +540,7 @@ class Store:
         """Return the greatest hybrid logical clock (HLC) value among the applied records of all projects."""
         return self._last_hlc
 
-    def meta(self, name: str) -> bytes | None:
+    def read_meta_document(self, name: str) -> bytes | None:
         """Return the document ``name``, such as the genesis document, that ``create`` stored beside the state.
 
         Return None if there is no such document.
@@ -542,7 +549,7 @@ class Store:
 
     def read_snapshot_manifest(self, index: int) -> bytes | None:
         """Return the manifest stored for the snapshot at ``index``, or None."""
-        return self._read_row(ColumnFamily.SNAPSHOT, layout.encode_number(index))
+        return self._read_row(ColumnFamily.SNAPSHOT, layout.encode_number_key(index))
 
     def _iterate_records(self, family: ColumnFamily, project_id: str, from_seq: int) -> Iterator[bytes]:
         first = max(from_seq, self.read_first_stored_seq(project_id))  # RocksDB would visit each deleted row before it
@@ -600,7 +607,7 @@ def _put_records(batch: KeyValueBatch, applied: Applied) -> None:
     for project_id, idem_key, entry in applied.ledger:
         if entry.seq > removed.get(project_id, 0):
             _put_with_checksum(
-                batch, ColumnFamily.LEDGER, layout.join_key(project_id, idem_key), idempotency.encode(entry)
+                batch, ColumnFamily.LEDGER, layout.join_key_parts(project_id, idem_key), idempotency.encode(entry)
             )
     for (record, data), (decided, decided_data) in zip(applied.records, applied.decisions, strict=True):
         if record.seq > removed.get(record.project, 0):
@@ -629,7 +636,7 @@ def _pack_applied_position(position: Position, last_hlc: HLC) -> bytes:
 
 
 @contextmanager
-def _report_decode_errors(project_id: str) -> Iterator[None]:
+def _convert_decode_errors_to_corruption(project_id: str) -> Iterator[None]:
     try:
         yield
     except (KeyError, TypeError, *DECODE_ERRORS) as error:
@@ -643,7 +650,7 @@ def _verify_state_hash(project: Project, head_row: bytes) -> Project:
     return project
 
 
-def _refusal_matches(note: bytes, project_id: str | None, signer: str | None) -> bool:
+def _is_refusal_matching_filters(note: bytes, project_id: str | None, signer: str | None) -> bool:
     refused = _decode_json("refusal", note, _RefusalFields)
     return project_id in (None, refused.project) and signer in (None, refused.signer)
 

@@ -30,9 +30,9 @@ _SECTOR_BYTES = 512
 
 @dataclass(frozen=True, slots=True)
 class SyncMark:
-    """Holds the content of the witness file, which shows how far a store has synced.
+    """Shows how far a store has synced to disk. It is the content of the witness file beside the store.
 
-    It consists of the store's random id (``incarnation``), and the number of the last batch that synced a vote or an
+    ``incarnation`` is the store's random id. ``sequence`` is the number of the last batch that synced a vote or an
     acknowledged log entry.
     """
 
@@ -41,7 +41,7 @@ class SyncMark:
     sequence: int
 
 
-class FileWitness:
+class FileSyncMarker:
     """Keeps the witness, a file beside the store that records how far the store has synced.
 
     Call `create` once together with the store, and `open` at every start.
@@ -51,7 +51,7 @@ class FileWitness:
         self._descriptor = descriptor
 
     @classmethod
-    def create(cls, path: Path) -> FileWitness:
+    def create(cls, path: Path) -> FileSyncMarker:
         """Create an empty witness file.
 
         Raise FileExistsError if there is one, because a witness without its store means that the store is lost.
@@ -63,7 +63,7 @@ class FileWitness:
         return witness
 
     @classmethod
-    def open(cls, path: Path) -> FileWitness:
+    def open(cls, path: Path) -> FileSyncMarker:
         """Open the witness of an existing store. Raise FileNotFoundError if it is missing."""
         try:
             return cls(os.open(path, os.O_RDWR))
@@ -80,12 +80,12 @@ class FileWitness:
             slots = [os.pread(self._descriptor, _SLOT_STRUCT.size, slot * _SECTOR_BYTES) for slot in (0, 1)]
         except OSError as error:
             exits.exit_fatally(ExitCode.DISK, "witness read failed", error=str(error))
-        marks = [mark for mark in map(_decode_slot, slots) if mark is not None]
+        marks = [mark for mark in map(_decode_sync_mark, slots) if mark is not None]
         return max(marks, key=lambda mark: mark.sequence, default=None)
 
     def write(self, mark: SyncMark) -> None:
         try:
-            os.pwrite(self._descriptor, _encode_slot(mark), (mark.sequence % 2) * _SECTOR_BYTES)
+            os.pwrite(self._descriptor, _encode_sync_mark(mark), (mark.sequence % 2) * _SECTOR_BYTES)
         except OSError as error:
             exits.exit_fatally(ExitCode.DISK, "witness write failed", error=str(error))
 
@@ -97,8 +97,8 @@ class FileWitness:
         os.close(self._descriptor)
 
 
-class MemoryWitness:
-    """Keeps the record of how far a store has synced in memory, for tests and the simulator.
+class MemorySyncMarker:
+    """Remembers in memory how far a store has synced, for tests and the simulator.
 
     It loses nothing in a simulated crash, which is the strictest test of the store.
     """
@@ -119,16 +119,16 @@ class MemoryWitness:
         pass
 
 
-Witness = FileWitness | MemoryWitness
+Witness = FileSyncMarker | MemorySyncMarker
 """Stores the last ``SyncMark``."""
 
 
-def _encode_slot(mark: SyncMark) -> bytes:
+def _encode_sync_mark(mark: SyncMark) -> bytes:
     body = _SLOT_STRUCT.pack(mark.incarnation, mark.sequence, 0)[:-4]
     return body + zlib.crc32(body).to_bytes(4)
 
 
-def _decode_slot(raw: bytes) -> SyncMark | None:
+def _decode_sync_mark(raw: bytes) -> SyncMark | None:
     if len(raw) != _SLOT_STRUCT.size:
         return None
     incarnation, sequence, crc = _SLOT_STRUCT.unpack(raw)

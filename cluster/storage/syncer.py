@@ -24,7 +24,7 @@ from cluster.runtime.clock import Clock, SystemClock
 from cluster.runtime.exits import ExitCode
 
 QUICK_SYNC_SECONDS = 0.02
-"""Sets the longest duration of a simulated sync that is already complete when `MemorySyncer.begin` returns."""
+"""Sets the longest duration of a simulated sync that is already complete when `MemorySyncer.start_write` returns."""
 HUNG_SYNC_SECONDS = 10
 """Sets how long a sync may take before the disk counts as failed."""
 
@@ -34,7 +34,7 @@ SyncedWrite = Callable[[], None]
 class BlockingSyncer:
     """Runs each write at once in the caller's thread, for tools and tests that have no event loop."""
 
-    def begin(self, write: SyncedWrite, finished: Callable[[], None]) -> bool:
+    def start_write(self, write: SyncedWrite, finished: Callable[[], None]) -> bool:
         write()
         return True
 
@@ -62,19 +62,18 @@ class ThreadSyncer:
         self._write: SyncedWrite | None = None
         self._error: BaseException | None = None
         self._wake: Callable[[], object] = lambda: None
-        self._threads = [threading.Thread(target=run, daemon=True) for run in (self._run_writes, self._watch_for_hangs)]
+        self._threads = [
+            threading.Thread(target=run, daemon=True) for run in (self._run_writes, self._watch_for_hung_writes)
+        ]
         for thread in self._threads:
             thread.start()
 
-    def begin(self, write: SyncedWrite, finished: Callable[[], None]) -> bool:
-        """Start ``write`` in the writer thread.
+    def start_write(self, write: SyncedWrite, finished: Callable[[], None]) -> bool:
+        """Start ``write`` in the writer thread. Return False, which means that the write is not complete yet.
 
-        ``write`` must return only once its data is on stable storage. Return whether the write is already complete,
-        which is never the case for this class.
-
-        After the write completes, ``finished`` is called on the event loop at least once, and the caller should then
-        call `is_done`. Do not begin another write before `is_done` returns True. An exception in ``write`` is raised by
-        `is_done` or `wait`.
+        ``write`` must return only once its data is on stable storage. After that, ``finished`` is called on the event
+        loop at least once, and the caller should then call `is_done`. Do not start another write before `is_done`
+        returns True. An exception in ``write`` is raised by `is_done` or `wait_for_write`.
         """
         loop = asyncio.get_running_loop()
         self._write, self._wake = write, lambda: _notify_loop(loop, finished)
@@ -84,14 +83,14 @@ class ThreadSyncer:
     def is_done(self) -> bool:
         """Return whether no write is under way."""
         if self._write is not None and self._done.acquire(blocking=False):
-            self._finish_write()
+            self._clear_write_and_raise_error()
         return self._write is None
 
     def wait(self) -> None:
         """Block until no write is under way. This is for callers that cannot continue without the write."""
         if self._write is not None:
             self._done.acquire()
-            self._finish_write()
+            self._clear_write_and_raise_error()
 
     def close(self) -> None:
         """Wait for the write under way, and end the threads."""
@@ -101,7 +100,7 @@ class ThreadSyncer:
         for thread in self._threads:
             thread.join()
 
-    def _finish_write(self) -> None:
+    def _clear_write_and_raise_error(self) -> None:
         self._write = None
         error, self._error = self._error, None
         if error is not None:
@@ -122,7 +121,7 @@ class ThreadSyncer:
             self._done.release()
             self._wake()
 
-    def _watch_for_hangs(self) -> None:
+    def _watch_for_hung_writes(self) -> None:
         """Count the seconds that each write takes, and end the process if a write takes too long.
 
         The seconds are counted one by one instead of being read from a clock. So a process that was suspended for a
@@ -155,7 +154,7 @@ class MemorySyncer:
         self._finished: Callable[[], None] = lambda: None
         self._hangs = False
 
-    def begin(self, write: SyncedWrite, finished: Callable[[], None]) -> bool:
+    def start_write(self, write: SyncedWrite, finished: Callable[[], None]) -> bool:
         seconds = self._seconds()
         if seconds <= QUICK_SYNC_SECONDS:
             write()
@@ -181,7 +180,7 @@ class MemorySyncer:
         write()
         self._clock.call_later(0, self._finished)  # the real syncer signals also for a write that was waited for
 
-    def crash(self, luck: float) -> None:
+    def simulate_power_cut(self, luck: float) -> None:
         """Simulate a power cut. The write under way reached the disk if `luck` is below 0.5; its caller is not told."""
         write, self._write = self._write, None
         if write is not None and not self._hangs and luck < 0.5:

@@ -132,7 +132,7 @@ class _NonBlockingLogStream:
         self._held += len(text)
         if self._held >= WRITE_BACK_INTERVAL_CHARS:
             self._held = 0
-            system.begin_write_back(self.stream)  # else minutes of log go out at once, and delay the store's syncs
+            system.start_disk_writeback(self.stream)  # else minutes of log go out at once, and delay the store's syncs
 
     def _drain_queue(self, queue: SimpleQueue[str | threading.Event], descriptor: int) -> None:
         """Write the queued texts to the file descriptor directly, because the interpreter cannot exit while a
@@ -193,8 +193,8 @@ def flush_logs_before_exit(text: str = "") -> None:
 def log_transitions(applied: Applied) -> None:
     """Write one log line for each transition of an applied log entry.
 
-    Transitions are most of a node's log output, so the lines are written in one call, and are redacted only if a field
-    that a caller supplied contains a secret. These fields are bounded in length, so they need no truncation.
+    Transitions are most of a node's log output, so all lines are written in one call. A line is redacted only if a
+    field from the caller contains a secret. These fields have a limited length, so they need no truncation.
     """
     if not applied.records or not _transition_log_targets:
         return
@@ -230,13 +230,13 @@ def build_sanitizing_processor(redact: Redactor) -> Callable[[Any, str, MutableM
     """
 
     def process(_logger: Any, _method: str, event: MutableMapping[str, Any]) -> Mapping[str, Any]:
-        shown, _ = redact({name: _make_loggable(name, value, 0) for name, value in event.items()})
+        shown, _ = redact({name: _sanitize_log_value(name, value, 0) for name, value in event.items()})
         return {name: _truncate_long_texts(name, value) for name, value in shown.items()}
 
     return process
 
 
-def _make_loggable(name: str, value: Any, depth: int) -> Any:
+def _sanitize_log_value(name: str, value: Any, depth: int) -> Any:
     if _is_secret_field(name):
         return HIDDEN_PLACEHOLDER
     match value:
@@ -244,9 +244,9 @@ def _make_loggable(name: str, value: Any, depth: int) -> Any:
             return value
         case Mapping() if depth < NESTING_DEPTH_MAX:
             members = islice(value.items(), LIST_ITEMS_MAX)
-            return {str(key): _make_loggable(str(key), inner, depth + 1) for key, inner in members}
+            return {str(key): _sanitize_log_value(str(key), inner, depth + 1) for key, inner in members}
         case list() | tuple() if depth < NESTING_DEPTH_MAX:
-            return [_make_loggable("", inner, depth + 1) for inner in value[:LIST_ITEMS_MAX]]
+            return [_sanitize_log_value("", inner, depth + 1) for inner in value[:LIST_ITEMS_MAX]]
         case _:
             return str(value)
 

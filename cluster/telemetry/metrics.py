@@ -117,8 +117,10 @@ class BoardGauges(NamedTuple):
 
 @dataclass(slots=True)
 class TrafficTotals:
-    """Counts a node's traffic since it started, in fields that are cheap to read: the transitions that it has
-    applied, the accepted proposals that it has received, and the total seconds that those proposals took.
+    """Counts a node's traffic since it started, in fields that are cheap to read.
+
+    ``applied`` counts the transitions that the node has applied. ``accepted`` counts the accepted proposals that it has
+    received, and ``seconds`` is the total time that they took.
     """
 
     applied: int = 0
@@ -207,24 +209,24 @@ class Metrics:
             self._transitions.labels(record.transition_name).inc()
         for outcome in applied.outcomes:
             if isinstance(outcome, Accepted) and not outcome.duplicate:
-                self._track_quarantine(outcome)
+                self._count_new_quarantine(outcome)
 
-    def _track_quarantine(self, outcome: Accepted) -> None:
+    def _count_new_quarantine(self, outcome: Accepted) -> None:
         if not outcome.quarantined:
             self._quarantined.discard(outcome.project)
         elif outcome.project not in self._quarantined:
             self._quarantined.add(outcome.project)
             self._quarantines.inc()
 
-    def on_refusal(self, code: str) -> None:
+    def count_refusal(self, code: str) -> None:
         """Count a refusal of any kind of request."""
         self._refusals.labels(code).inc()
 
-    def on_synced(self, seconds: float) -> None:
+    def record_sync_duration(self, seconds: float) -> None:
         """Record that a sync of the Raft log to disk took ``seconds``. Any thread may call this method."""
         self._syncs.observe(seconds)
 
-    def on_answer(self, answer: Answer, seconds: float) -> None:
+    def record_proposal_outcome(self, answer: Answer, seconds: float) -> None:
         """Update the metrics of latency, retries and failed guards for the outcome of a proposal.
 
         ``seconds`` is the time since the node received the proposal.

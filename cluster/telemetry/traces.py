@@ -66,9 +66,11 @@ class TransitionTracer:
         )
         self._tracer = self._provider.get_tracer("swoosh")
 
-    def on_received(self, items: Iterable[Item], headers: Mapping[str, str]) -> None:
-        """Remember, for each proposal in ``items``, the caller's trace context from the request's ``headers``, so
-        that the proposal's span can later join that trace.
+    def remember_trace_contexts(self, items: Iterable[Item], headers: Mapping[str, str]) -> None:
+        """Remember the caller's trace context for each proposal in ``items``, so that the proposal's span can later
+        join the caller's trace.
+
+        The context comes from the request's ``headers``.
         """
         since = (_trace_context_propagator.extract(headers, Context()), self._clock.wall_us())
         for item in items:
@@ -79,7 +81,7 @@ class TransitionTracer:
         while len(self._under_way) > PENDING_PROPOSALS_MAX:
             self._under_way.popitem(last=False)
 
-    def on_answer(self, answer: Answer) -> None:
+    def forget_trace_if_refused(self, answer: Answer) -> None:
         """Forget the trace context of a refused proposal, because a proposal with the same idempotency key may
         later be accepted through another node.
         """

@@ -30,8 +30,9 @@ change in the meantime.
 _LOST_RACE_CODES = frozenset({Code.STALE_STATE, Code.IDEM_KEY_REUSED})
 """Lists the refusal codes which mean that another proposal was accepted before the worker's proposal."""
 _PROJECT_CHANGED_CODES = _LOST_RACE_CODES | {Code.QUARANTINED, Code.WRONG_PHASE}
-"""Lists the refusal codes which mean that another proposal was accepted before the worker's proposal, provided that
-the project is known to have changed since the worker read it.
+"""Lists the refusal codes that can mean that another proposal was accepted first.
+
+They mean that only if the project has changed since the worker read it.
 """
 
 
@@ -49,7 +50,7 @@ class WorkerStep(NamedTuple):
 
 
 class WorkerWait(NamedTuple):
-    """Tells a worker to wait, because no step is due until the event that ``what`` describes.
+    """Tells a worker to wait, because no step is due yet. ``what`` describes the event that the worker waits for.
 
     The worker checks again after ``seconds``. If ``seconds`` is None, it checks again when the project changes.
     """
@@ -71,8 +72,10 @@ class WorkerGaveUp(Exception):
 
 
 class StepDecider(Protocol):
-    """Declares what each kind of worker must provide to the shared worker loop: the state ``regions`` to read (all,
-    if empty), and a method that decides the next step.
+    """Declares what the shared worker loop needs from each kind of worker.
+
+    A worker has a method that decides its next step. ``regions`` names the parts of the project's state to read, and an
+    empty tuple means all parts.
     """
 
     regions: tuple[str, ...]
@@ -153,7 +156,11 @@ async def _propose_step(
         )
 
     outcome, moved = await propose(head), _LOST_RACE_CODES
-    if isinstance(outcome, Refused) and seen is not None and outcome.part_hash in _iter_part_hashes(seen, due):
+    if (
+        isinstance(outcome, Refused)
+        and seen is not None
+        and outcome.part_hash in _iter_affected_state_hashes(seen, due)
+    ):
         outcome, moved = await propose(outcome.part_hash), _PROJECT_CHANGED_CODES
     match outcome:
         case Accepted():
@@ -169,9 +176,10 @@ async def _propose_step(
             raise WorkerGaveUp(f"{due.transition}: {outcome} {outcome.help}".strip())
 
 
-def _iter_part_hashes(seen: State, due: WorkerStep) -> Iterator[str]:
-    """Yield the hashes of the parts of the state ``seen`` that the step ``due`` may affect: every region, and the
-    asset that the step's inputs name.
+def _iter_affected_state_hashes(seen: State, due: WorkerStep) -> Iterator[str]:
+    """Yield the hash of each part of the state ``seen`` that the step ``due`` may affect.
+
+    These parts are all regions, and the asset that the step's inputs name.
     """
     yield from map(seen.hash_of, seen.region_hashes)
     if "asset" in due.inputs:
@@ -179,8 +187,9 @@ def _iter_part_hashes(seen: State, due: WorkerStep) -> Iterator[str]:
 
 
 def build_idempotency_key(project: str, head: str, transition: str, principal: str) -> str:
-    """Build the idempotency key with which ``principal`` proposes ``transition`` on the project state whose hash is
-    ``head``.
+    """Build the idempotency key for a worker's proposal of ``transition``.
+
+    ``principal`` is the proposer, and ``head`` is the hash of the project state on which the proposal is based.
     """
     return f"worker:{project}:{head.removeprefix('sha256-')[:32]}:{transition}:{principal[-8:]}"
 
@@ -188,7 +197,7 @@ def build_idempotency_key(project: str, head: str, transition: str, principal: s
 # --- what workers wait for --------------------------------------------------------------------------------------------
 
 
-def get_project_or_wait(project: State | None) -> State | WorkerWait:
+def get_state_or_wait_reason(project: State | None) -> State | WorkerWait:
     """Return the state ``project`` if the project accepts transitions now.
 
     Otherwise return a ``WorkerWait`` with the reason.
@@ -202,13 +211,15 @@ def get_project_or_wait(project: State | None) -> State | WorkerWait:
     return WorkerWait(f"{who}: {why}") if project is None or why else project
 
 
-async def attach_window_or_wait(
+async def attach_time_window_or_wait(
     client: Client, project: str, name: str, due: WorkerStep, *, chosen: str
 ) -> WorkerStep | WorkerWait:
-    """Return the step ``due`` with the id of the open time window of the class ``name``, such as ``plan`` or
-    ``review``. Return a ``WorkerWait`` if that window is closed.
+    """Add the id of the open time window to the step ``due``, and return the step.
 
-    ``chosen`` is the window id to use if the cluster lets callers choose their own windows.
+    Return a ``WorkerWait`` if the window is closed.
+
+    ``name`` is the class of the window, such as ``plan`` or ``review``. ``chosen`` is the window id to use if the
+    cluster lets callers choose their own windows.
     """
     opening = (await client.windows(project)).classes[name]
     if not opening.open:

@@ -27,7 +27,7 @@ from cluster.worker.content import (
     parse_tree_entries,
 )
 from swoosh import canonical
-from swoosh.hashing import HASH_PREFIX, digest_file
+from swoosh.hashing import HASH_PREFIX, compute_file_digest
 
 
 class ContentMissing(Exception):
@@ -42,7 +42,7 @@ class Corpus:
 
     def store_document(self, data: bytes) -> str:
         """Store a document and return its hash, 64 hex digits."""
-        digits = digest_file([data]).removeprefix(HASH_PREFIX)
+        digits = compute_file_digest([data]).removeprefix(HASH_PREFIX)
         _write_atomically(self._get_document_path(digits), data)
         return digits
 
@@ -53,7 +53,7 @@ class Corpus:
             ContentMissing: The document is missing or damaged.
         """
         data = _read_stored_file(self._get_document_path(digits))
-        if digest_file([data]) != HASH_PREFIX + digits:
+        if compute_file_digest([data]) != HASH_PREFIX + digits:
             raise ContentMissing(f"document {digits} is damaged")
         return data
 

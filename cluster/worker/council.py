@@ -19,9 +19,9 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 from cluster.agents.councils.driver import CouncilDriver
-from cluster.agents.councils.interfaces import ProjectContent
-from cluster.config import copy_env_variables
-from cluster.runtime.clock import Clock, wait_until_deadline
+from cluster.agents.councils.interfaces import CouncilRepository
+from cluster.config import select_environment_variables
+from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from cluster.runtime.together import run_until_first_ends
 from cluster.worker.common import (
     POLL_INTERVAL_SECONDS,
@@ -30,12 +30,12 @@ from cluster.worker.common import (
     WorkerGaveUp,
     WorkerStep,
     WorkerWait,
-    get_project_or_wait,
+    get_state_or_wait_reason,
     run_worker_loop,
 )
 from cluster.worker.corpus import ContentMissing, Corpus
 from cluster.worker.ingest import IngestionWorker
-from cluster.worker.provision import decide_step_without_assets
+from cluster.worker.provision import decide_empty_environment_step
 from cluster.worker.repository import INHERITED_GIT_VARIABLES, GitRepositoryReader
 from cluster.worker.run import ExecutionSettings, ExecutionWorker
 from swoosh.client import Board, Client, State
@@ -66,7 +66,7 @@ class FolderEnvironmentWorker:
         self._project, self._corpus, self._folder = project, corpus, folder
 
     async def decide(self, seen: State | None) -> WorkerStep | WorkerWait:
-        project = get_project_or_wait(seen)
+        project = get_state_or_wait_reason(seen)
         if isinstance(project, WorkerWait):
             return project
         if project.projection["Environment"]["Assets"]:
@@ -77,7 +77,7 @@ class FolderEnvironmentWorker:
                 self._corpus.check_out_tree(ingestion["ContentHash"], self._folder)
         except ContentMissing as error:
             return WorkerWait(f"the content to be fetched: {error}")
-        due = decide_step_without_assets(self._project, project)
+        due = decide_empty_environment_step(self._project, project)
         return WorkerWait(f"another version; this one is in {self._folder}") if isinstance(due, WorkerDone) else due
 
 
@@ -95,14 +95,14 @@ class CouncilService:
         folder: Path,
         clock: Clock,
         say: Callable[[str], None],
-        open_content: Callable[[], Awaitable[ProjectContent]],
+        open_content: Callable[[], Awaitable[CouncilRepository]],
     ) -> None:
         self._client, self._board, self._clock, self._say = client, board, clock, say
         self._open_content = open_content
         corpus, orders = Corpus(folder), ExecutionSettings(terms={"claim_ms": CLAIM_TIMEOUT_MS}, follow=True)
         self._parts: tuple[StepDecider, ...] = (
             IngestionWorker(
-                GitRepositoryReader(clock, copy_env_variables(*INHERITED_GIT_VARIABLES)), corpus, follow=True
+                GitRepositoryReader(clock, select_environment_variables(*INHERITED_GIT_VARIABLES)), corpus, follow=True
             ),
             FolderEnvironmentWorker(board.project, corpus, folder / "files"),
             ExecutionWorker(client, board.project, corpus, orders, clock),
@@ -124,11 +124,11 @@ class CouncilService:
 
     async def _run_workers_once_council_exists(self) -> None:
         while True:
-            awaited = _CouncilWaiter(_has_council)
+            awaited = _CouncilConditionWaiter(_has_or_is_electing_council)
             await self._run_worker(awaited, lambda _: None)
             if not awaited.is_on_board:
                 await run_until_first_ends(
-                    self._run_worker(_CouncilWaiter(_is_council_on_board), lambda _: None),
+                    self._run_worker(_CouncilConditionWaiter(_is_council_on_board), lambda _: None),
                     *map(self._keep_worker_running, self._parts),
                 )
             await CouncilDriver(self._board, await self._open_content(), self._clock, self._say).run()
@@ -157,7 +157,7 @@ class CouncilService:
             await self._clock.sleep(POLL_INTERVAL_SECONDS if seconds is None else seconds)
             if seconds is None:
                 heard = asyncio.ensure_future(news.wait())
-                await wait_until_deadline(self._clock, self._clock.monotonic() + IDLE_POLL_SECONDS, heard)
+                await wait_for_future_or_deadline(self._clock, self._clock.monotonic() + IDLE_POLL_SECONDS, heard)
                 heard.cancel()
                 news.clear()
 
@@ -167,7 +167,7 @@ class CouncilService:
             self._news.remove(news)
 
 
-class _CouncilWaiter:
+class _CouncilConditionWaiter:
     """Acts as a worker that only waits until a condition holds for the project's state.
 
     Afterwards, ``is_on_board`` says whether the project's council works on the task board.
@@ -189,7 +189,7 @@ def _is_council_on_board(state: State) -> bool:
     return "Board" in state.projection["Council"]
 
 
-def _has_council(state: State) -> bool:
+def _has_or_is_electing_council(state: State) -> bool:
     """Return whether a project has a council or is electing one.
 
     Return False if the council used to work on the task board and has stopped doing so.

@@ -1,4 +1,4 @@
-"""Implements ``ProjectContent`` with the repository in which a project's work is merged.
+"""Implements ``CouncilRepository`` with the repository in which a project's work is merged.
 
 Files are read from git's objects, and nothing is checked out or copied. Each file is hashed and scanned only once, so a
 new version costs as much as the files that have changed. Workspaces are made by git, so links and LFS pointers are
@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from cluster.agents.councils.interfaces import CommitMissing
-from cluster.agents.git.branches import Branches
+from cluster.agents.git.branches import SharedBranches
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.project import read_repository_address
 from cluster.agents.local.trial import TrialRunner
@@ -25,7 +25,7 @@ from cluster.shhh.scanner import SecretFinding
 from cluster.shhh.tree import decode_for_scanning
 from cluster.worker.content import SUBMODULE, ContentTreeEntry, compute_content_hash, encode_tree
 from cluster.worker.repository import KINDS_BY_GIT_MODE, CommitSource
-from swoosh.hashing import HASH_PREFIX, digest_file
+from swoosh.hashing import HASH_PREFIX, compute_file_digest
 from swoosh.state import TaskRules
 from swoosh.text import replace_unprintable
 
@@ -33,7 +33,7 @@ _READ_BATCH_BYTES = 8 << 20
 """Sets the approximate total size of the files that are read from git in one batch."""
 
 
-class _TreeEntry(NamedTuple):
+class _GitTreeEntry(NamedTuple):
     path: str
     kind: str
     object: str
@@ -46,16 +46,16 @@ class _ScannedFile(NamedTuple):
 
 
 class GitContent:
-    """Implements ``ProjectContent`` by reading the project's git repository.
+    """Implements ``CouncilRepository`` by reading the project's git repository.
 
     ``check_seconds`` limits the duration of a check, and ``say`` gets progress messages about a trial run.
     """
 
     def __init__(self, workspaces: WorkspaceFactory, check_seconds: float, say: Callable[[str], None]) -> None:
         self._workspaces, self._home, self._say = workspaces, workspaces.home, say
-        self._branches = Branches(self._home.git_folder, self._home.remote)
+        self._branches = SharedBranches(self._home.git_folder, self._home.remote)
         self._trials = TrialRunner(workspaces, check_seconds, say)
-        self._files: dict[_TreeEntry, _ScannedFile] = {}
+        self._files: dict[_GitTreeEntry, _ScannedFile] = {}
         """The files of the commit that was read last."""
 
     @property
@@ -63,11 +63,11 @@ class GitContent:
         return REMOTE_POLL_SECONDS if self._home.remote else LOCAL_BRANCH_POLL_SECONDS
 
     async def find_default_branch(self) -> str:
-        if branch := await self._branches.default_branch():
+        if branch := await self._branches.find_default_branch():
             return branch
         raise RepositoryError(f"{await read_repository_address(self._home)} has no default branch; push a first commit")
 
-    async def find_source(self, rules: TaskRules) -> str:
+    async def find_start_commit_address(self, rules: TaskRules) -> str:
         return str(
             CommitSource(
                 await read_repository_address(self._home),
@@ -75,23 +75,25 @@ class GitContent:
             )
         )
 
-    async def hash_content(self, source: str) -> str:
+    async def fetch_and_hash_commit_files(self, source: str) -> str:
         return compute_content_hash(encode_tree(each.entry for each in await self._hash_and_scan_commit_files(source)))
 
-    async def scan(self, source: str) -> Sequence[SecretFinding]:
+    async def scan_for_secrets(self, source: str) -> Sequence[SecretFinding]:
         return [finding for each in await self._hash_and_scan_commit_files(source) for finding in each.findings]
 
-    async def run_trial(self, rules: TaskRules) -> None:
+    async def run_setup_trial(self, rules: TaskRules) -> None:
         commit = await GitRepository(self._workspaces).find_start_commit(rules)
         if not await self._trials.has_same_trial_passed(commit, rules):
-            for warning in (await self._trials.run_unless_passed(commit, rules)).warnings:
+            for warning in (await self._trials.run_trial_unless_passed_before(commit, rules)).warnings:
                 self._say(f"Warning: {warning}")
 
     async def _hash_and_scan_commit_files(self, source: str) -> list[_ScannedFile]:
         parsed = CommitSource.parse(source)
-        if parsed is None or not await self._branches.fetch_if_missing(parsed.commit):
+        if parsed is None or not await self._branches.fetch_commit_if_missing(parsed.commit):
             raise CommitMissing(f"{source} is not a commit of the project's repository")
-        listed = await self._branches.git.read_entries("ls-tree", "-r", "-z", "-l", "--full-tree", parsed.commit)
+        listed = await self._branches.git.read_nul_terminated_entries(
+            "ls-tree", "-r", "-z", "-l", "--full-tree", parsed.commit
+        )
         entries = list(map(_parse_ls_tree_line, listed))
         files = {each: self._files[each] for each in entries if each in self._files}
         files |= {each: _hash_and_scan_file(each, each.object.encode()) for each in entries if each.kind == SUBMODULE}
@@ -104,15 +106,15 @@ class GitContent:
         return [files[each] for each in entries]
 
 
-def _parse_ls_tree_line(line: str) -> _TreeEntry:
+def _parse_ls_tree_line(line: str) -> _GitTreeEntry:
     """Parse a line of ``ls-tree -l``, which is ``<mode> <type> <object> <size>\\t<path>``."""
     head, _, path = line.partition("\t")
     mode, _, name, size = head.split()
-    return _TreeEntry(path, KINDS_BY_GIT_MODE[mode.encode()], name, int(size) if size.isdigit() else 0)
+    return _GitTreeEntry(path, KINDS_BY_GIT_MODE[mode.encode()], name, int(size) if size.isdigit() else 0)
 
 
-def _split_into_batches(entries: Sequence[_TreeEntry]) -> Iterator[list[_TreeEntry]]:
-    batch, size = list[_TreeEntry](), 0
+def _split_into_batches(entries: Sequence[_GitTreeEntry]) -> Iterator[list[_GitTreeEntry]]:
+    batch, size = list[_GitTreeEntry](), 0
     for each in entries:
         batch.append(each)
         size += each.size
@@ -123,9 +125,9 @@ def _split_into_batches(entries: Sequence[_TreeEntry]) -> Iterator[list[_TreeEnt
         yield batch
 
 
-def _hash_and_scan_file(listed: _TreeEntry, data: bytes) -> _ScannedFile:
+def _hash_and_scan_file(listed: _GitTreeEntry, data: bytes) -> _ScannedFile:
     entry = ContentTreeEntry(
-        listed.path.encode(errors="surrogateescape"), listed.kind, digest_file([data]).removeprefix(HASH_PREFIX)
+        listed.path.encode(errors="surrogateescape"), listed.kind, compute_file_digest([data]).removeprefix(HASH_PREFIX)
     )
     if listed.kind == SUBMODULE:
         return _ScannedFile(entry, ())

@@ -15,12 +15,12 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from cluster.agents.compatibility.merger_board import MergerBoard
-from cluster.agents.councils.interfaces import ProjectContent
+from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
+from cluster.agents.councils.interfaces import CouncilRepository
 from cluster.agents.forges import discovery
 from cluster.agents.forges.discovery import TASK_ISSUE_LABEL, ForgeConnection, GitRemote
 from cluster.agents.forges.tokens import HostChosenBy, TokenFinder
-from cluster.agents.home import Home, find_home, open_cached_clone
+from cluster.agents.home import RepositoryHome, find_repository_home, open_cached_clone
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.issues.driver import IssueSync
 from cluster.agents.merger import Merger
@@ -49,7 +49,8 @@ class ForgeAccess:
     """Says how the helper reaches the forges of its projects.
 
     ``api`` is the address of the forge's API, or None for the default address. ``only_pull_requests`` is the kind of
-    forge that the option ``--pull-requests`` names. If it is None, the helper also turns the forge's issues into tasks.
+    forge given with the option ``--pull-requests``. Without that option it is None, and the helper also turns the
+    forge's issues into tasks.
     """
 
     tokens: TokenFinder
@@ -88,7 +89,7 @@ class HelperService(Enum):
     COUNCIL = "COUNCIL"
 
 
-class _SharedStreamBoard(MergerBoard):
+class _SharedStreamBoard(MergerBoardWithMemoryFallback):
     """Implements a project's board that learns of changes from the helper's single event stream for all projects.
 
     The board also prints a message for each task that is merged or reopened.
@@ -165,7 +166,7 @@ class Helper:
                     for service in services:
                         if service not in served:
                             served[service] = _SharedStreamBoard(self.client, project, self.clock, self.say)
-                            serving.append(asyncio.ensure_future(self._keep_serving(served[service], service)))
+                            serving.append(asyncio.ensure_future(self._keep_service_running(served[service], service)))
                     for board in served.values():
                         board.wake_listeners(event.transition)
         finally:
@@ -183,7 +184,7 @@ class Helper:
                 self.say(str(error))
                 await self.clock.sleep(max(LISTING_RETRY_SECONDS, error.retry_after))
 
-    async def _keep_serving(self, board: _SharedStreamBoard, service: HelperService) -> None:
+    async def _keep_service_running(self, board: _SharedStreamBoard, service: HelperService) -> None:
         last_problem, remind_at = "", 0.0
         while True:
             try:
@@ -202,8 +203,8 @@ class Helper:
                     board.print_project_message(problem)
                 await self.clock.sleep(SERVICE_RETRY_SECONDS)
 
-    async def _open_project_content(self, board: _SharedStreamBoard, home: Home) -> ProjectContent:
-        """Open the project's repository as the content for a council that works on the task board.
+    async def _open_project_content(self, board: _SharedStreamBoard, home: RepositoryHome) -> CouncilRepository:
+        """Open the project's repository, so that a council that works on the task board can read its files.
 
         Connect to the forge first, if one is configured, because git may need the forge's token to read the repository.
         """
@@ -215,7 +216,7 @@ class Helper:
             board.print_project_message,
         )
 
-    async def _run_merger(self, board: _SharedStreamBoard, home: Home) -> None:
+    async def _run_merger(self, board: _SharedStreamBoard, home: RepositoryHome) -> None:
         """Merge accepted work, or open pull requests for it."""
         access, repository = self.settings.forge, GitMergeRepository(home, self.clock, self.settings.sandbox)
         merger = partial(
@@ -236,7 +237,7 @@ class Helper:
         delivery = Delivery(forge.kind.value, reopens=True) if kind else Delivery(forge.kind.value, stacks=True)
         delivering = merger(forge=forge, delivery=delivery)
         if kind is None:
-            found = await discovery.check_token_rights(connection)
+            found = await discovery.verify_token_permissions(connection)
             await discovery.check_push_access(connection, (await board.read()).rules.base, self.clock)
             if not await _is_project_made_for_brief(board):
                 await discovery.ensure_task_label(connection, found)
@@ -246,7 +247,7 @@ class Helper:
                         forge,
                         self.clock,
                         board.print_project_message,
-                        is_on_base_branch=delivering.base_branch.is_on_base_branch,
+                        is_on_base_branch=delivering.base_branch.is_task_change_on_base_branch,
                         label=TASK_ISSUE_LABEL,
                     )
                 )
@@ -256,8 +257,8 @@ class Helper:
     async def _connect_to_forge(self, remote: GitRemote, access: ForgeAccess) -> ForgeConnection:
         """Connect to the forge that hosts the project's ``remote``.
 
-        With the option ``--pull-requests``, the forge token is used for whichever host a project names, and need not
-        have the right to push.
+        With the option ``--pull-requests``, use the forge token for any host that a project names. In that case the
+        token need not have the right to push.
         """
         kind = access.only_pull_requests
         named_by = HostChosenBy.USER if kind or access.api or self.settings.projects else HostChosenBy.PROJECT
@@ -280,7 +281,7 @@ async def _is_project_made_for_brief(board: _SharedStreamBoard) -> bool:
     return bool(state and state.projection["Meta"].get("Formation") and state.projection["Council"].get("Board"))
 
 
-async def _open_project_repository(client: Client, project: str) -> Home:
+async def _open_project_repository(client: Client, project: str) -> RepositoryHome:
     """Return the project's repository if it is on this machine, and otherwise a cached clone of the repository.
 
     Raises:
@@ -293,4 +294,8 @@ async def _open_project_repository(client: Client, project: str) -> Home:
         raise ValueError("the project names no repository, so the helper neither merges its work nor ingests content")
     address = parse_repository_address(named)
     parts = urlsplit(address)
-    return await find_home(Path(unquote(parts.path))) if parts.scheme == "file" else await open_cached_clone(address)
+    return (
+        await find_repository_home(Path(unquote(parts.path)))
+        if parts.scheme == "file"
+        else await open_cached_clone(address)
+    )

@@ -28,13 +28,13 @@ from cluster.shhh.report import breach, select_quarantining_findings
 from cluster.shhh.scanner import Scanner, SecretFinding
 from cluster.shhh.tree import decode_for_scanning
 from cluster.worker import validation
-from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait, get_project_or_wait
+from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait, get_state_or_wait_reason
 from cluster.worker.content import SUBMODULE, ContentTreeEntry
 from cluster.worker.corpus import ContentMissing, Corpus
 from cluster.worker.repository import CommitSource, GitRepositoryReader, RepositoryUnreachable, UnacceptableContent
 from swoosh.client import State
 from swoosh.client.tasks import HOLD_REGIONS
-from swoosh.guards import is_finding_released
+from swoosh.guards import is_finding_released_or_allowed
 from swoosh.state import Policy
 
 REF_POLL_SECONDS = 30.0
@@ -75,32 +75,34 @@ class IngestionWorker:
         """The newest commit of the ref, and the newest that the project was given."""
 
     async def decide(self, seen: State | None) -> WorkerStep | WorkerWait | WorkerDone:
-        project = get_project_or_wait(seen)
+        project = get_state_or_wait_reason(seen)
         if isinstance(project, WorkerWait):
             return project
         try:
-            return await self._decide_for_phase(project.projection)
+            return await self._decide_step_for_phase(project.projection)
         except RepositoryUnreachable as error:
             if not self._follow:
                 raise WorkerGaveUp(str(error)) from None
             return WorkerWait(f"the repository: {error}", REF_POLL_SECONDS)
 
-    async def _decide_for_phase(self, regions: dict[str, Any]) -> WorkerStep | WorkerWait | WorkerDone:
+    async def _decide_step_for_phase(self, regions: dict[str, Any]) -> WorkerStep | WorkerWait | WorkerDone:
         ingestion, repository = regions["Ingestion"], self._choose_repository(regions)
         if self._newest is not None and ingestion["SourceSet"] == [str(self._newest)]:
             self._followed = self._newest
         match ingestion["Phase"]:
             case "DISCOVER":
-                return await self._decide_discover_step(ingestion, repository)
+                return await self._decide_step_in_discover_phase(ingestion, repository)
             case "READY":
-                return await self._decide_ready_step(regions, repository)
+                return await self._decide_step_in_ready_phase(regions, repository)
             case phase:
                 policy = msgspec.convert(regions["Policy"], Policy)
-                return await self._decide_build_step(
+                return await self._decide_fetch_validate_or_index_step(
                     phase, ingestion, await self._resolve_current_source(ingestion, repository), policy
                 )
 
-    async def _decide_discover_step(self, ingestion: dict[str, Any], repository: str) -> WorkerStep | WorkerWait:
+    async def _decide_step_in_discover_phase(
+        self, ingestion: dict[str, Any], repository: str
+    ) -> WorkerStep | WorkerWait:
         if self._failed is not None and not self._follow:
             raise WorkerGaveUp(self._failed[1])
         if self._follow and ingestion["ContentHash"] and ingestion["LastError"]:
@@ -110,7 +112,7 @@ class IngestionWorker:
             return WorkerWait(f"{self._ref} to move on from {source.commit}: {self._failed[1]}", REF_POLL_SECONDS)
         return WorkerStep("INGESTION_SOURCES_RESOLVED", {"sources": [str(source)]})
 
-    async def _decide_build_step(
+    async def _decide_fetch_validate_or_index_step(
         self, phase: str, ingestion: dict[str, Any], source: CommitSource, policy: Policy
     ) -> WorkerStep:
         """Return the next step for an ingestion in the phase FETCH, VALIDATE or INDEX.
@@ -125,7 +127,7 @@ class IngestionWorker:
             candidate = ingestion["Candidate"]
             entries = await self._load_or_fetch_tree(candidate, source)
             if phase == "VALIDATE":
-                return self._validate_content(entries, policy)
+                return self._decide_validation_step(entries, policy)
             self._corpus.store_index(candidate)
             return WorkerStep("INGESTION_INDEXED", {"content_hash": candidate})
         except UnacceptableContent as error:
@@ -139,7 +141,7 @@ class IngestionWorker:
         self._failed = (source, f"{source}: {error}")
         return WorkerStep("INGESTION_FAILED", {"reason": self._failed[1]})
 
-    def _validate_content(self, entries: list[ContentTreeEntry], policy: Policy) -> WorkerStep:
+    def _decide_validation_step(self, entries: list[ContentTreeEntry], policy: Policy) -> WorkerStep:
         """Validate the ingested files and scan them for secrets. Return the step that accepts or rejects the content.
 
         Findings that a policy signer has already released from quarantine are ignored.
@@ -150,14 +152,14 @@ class IngestionWorker:
             raise UnacceptableContent(fault)
         findings = tuple(
             each
-            for each in select_quarantining_findings(tuple(self._scan_documents(entries)))
-            if not is_finding_released(policy, each.rule, each.location, each.value_hash)
+            for each in select_quarantining_findings(tuple(self._scan_documents_for_secrets(entries)))
+            if not is_finding_released_or_allowed(policy, each.rule, each.location, each.value_hash)
         )
         if findings:
             return WorkerStep("INGESTION_REJECTED", breach(findings, self._scanner.policy, "the content"))
         return WorkerStep("INGESTION_VALIDATED", {"outcomes": dict.fromkeys((*found, "scan"), "ok")})
 
-    async def _decide_ready_step(
+    async def _decide_step_in_ready_phase(
         self, regions: dict[str, Any], repository: str
     ) -> WorkerStep | WorkerWait | WorkerDone:
         ingestion = regions["Ingestion"]
@@ -208,10 +210,10 @@ class IngestionWorker:
         return self._corpus.read_tree(content)
 
     async def _is_already_indexed(self, newest: CommitSource, ingestion: dict[str, Any]) -> bool:
-        """Return whether the project's ingested content equals the content of the commit ``newest``.
+        """Return whether the project has already ingested the same content as the commit ``newest`` has.
 
-        This detects another worker's ingestion whose sources name no commit, so return False if the sources do name a
-        commit.
+        This detects an ingestion by another worker that did not record a commit. Return False if the project's sources
+        do name a commit.
         """
         if any(map(CommitSource.parse, ingestion["SourceSet"])):
             return False
@@ -233,7 +235,7 @@ class IngestionWorker:
             except UnacceptableContent:
                 return  # after a rollback, the version has another source
 
-    def _scan_documents(self, entries: list[ContentTreeEntry]) -> Iterator[SecretFinding]:
+    def _scan_documents_for_secrets(self, entries: list[ContentTreeEntry]) -> Iterator[SecretFinding]:
         """Yield the policy's findings in the documents, each with its location as ``path:line``."""
         for entry in entries:
             if entry.kind != SUBMODULE:
@@ -249,8 +251,8 @@ class IngestionWorker:
     async def _resolve_current_source(self, ingestion: dict[str, Any], repository: str) -> CommitSource:
         """Return the repository and commit that the project is ingesting.
 
-        If the project's sources name no commit, resolve the worker's git ref instead. That happens because WHOOSH's
-        callers name only the repository, or only issues, which are tasks and not content.
+        If the project's sources name no commit, resolve the worker's git ref instead. WHOOSH's callers give such
+        sources: they name only the repository, or only issues. Issues are tasks, and not content.
 
         Raises:
             WorkerGaveUp: The project is ingesting another repository.

@@ -20,7 +20,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait, get_project_or_wait
+from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait, get_state_or_wait_reason
 from swoosh.client import State
 from swoosh.client.tasks import HOLD_REGIONS
 from swoosh.client.transport import ClientClock
@@ -37,7 +37,7 @@ class CommittedEnvironment(msgspec.Struct, frozen=True, rename="pascal"):
     allocation: int
     withdrawn_by: str = ""
 
-    def find_first_asset(self, *states: str) -> str | None:
+    def find_first_asset_in_states(self, *states: str) -> str | None:
         """Return the name of the first asset in one of these states, or None."""
         return min((name for name, asset in self.assets.items() if asset.state in states), default=None)
 
@@ -56,7 +56,7 @@ class TeardownWorker:
     async def decide(self, state: State | None) -> WorkerStep | WorkerWait | WorkerDone:
         if state is None:
             return WorkerDone("the project does not exist")
-        seen, execution = parse_environment_and_phase(state)
+        seen, execution = parse_environment_and_execution_phase(state)
         if self._allocation is None:
             self._allocation = seen.allocation
         if self._allocation != seen.allocation:
@@ -81,9 +81,9 @@ class ProvisioningWorker:
     async def decide(self, state: State | None) -> WorkerStep | WorkerWait | WorkerDone:
         if state is None:
             return WorkerWait("the project to be created")
-        seen, execution = parse_environment_and_phase(state)
+        seen, execution = parse_environment_and_execution_phase(state)
         if self._failure is None:
-            self._check_not_reverted(seen)
+            self._give_up_if_assets_reverted(seen)
             due = decide_provisioning_step(seen, execution, self._wanted)
             if not isinstance(due, WorkerWait) or seen.withdrawn_by or self._is_within_timeout(due.what):
                 return due
@@ -94,8 +94,8 @@ class ProvisioningWorker:
             raise WorkerGaveUp(f"{self._failure}; everything was reverted")
         return due
 
-    def _check_not_reverted(self, seen: CommittedEnvironment) -> None:
-        if seen.assets and seen.find_first_asset("REVERTING", "REVERTED") is None:
+    def _give_up_if_assets_reverted(self, seen: CommittedEnvironment) -> None:
+        if seen.assets and seen.find_first_asset_in_states("REVERTING", "REVERTED") is None:
             self._allocation = seen.allocation
         elif self._allocation == seen.allocation:
             raise WorkerGaveUp("somebody else takes the assets back; run this again when the environment is wanted")
@@ -106,7 +106,7 @@ class ProvisioningWorker:
         return self._clock.monotonic() - self._since < self._patience
 
 
-class NoAssetsWorker:
+class EmptyEnvironmentWorker:
     """Confirms that a project's environment needs no assets for the current content version.
 
     With ``follow``, the worker confirms the same for each later version.
@@ -118,17 +118,19 @@ class NoAssetsWorker:
         self._project, self._follow = project, follow
 
     async def decide(self, state: State | None) -> WorkerStep | WorkerWait | WorkerDone:
-        project = get_project_or_wait(state)
+        project = get_state_or_wait_reason(state)
         if isinstance(project, WorkerWait):
             return project
         if assets := project.projection["Environment"]["Assets"]:
             raise WorkerGaveUp(f"assets are allocated: {', '.join(sorted(assets))}; remove them first with --teardown")
-        due = decide_step_without_assets(self._project, project)
+        due = decide_empty_environment_step(self._project, project)
         return WorkerWait("another version") if isinstance(due, WorkerDone) and self._follow else due
 
 
-def decide_step_without_assets(name: str, project: State) -> WorkerStep | WorkerWait | WorkerDone:
-    """Return the next step that makes an environment without assets ready for the ingested content."""
+def decide_empty_environment_step(name: str, project: State) -> WorkerStep | WorkerWait | WorkerDone:
+    """Return the next step for a project that needs no assets, to make its environment ready for the ingested
+    content.
+    """
     ingestion, environment = project.projection["Ingestion"], project.projection["Environment"]
     if ingestion["Phase"] != "READY":
         return WorkerWait("the content to be ingested")
@@ -141,7 +143,7 @@ def decide_step_without_assets(name: str, project: State) -> WorkerStep | Worker
     return due
 
 
-def parse_environment_and_phase(state: State) -> tuple[CommittedEnvironment, str]:
+def parse_environment_and_execution_phase(state: State) -> tuple[CommittedEnvironment, str]:
     """Extract the environment and the execution phase from a project's state."""
     phase: str = state.projection["Execution"]["Phase"]
     return msgspec.convert(state.projection["Environment"], CommittedEnvironment), phase
@@ -157,7 +159,7 @@ def decide_provisioning_step(
     """
     if seen.phase == "ALLOCATE":
         return WorkerStep("ENVIRONMENT_CAPACITY_ALLOCATED", msgspec.to_builtins(wanted))
-    if seen.find_first_asset("REVERTING", "REVERTED") is not None:
+    if seen.find_first_asset_in_states("REVERTING", "REVERTED") is not None:
         return decide_teardown_step(seen, execution, "it begins again")
     if not seen.assets:
         raise WorkerGaveUp(
@@ -178,9 +180,10 @@ def decide_provisioning_step(
 def decide_teardown_step(
     seen: CommittedEnvironment, execution: str, reason: str
 ) -> WorkerStep | WorkerWait | WorkerDone:
-    """Return the next step that removes a project's environment, or the reason to wait, or that the removal is done.
+    """Decide the next step in removing a project's environment.
 
-    ``execution`` is the project's execution phase.
+    Return the step to propose, a ``WorkerWait`` if the worker must wait, or a ``WorkerDone`` if the environment is
+    gone. ``execution`` is the project's execution phase.
     """
     if seen.phase == "ALLOCATE":
         return WorkerDone("nothing is provisioned")
@@ -188,10 +191,10 @@ def decide_teardown_step(
         return WorkerWait(f"execution to leave {execution}: assets in use are not removed")
     if seen.phase in ("HEALTHCHECK", "READY"):
         return WorkerStep("ENVIRONMENT_DEGRADED", {"reason": reason})
-    going = seen.find_first_asset("REVERTING")
+    going = seen.find_first_asset_in_states("REVERTING")
     if going is not None:
         return WorkerWait(f"the receipt for the removal of {going}")
-    name = seen.find_first_asset("REQUESTED") or seen.find_first_asset("CONFIRMED")
+    name = seen.find_first_asset_in_states("REQUESTED") or seen.find_first_asset_in_states("CONFIRMED")
     if name is not None:
         inputs = {"asset": name, "effect": f"down-{seen.allocation}"}
         return WorkerStep("ENVIRONMENT_EFFECT_REVERT_REQUESTED", inputs)
@@ -199,10 +202,10 @@ def decide_teardown_step(
 
 
 def _decide_next_asset_step(seen: CommittedEnvironment) -> WorkerStep | WorkerWait:
-    asked = seen.find_first_asset("REQUESTED")
+    asked = seen.find_first_asset_in_states("REQUESTED")
     if asked is not None:
         return WorkerWait(f"the receipt for {asked}")
-    name = seen.find_first_asset("ALLOCATED")
+    name = seen.find_first_asset_in_states("ALLOCATED")
     if name is not None:
         return WorkerStep("ENVIRONMENT_EFFECT_REQUESTED", {"asset": name, "effect": f"up-{seen.allocation}"})
     return WorkerStep("ENVIRONMENT_PROVISIONED", {"environment_hash": compute_environment_hash(seen.assets)})

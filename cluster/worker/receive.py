@@ -34,7 +34,7 @@ _SAFE_NAME_PATTERN = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.-]*")
 RequestHandler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
-class FileLedger:
+class FileRequestLedger:
     """Stores the effect receiver's ledger as lines in a file.
 
     Each line is on disk before `append` returns. A lock ensures that only one program has the file open.
@@ -69,7 +69,7 @@ class DirectoryAssetStore:
     def __init__(self, root: Path) -> None:
         self._root = root
 
-    def build(self, project: str, asset: str) -> None:
+    def create_asset(self, project: str, asset: str) -> None:
         path = self.get_asset_path(project, asset)
         path.mkdir(parents=True, exist_ok=True)
         for parent in (path.parent, self._root):
@@ -81,7 +81,7 @@ class DirectoryAssetStore:
             shutil.rmtree(path)
             _sync_directory_or_exit(path.parent)
 
-    def fault(self, project: str, asset: str) -> tuple[Literal["amber", "red"], str] | None:
+    def find_asset_problem(self, project: str, asset: str) -> tuple[Literal["amber", "red"], str] | None:
         path = self.get_asset_path(project, asset)
         if not path.is_dir():
             return "red", f"the directory of {asset} is gone"
@@ -148,7 +148,7 @@ async def serve_receiver(
     """
     assets = root / "assets"
     assets.mkdir(parents=True, exist_ok=True)
-    ledger = FileLedger(root / "ledger.jsonl")
+    ledger = FileRequestLedger(root / "ledger.jsonl")
     app = build_receiver_app(EffectReceiver(ledger, DirectoryAssetStore(assets), units), token)
     stopped = catch_stop_signals()
     try:

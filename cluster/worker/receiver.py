@@ -68,11 +68,11 @@ class RequestLedger(Protocol):
 class AssetStore(Protocol):
     """Creates and removes assets. Both operations may be repeated."""
 
-    def build(self, project: str, asset: str) -> None: ...
+    def create_asset(self, project: str, asset: str) -> None: ...
 
     def clear(self, project: str, asset: str) -> None: ...
 
-    def fault(self, project: str, asset: str) -> tuple[Literal["amber", "red"], str] | None:
+    def find_asset_problem(self, project: str, asset: str) -> tuple[Literal["amber", "red"], str] | None:
         """Return the severity and description of a problem with a provisioned asset, or None if the asset is
         healthy.
         """
@@ -106,7 +106,7 @@ class EffectReceiver:
             except DECODE_OR_DEPTH_ERRORS as error:
                 raise ValueError(f"line {number} of the ledger: {error}") from None
         for request in self._last.values():
-            self._apply_request(request)
+            self._create_or_remove_asset(request)
 
     def handle_effect_request(self, body: bytes) -> ReceiverResponse:
         """Handle ``POST /effects``."""
@@ -115,14 +115,14 @@ class EffectReceiver:
             project_id(request.project)
         except (*DECODE_OR_DEPTH_ERRORS, Malformed) as error:
             return ReceiverResponse(400, {"error": str(error)})
-        refusal = self._find_refusal(request)
+        refusal = self._build_refusal_if_not_allowed(request)
         if refusal is not None:
             return refusal
         if not self._is_repeated_request(request):
             self._ledger.append(canonical.encode(msgspec.to_builtins(request)))
         self._remember_request(request)
         exits.failpoint("receiver.written")
-        self._apply_request(request)
+        self._create_or_remove_asset(request)
         exits.failpoint("receiver.done")
         return ReceiverResponse(200, {"receipt": request.receipt})
 
@@ -133,7 +133,9 @@ class EffectReceiver:
     def report_health(self, project: str) -> ReceiverResponse:
         """Handle ``GET /health/{project}``, by reporting the health of the project's worst asset."""
         assets = sorted(name for (owner, name) in self._iter_provisioned_assets() if owner == project)
-        faults_seen = [seen for seen in (self._ground.fault(project, name) for name in assets) if seen is not None]
+        faults_seen = [
+            seen for seen in (self._ground.find_asset_problem(project, name) for name in assets) if seen is not None
+        ]
         if not assets:
             return ReceiverResponse(200, {"status": "red", "detail": f"nothing is provisioned for {project[:80]}"})
         if faults_seen:
@@ -143,7 +145,7 @@ class EffectReceiver:
 
     # --- requests -----------------------------------------------------------------------------------------------------
 
-    def _find_refusal(self, request: AssetEffectRequest) -> ReceiverResponse | None:
+    def _build_refusal_if_not_allowed(self, request: AssetEffectRequest) -> ReceiverResponse | None:
         owner = next(iter(self._last.values()), request).cluster_id
         if request.cluster_id != owner:
             return ReceiverResponse(403, {"error": f"this receiver belongs to cluster {owner}"})
@@ -165,14 +167,14 @@ class EffectReceiver:
     def _remember_request(self, request: AssetEffectRequest) -> None:
         """Remember ``request`` in memory as the latest request for its asset.
 
-        A repeat of a request in a later Raft term is remembered here, but is not written to the ledger. So after a
-        restart, the receiver knows only the older term. That is safe, because the older term lets nothing through
-        except the same request again.
+        A leader may repeat a request in a later Raft term. The repeat is remembered here, but is not written to the
+        ledger, so a restarted receiver knows only the older term. That is safe, because the older term admits only the
+        same request again.
         """
         self._last[request.project, request.asset] = request
 
-    def _apply_request(self, request: AssetEffectRequest) -> None:
-        change = self._ground.build if request.action == "provision" else self._ground.clear
+    def _create_or_remove_asset(self, request: AssetEffectRequest) -> None:
+        change = self._ground.create_asset if request.action == "provision" else self._ground.clear
         change(request.project, request.asset)
 
     def _iter_provisioned_assets(self) -> Iterable[tuple[str, str]]:

@@ -19,7 +19,7 @@ from typing import BinaryIO, NamedTuple
 
 from cluster.network.repositories import ALLOWED_GIT_SCHEMES
 from cluster.runtime.children import ChildProcess
-from cluster.runtime.clock import Clock, wait_until_deadline
+from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from cluster.worker.content import EXECUTABLE, FILE, SUBMODULE, SYMLINK, ContentTreeEntry
 from cluster.worker.corpus import Corpus
 from swoosh.hashing import is_commit
@@ -185,7 +185,7 @@ class GitRepositoryReader:
                 raise RepositoryUnreachable("the program git is not installed") from None
         ended = asyncio.ensure_future(process.wait())
         try:
-            if not await wait_until_deadline(self._clock, self._clock.monotonic() + self.bounds.seconds, ended):
+            if not await wait_for_future_or_deadline(self._clock, self._clock.monotonic() + self.bounds.seconds, ended):
                 raise RepositoryUnreachable(f"git {words[0]} took longer than {self.bounds.seconds:g} s")
         finally:
             with suppress(ProcessLookupError, PermissionError):
@@ -193,7 +193,7 @@ class GitRepositoryReader:
             await ended
         if process.returncode not in (0, -signal.SIGXFSZ):
             raise RepositoryUnreachable(
-                f"git {words[0]}: {_read_git_errors(error_file) or f'ended with {process.returncode}'}"
+                f"git {words[0]}: {_read_last_git_errors(error_file) or f'ended with {process.returncode}'}"
             )
         return output_file
 
@@ -204,7 +204,7 @@ class _ListedTreeEntry(NamedTuple):
     object: bytes
 
 
-def _read_git_errors(said: Path) -> str:
+def _read_last_git_errors(said: Path) -> str:
     """Return the last two error messages in the file ``said``, which holds git's standard error.
 
     Lines that the remote server has sent are left out.

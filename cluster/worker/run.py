@@ -28,8 +28,8 @@ from cluster.worker.common import (
     WorkerGaveUp,
     WorkerStep,
     WorkerWait,
-    attach_window_or_wait,
-    get_project_or_wait,
+    attach_time_window_or_wait,
+    get_state_or_wait_reason,
 )
 from cluster.worker.corpus import ContentMissing, Corpus
 from swoosh import canonical
@@ -80,11 +80,11 @@ class ExecutionWorker:
         """The plan that was seen last, and what it stood on."""
 
     async def decide(self, seen: State | None) -> WorkerStep | WorkerWait | WorkerDone:
-        project = get_project_or_wait(seen)
+        project = get_state_or_wait_reason(seen)
         if isinstance(project, WorkerWait):
             return project
         regions = project.projection
-        self._track_plan_and_pins(regions)
+        self._remember_plan_and_tool_pins(regions)
         if self._is_tooling_sync_due(regions):
             inputs = {"content_hash": regions["Ingestion"]["ContentHash"], "pins": self._pins}
             return WorkerStep("COUNCIL_TOOLING_SYNCED", inputs)
@@ -92,19 +92,19 @@ class ExecutionWorker:
             return WorkerWait("a majority of the council to be present again")
         match regions["Execution"]["Phase"]:
             case "IDLE" | "PLAN":
-                return await self._decide_plan_step(regions)
+                return await self._decide_step_in_plan_phase(regions)
             case "WORK":
-                return await self._decide_work_step(regions)
+                return await self._decide_step_in_work_phase(regions)
             case "REVIEW":
-                return await self._decide_review_step(regions)
+                return await self._decide_step_in_review_phase(regions)
             case _:
-                return await self._decide_reverb_step(regions)
+                return await self._decide_step_in_reverb_phase(regions)
 
-    def _track_plan_and_pins(self, regions: dict[str, Any]) -> None:
-        """Remember the project's locked plan.
+    def _remember_plan_and_tool_pins(self, regions: dict[str, Any]) -> None:
+        """Remember the project's locked plan, and the tool versions that the council has pinned.
 
-        Also adopt the council's tool pins (the pinned tool versions) if somebody else has changed them after this
-        worker's own pins took effect.
+        The worker first sets its own tool versions. If somebody else changes them after that, it adopts the new
+        versions.
         """
         pins, plan = regions["Council"]["ToolPins"], regions["Execution"]["Plan"]
         if pins == self._pins:
@@ -112,7 +112,7 @@ class ExecutionWorker:
         elif pins and self._pins_were_set:
             self._pins = pins
         if plan is not None:
-            self._locked = (plan["PlanHash"], _get_plan_basis(plan))
+            self._locked = (plan["PlanHash"], _get_plan_basis_hashes(plan))
 
     def _is_tooling_sync_due(self, regions: dict[str, Any]) -> bool:
         ingestion, council = regions["Ingestion"], regions["Council"]
@@ -120,44 +120,44 @@ class ExecutionWorker:
         seated = council["Phase"] == "TOOLING_SYNC" or (council["Phase"] == "READY" and not synced)
         return bool(seated and ingestion["Phase"] == "READY")
 
-    async def _decide_plan_step(self, regions: dict[str, Any]) -> WorkerStep | WorkerWait | WorkerDone:
+    async def _decide_step_in_plan_phase(self, regions: dict[str, Any]) -> WorkerStep | WorkerWait | WorkerDone:
         unready = _list_unready_regions(regions)
         if unready:
             return WorkerWait(f"{', '.join(unready)} to be ready for the same content")
-        execution, stands_on = regions["Execution"], _get_current_basis(regions)
+        execution, stands_on = regions["Execution"], _get_current_basis_hashes(regions)
         if regions["Lifecycle"]["Phase"] == "PROJECT_LIFECYCLE":
-            return await self._attach_window("plan", regions, WorkerStep("EXECUTION_BEGUN", stands_on))
+            return await self._attach_time_window_or_wait("plan", regions, WorkerStep("EXECUTION_BEGUN", stands_on))
         try:
             plan = self._read_plan_from_brief(stands_on["content_hash"])
         except InvalidBriefPlan as error:
-            return self._wait_or_finish(str(error))
+            return self._wait_for_next_plan_or_finish(str(error))
         if plan.plan_hash in execution["History"]:
-            return self._wait_or_finish(f"plan {plan.plan_hash} was delivered")
+            return self._wait_for_next_plan_or_finish(f"plan {plan.plan_hash} was delivered")
         if self._locked == (plan.plan_hash, stands_on):
-            return self._wait_or_finish(
+            return self._wait_for_next_plan_or_finish(
                 f"an operator dropped plan {plan.plan_hash}; change the brief, or start this worker again"
             )
         lock = {**stands_on, **self._orders.terms, "plan_hash": plan.plan_hash, "tasks": plan.tasks}
-        return await self._attach_window("plan", regions, WorkerStep("EXECUTION_PLAN_LOCKED", lock))
+        return await self._attach_time_window_or_wait("plan", regions, WorkerStep("EXECUTION_PLAN_LOCKED", lock))
 
-    async def _decide_work_step(self, regions: dict[str, Any]) -> WorkerStep | WorkerWait:
+    async def _decide_step_in_work_phase(self, regions: dict[str, Any]) -> WorkerStep | WorkerWait:
         plan, tasks = regions["Execution"]["Plan"], regions["Execution"]["Tasks"]
-        if _get_current_basis(regions) != _get_plan_basis(plan):
+        if _get_current_basis_hashes(regions) != _get_plan_basis_hashes(plan):
             return WorkerWait("an operator to drop the plan, whose basis has changed (EXECUTION_PLAN_CHANGED)")
         undone = [task for task in tasks.values() if task["State"] != "DONE"]
         was_reviewed = any(task["Rejections"] for task in undone)  # again, members could only reject it
         if undone and (was_reviewed or not self._may_deadline_have_passed(plan) or await self._is_review_optional()):
             return WorkerWait(f"{len(undone)} of {len(tasks)} tasks to be done")
-        return await self._attach_window("review", regions, WorkerStep("EXECUTION_REVIEW_OPENED"))
+        return await self._attach_time_window_or_wait("review", regions, WorkerStep("EXECUTION_REVIEW_OPENED"))
 
-    async def _decide_review_step(self, regions: dict[str, Any]) -> WorkerStep | WorkerWait:
+    async def _decide_step_in_review_phase(self, regions: dict[str, Any]) -> WorkerStep | WorkerWait:
         tasks = regions["Execution"]["Tasks"]
-        tallies = {name: _count_verdicts(task) for name, task in tasks.items()}
+        tallies = {name: _count_approvals_and_rejections(task) for name, task in tasks.items()}
         unjudged = [tasks[name] for name, (approves, rejects) in tallies.items() if not approves and not rejects]
         is_optional = bool(unjudged) and await self._is_review_optional()
         is_unfinished = is_optional and any(task["State"] != "DONE" for task in unjudged)
         if is_unfinished or any(rejects > approves for approves, rejects in tallies.values()):
-            return await self._attach_window("review", regions, WorkerStep("EXECUTION_REVIEW_REJECTED"))
+            return await self._attach_time_window_or_wait("review", regions, WorkerStep("EXECUTION_REVIEW_REJECTED"))
         if unjudged and not is_optional:
             return WorkerWait(
                 f"{len(unjudged)} of {len(tallies)} tasks to be judged, by members or with `swoosh review`"
@@ -170,13 +170,15 @@ class ExecutionWorker:
             for name, (approves, rejects) in tallies.items()
             if approves and approves == rejects
         )
-        return await self._attach_window("reverb", regions, WorkerStep("EXECUTION_APPROVED", advice=next(ties, "")))
+        return await self._attach_time_window_or_wait(
+            "reverb", regions, WorkerStep("EXECUTION_APPROVED", advice=next(ties, ""))
+        )
 
-    async def _decide_reverb_step(self, regions: dict[str, Any]) -> WorkerStep | WorkerWait:
+    async def _decide_step_in_reverb_phase(self, regions: dict[str, Any]) -> WorkerStep | WorkerWait:
         execution = regions["Execution"]
         if not _is_plan_submitted(execution):
             inputs = {"plan_hash": execution["Plan"]["PlanHash"], "artifacts": [self._store_submission(execution)]}
-            return await self._attach_window("reverb", regions, WorkerStep("EXECUTION_SUBMITTED", inputs))
+            return await self._attach_time_window_or_wait("reverb", regions, WorkerStep("EXECUTION_SUBMITTED", inputs))
         current = (await self._client.windows(self._project)).window_id
         if current == execution["ActiveWindowID"]:
             return WorkerWait("the next window", POLL_INTERVAL_SECONDS)
@@ -184,8 +186,12 @@ class ExecutionWorker:
 
     # --- leaves -------------------------------------------------------------------------------------------------------
 
-    async def _attach_window(self, name: str, regions: dict[str, Any], due: WorkerStep) -> WorkerStep | WorkerWait:
-        return await attach_window_or_wait(self._client, self._project, name, due, chosen=_choose_window_id(regions))
+    async def _attach_time_window_or_wait(
+        self, name: str, regions: dict[str, Any], due: WorkerStep
+    ) -> WorkerStep | WorkerWait:
+        return await attach_time_window_or_wait(
+            self._client, self._project, name, due, chosen=_choose_window_id(regions)
+        )
 
     async def _is_review_optional(self) -> bool:
         cluster = await self._client.state(CLUSTER, projection=["Settings"])
@@ -237,7 +243,7 @@ class ExecutionWorker:
         deadline_ms = plan["DeadlineMs"]
         return bool(plan["DeadlineBeat"] or (deadline_ms and deadline_ms <= self._clock.wall_us() // 1000))
 
-    def _wait_or_finish(self, why: str) -> WorkerWait | WorkerDone:
+    def _wait_for_next_plan_or_finish(self, why: str) -> WorkerWait | WorkerDone:
         return WorkerWait(f"another plan: {why}") if self._orders.follow else WorkerDone(why)
 
 
@@ -248,13 +254,18 @@ _PLAN_BASIS_FIELDS = {
 }
 
 
-def _get_plan_basis(plan: dict[str, Any]) -> dict[str, str]:
-    """Return the hashes of the content, the member set and the environment on which a plan was locked."""
+def _get_plan_basis_hashes(plan: dict[str, Any]) -> dict[str, str]:
+    """Return the hashes that a plan recorded when it was locked: one each for the project's content, the council's
+    members and the environment.
+    """
     return {name: plan[served] for name, served in _PLAN_BASIS_FIELDS.items()}
 
 
-def _get_current_basis(regions: dict[str, Any]) -> dict[str, str]:
-    """Return the current hashes of the content, the member set and the environment, on which execution is based."""
+def _get_current_basis_hashes(regions: dict[str, Any]) -> dict[str, str]:
+    """Return the current hashes of the project's content, the council's members and the environment.
+
+    A plan is based on these three hashes.
+    """
     return {
         "content_hash": regions["Ingestion"]["ContentHash"],
         "member_set_hash": regions["Council"]["MemberSetHash"],
@@ -272,7 +283,7 @@ def _list_unready_regions(regions: dict[str, Any]) -> list[str]:
     ]
 
 
-def _count_verdicts(task: dict[str, Any]) -> tuple[int, int]:
+def _count_approvals_and_rejections(task: dict[str, Any]) -> tuple[int, int]:
     """Return the numbers of approvals and of rejections of a council's task.
 
     If an operator has given a verdict, count only operators' verdicts.
@@ -291,9 +302,9 @@ def _is_plan_submitted(execution: dict[str, Any]) -> bool:
 
 
 def _choose_window_id(regions: dict[str, Any]) -> str:
-    """Return the window id to use if the cluster lets callers choose their own time windows.
+    """Choose the id of a time window, for a cluster that lets callers choose their own windows.
 
-    That is the active window while a plan is running, and a new window for the next plan.
+    While a plan is running, choose the active window. For the next plan, choose a new window.
     """
     execution = regions["Execution"]
     if execution["Phase"] in ("WORK", "REVIEW") or (

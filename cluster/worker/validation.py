@@ -34,18 +34,18 @@ def find_tree_problems(
         "documents": [
             f"{_format_path_for_log(e.path)} {_LFS_POINTER_MESSAGE}" for e in entries if _is_lfs_pointer(e, target_of)
         ]
-        or _report_empty_tree(entries),
+        or _find_empty_tree_problem(entries),
         "names": [f"{_format_path_for_log(e.path)} {fault}" for e in entries if (fault := find_path_problem(e.path))]
         + _find_duplicate_paths(entries),
         "links": [
             f"{_format_path_for_log(e.path)} {fault}"
             for e in links
-            if (fault := find_link_problem(e.path, target_of(e)))
+            if (fault := find_symlink_problem(e.path, target_of(e)))
         ],
     }
 
 
-def _report_empty_tree(entries: Sequence[ContentTreeEntry]) -> list[str]:
+def _find_empty_tree_problem(entries: Sequence[ContentTreeEntry]) -> list[str]:
     return [] if entries else ["the tree is empty"]
 
 
@@ -75,17 +75,16 @@ def find_path_problem(path: bytes) -> str | None:
         return "has an empty part, . or .."
     if any(unicodedata.category(character) == "Cc" for character in text) or "\\" in text:
         return "has a control character or a backslash"
-    if any(_is_git_directory_name(part) for part in parts):
+    if any(_may_be_treated_as_dot_git(part) for part in parts):
         return "is git's own directory on some file systems"
     return None
 
 
-def find_link_problem(path: bytes, target: bytes) -> str | None:
-    """Return the reason why the symbolic link at ``path`` might point outside the tree, or None if the link is
-    acceptable.
+def find_symlink_problem(path: bytes, target: bytes) -> str | None:
+    """Return why the symbolic link at ``path`` might point outside the tree. Return None if the link is acceptable.
 
-    The link's ``target`` may have ``..`` only at its beginning. There, each ``..`` leaves a real directory, so it is
-    enough to count them. After a name, which may itself be a link, ``..`` could lead anywhere.
+    The link's ``target`` may have ``..`` only at its beginning, where it is enough to count how many directories it
+    goes up. A later ``..`` could lead anywhere, because the name before it may itself be a link.
     """
     parts = target.split(b"/")
     climbs = next((place for place, part in enumerate(parts) if part != b".."), len(parts))
@@ -102,7 +101,7 @@ def _find_duplicate_paths(entries: Sequence[ContentTreeEntry]) -> list[str]:
     return [f"{_format_path_for_log(path)} appears twice" for path in sorted(clashes)]
 
 
-def _is_git_directory_name(part: str) -> bool:
+def _may_be_treated_as_dot_git(part: str) -> bool:
     """Return whether some file system treats the name as ``.git``, by ignoring case, invisible characters or
     trailing dots.
     """

@@ -32,8 +32,10 @@ An empty string means that the field should not be added.
 
 
 class Place(Enum):
-    """Says where a route expects the idempotency key, HLC and window that the shim adds to a request: in headers,
-    in the body, or nowhere.
+    """Says where the shim adds the idempotency key, HLC and window to a request: in the headers, in the body, or
+    nowhere.
+
+    The place depends on the request's route.
     """
 
     HEADERS = auto()
@@ -70,7 +72,7 @@ class AmendedRequest(NamedTuple):
     own: dict[str, str]
 
 
-def locate_added_fields(path: str) -> Place:
+def get_place_for_added_fields(path: str) -> Place:
     """Return where a POST to ``path`` expects an added idempotency key, HLC and window: in headers, in the body, or
     nowhere.
     """
@@ -79,19 +81,19 @@ def locate_added_fields(path: str) -> Place:
     return Place.HEADERS if path.startswith(("/api/v1/", "/webhooks/")) else Place.NOWHERE
 
 
-def amend_request(call: OriginalRequest, source: FieldValueSource) -> AmendedRequest:
+def add_missing_request_fields(call: OriginalRequest, source: FieldValueSource) -> AmendedRequest:
     """Add a missing idempotency key, HLC and window to the request ``call``, as far as ``source`` provides values
     for them.
     """
-    header_fields = _read_header_fields(call.headers)
-    match locate_added_fields(call.path):
+    header_fields = _read_proposal_fields_from_headers(call.headers)
+    match get_place_for_added_fields(call.path):
         case Place.HEADERS:
             own = {member: text for member in FIELD_HEADERS if member not in header_fields and (text := source(member))}
             return AmendedRequest({FIELD_HEADERS[member][0]: text for member, text in own.items()}, call.body, own)
         case Place.BODY if not any(_get_header(call.headers, name) for name in _HEADERS_FORBIDDING_BODY_EDITS):
             if call.path == "/transitions":
-                return AmendedRequest({}, _amend_batch(call, source), {})
-            return _amend_proposal(call.body, header_fields, source)
+                return AmendedRequest({}, _add_missing_batch_fields(call, source), {})
+            return _add_missing_proposal_fields(call.body, header_fields, source)
         case _:
             return AmendedRequest({}, call.body, {})
 
@@ -99,10 +101,9 @@ def amend_request(call: OriginalRequest, source: FieldValueSource) -> AmendedReq
 def derive_idempotency_key(proposal: Mapping[str, Any], call: str = "") -> str:
     """Derive an idempotency key for a proposal that has none, by hashing all its fields except the HLC and the window.
 
-    A proposal that names the state hash on which it was decided is always the same operation, because no state occurs
-    twice. A proposal that names the placeholder ``genesis`` instead may be a new operation each time, so its key also
-    depends on ``call``, which identifies the caller's request. The exception is the creation of a project, which
-    happens only once.
+    That is enough if the proposal names a state hash, because no state occurs twice. If it names the placeholder
+    ``genesis`` instead, equal proposals may be different operations. The key then also depends on ``call``, which
+    identifies the caller's request. The creation of a project is an exception, because it happens only once.
     """
     hashed_fields = {
         name: value for name, value in proposal.items() if name not in _FIELDS_RENEWED_ON_RETRY and name != "idem_key"
@@ -112,7 +113,7 @@ def derive_idempotency_key(proposal: Mapping[str, Any], call: str = "") -> str:
     return SHIM_KEY_PREFIX + compute_hex_digest("shim", canonical.encode(hashed_fields))
 
 
-def _read_header_fields(headers: Mapping[str, str]) -> dict[str, str]:
+def _read_proposal_fields_from_headers(headers: Mapping[str, str]) -> dict[str, str]:
     """Return the values of the proposal fields that the headers carry, by field name."""
     fields = {}
     for member, names in FIELD_HEADERS.items():
@@ -128,13 +129,13 @@ def _get_header(headers: Mapping[str, str], name: str) -> str:
 # --- proposals --------------------------------------------------------------------------------------------------------
 
 
-def _amend_proposal(
+def _add_missing_proposal_fields(
     body: bytes, said: Mapping[str, str], source: FieldValueSource, position: int = 0
 ) -> AmendedRequest:
     """Add a missing idempotency key, HLC and window to the unsigned proposal in ``body``.
 
-    Take each value from ``said``, the values in the request's headers, if it is there, and otherwise from ``source``.
-    Leave a signed or malformed body unchanged.
+    ``said`` holds the values from the request's headers, and these take precedence. Take all other values from
+    ``source``. Leave a signed or malformed body unchanged.
     """
     unchanged = AmendedRequest({}, body, {})
     try:
@@ -158,7 +159,7 @@ def _amend_proposal(
     return AmendedRequest({}, canonical.encode({**document, **added}), own) if added else unchanged
 
 
-def _amend_batch(call: OriginalRequest, source: FieldValueSource) -> bytes:
+def _add_missing_batch_fields(call: OriginalRequest, source: FieldValueSource) -> bytes:
     """Add a missing idempotency key, HLC and window to each unsigned proposal of a batch, which is a JSON array or
     NDJSON lines. Return the new body. Values in the request's headers are not used for a batch.
     """
@@ -172,7 +173,9 @@ def _amend_batch(call: OriginalRequest, source: FieldValueSource) -> bytes:
             return call.body
     else:
         return call.body
-    filled = [_amend_proposal(member, {}, source, position).body for position, member in enumerate(members)]
+    filled = [
+        _add_missing_proposal_fields(member, {}, source, position).body for position, member in enumerate(members)
+    ]
     if filled == members:
         return call.body
     return b"\n".join(filled) + b"\n" if lines else b"[" + b",".join(filled) + b"]"

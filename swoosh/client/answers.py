@@ -14,7 +14,7 @@ import msgspec
 
 from swoosh.client.transport import HttpReply
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
-from swoosh.hashing import HASH_PREFIX, hash_entries
+from swoosh.hashing import HASH_PREFIX, hash_collection_entries
 from swoosh.outcome import FieldChange, GuardOutcome
 
 T = TypeVar("T")
@@ -185,7 +185,7 @@ class State(msgspec.Struct, frozen=True):
             raise Invalid(
                 f"this state has no {error}: name what was read and is in use, or propose without decided_on"
             ) from None
-        return hash_entries({name: entries.get(name) for name in names})
+        return hash_collection_entries({name: entries.get(name) for name in names})
 
 
 class ResponseWithHlc(msgspec.Struct, frozen=True):
@@ -215,7 +215,7 @@ class Windows(msgspec.Struct, frozen=True):
     window_id: str | None = None
 
 
-def build_result_path(key: str, project: str) -> str:
+def build_result_url_path(key: str, project: str) -> str:
     """Build the URL path at which ``GET`` returns the result recorded under an idempotency key.
 
     A key that consists only of dots goes into the query, because HTTP clients and proxies remove ``.`` and ``..`` from
@@ -227,7 +227,9 @@ def build_result_path(key: str, project: str) -> str:
 
 
 def parse_outcome(reply: HttpReply, name: str, kind: type[T]) -> T | Refused:
-    """Parse the response to a proposal or a fact, as ``kind`` if it succeeded, and otherwise as a refusal.
+    """Parse the response to a proposal or a fact.
+
+    Return an instance of ``kind`` if the request succeeded, and otherwise a refusal.
 
     ``name`` is the proposal's idempotency key or the fact's name.
 

@@ -26,7 +26,7 @@ The client then tries ``GET /board`` again, because the node may have been upgra
 """
 
 
-class BoardVersion(NamedTuple):
+class VersionedBoard(NamedTuple):
     """Holds one version of a project's board.
 
     Callers must not modify ``tasks``. The hash ``version`` does not cover ``council``.
@@ -58,7 +58,7 @@ class _BoardChanges(ResponseWithHlc, frozen=True):
     council: BoardCouncil | None = None
 
 
-_EMPTY_BOARD = BoardVersion("", TaskRules(), IndexedTasks.from_tasks({}), MergeQueue(), ProjectUsage(), {})
+_EMPTY_BOARD = VersionedBoard("", TaskRules(), IndexedTasks.from_tasks({}), MergeQueue(), ProjectUsage(), {})
 
 
 class BoardCache:
@@ -77,7 +77,7 @@ class BoardCache:
         """How many requests have begun, and the number of the last one that was answered."""
         self._reads_without_route = 0
 
-    async def read(self, client: Client, project: str) -> BoardVersion:
+    async def read(self, client: Client, project: str) -> VersionedBoard:
         """Return the board, including all transitions that were accepted before this call.
 
         Raises:
@@ -117,14 +117,14 @@ class BoardCache:
             except Rejected as error:
                 if error.code == Code.UNKNOWN_PROJECT:
                     raise
-        changes = await _fetch_board_from_state(
+        changes = await _fetch_board_via_state_route(
             client, project
         )  # if the refusal had another reason, this raises it again
         self._reads_without_route = (self._reads_without_route or READS_BEFORE_BOARD_ROUTE_RETRY + 1) - 1
         return changes
 
 
-async def _fetch_board_from_state(client: Client, project: str) -> _BoardChanges:
+async def _fetch_board_via_state_route(client: Client, project: str) -> _BoardChanges:
     """Fetch the whole board through ``GET /state``, for nodes of earlier releases."""
     state = await client.state(project, projection=["Tasks"])
     if state is None:
@@ -136,11 +136,11 @@ async def _fetch_board_from_state(client: Client, project: str) -> _BoardChanges
     return msgspec.convert(about | members, _BoardChanges)
 
 
-def _apply_board_changes(known: BoardVersion, changes: _BoardChanges) -> BoardVersion:
+def _apply_board_changes(known: VersionedBoard, changes: _BoardChanges) -> VersionedBoard:
     base = _EMPTY_BOARD if changes.whole else known
     tasks = _apply_task_changes(base.tasks, changes.tasks) if changes.tasks else base.tasks
     queue, usage = changes.queue or base.queue, changes.usage or base.usage
-    return BoardVersion(changes.version, changes.rules, tasks, queue, usage, changes.pools, changes.council)
+    return VersionedBoard(changes.version, changes.rules, tasks, queue, usage, changes.pools, changes.council)
 
 
 def _apply_task_changes(tasks: IndexedTasks, changes: Mapping[str, BoardTask | None]) -> IndexedTasks:

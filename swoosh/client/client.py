@@ -55,10 +55,10 @@ OnStale = Literal["refuse", "resubmit"]
 WATCH_IDLE_TIMEOUT_SECONDS = 60.0
 READY_POLL_SECONDS = 0.1
 RESYNC_EVENT_ID = "0.999999999999999"
-"""Holds an event id that no project ever has.
+"""Holds an event id that no project ever has, with which a caller can start watching without missing a change.
 
-If it is passed to ``watch`` as ``after``, the stream begins at once with an event which says that events may be
-missing. A caller that reads the state after this first event, and after each later event, misses no change.
+Pass it to ``watch`` as ``after``. The stream then begins at once with an event which says that events may be missing.
+The caller should read the state after this first event, and after each later event.
 """
 HEARTBEAT_COMMENT = "still here"
 """Holds the comment that a node sends as a heartbeat on an idle event stream."""
@@ -236,7 +236,7 @@ class Client:
             if delivery.reply is None:
                 return _build_timeout_outcome(key, delivery, may_be_applied or delivery.doubt)
             outcome = answers.parse_outcome(delivery.reply, key, Accepted)
-            self._observe_outcome(outcome)
+            self._remember_hlc_and_state_hash(outcome)
             if isinstance(outcome, Accepted):
                 return outcome
             may_be_applied = may_be_applied and outcome.code not in CONCLUSIVE_REFUSAL_CODES
@@ -254,7 +254,7 @@ class Client:
                 head, is_guess = outcome.part_hash or outcome.state_hash, False
             body = body if may_be_applied and not needs_new_signature else b""
             # A refusal that names the new HEAD must be used at once: after a pause, it would be out of date again.
-            if not await retry.wait_before_retry(
+            if not await retry.wait_if_time_left_for_retry(
                 self._clock, 0.0 if needs_new_signature else pauses.next_delay_seconds(delivery.reply), deadline
             ):
                 return Unknown(key, str(outcome)) if may_be_applied else outcome
@@ -264,8 +264,8 @@ class Client:
 
         Return one outcome for each draft.
 
-        A draft that follows another draft of the same project is decided on the state that the earlier draft produces
-        (``@prev``). If a draft is refused, the later drafts of its project are refused as well.
+        Within one project, each draft builds on the state that the draft before it produces (``@prev``). If a draft is
+        refused, the later drafts of its project are refused as well.
 
         Raises:
             Unavailable: no node could be asked for the cluster id; nothing was sent.
@@ -282,7 +282,7 @@ class Client:
                 return [_build_timeout_outcome(key, delivery, may_be_applied) for key in keys]
             outcomes = answers.parse_batch_outcomes(delivery.reply, keys)
             for outcome in outcomes:
-                self._observe_outcome(outcome)
+                self._remember_hlc_and_state_hash(outcome)
             if outcomes and (
                 was_corrected := await self._correct_clock_or_cluster_id(
                     outcomes[0], delivery.reply, deadline, again=was_corrected
@@ -290,13 +290,15 @@ class Client:
             ):
                 body = await self._build_signed_batch(keyed_drafts, deadline)
                 continue
-            if all(_compute_final_outcome_flags(keyed_drafts, outcomes, may_be_applied)):
+            if all(_mark_which_outcomes_are_final(keyed_drafts, outcomes, may_be_applied)):
                 return outcomes
             may_be_applied = may_be_applied or any(isinstance(outcome, Unknown) for outcome in outcomes)
-            if not await retry.wait_before_retry(self._clock, pauses.next_delay_seconds(delivery.reply), deadline):
+            if not await retry.wait_if_time_left_for_retry(
+                self._clock, pauses.next_delay_seconds(delivery.reply), deadline
+            ):
                 if not may_be_applied:
                     return outcomes
-                settled = _compute_final_outcome_flags(keyed_drafts, outcomes, may_be_applied)
+                settled = _mark_which_outcomes_are_final(keyed_drafts, outcomes, may_be_applied)
                 return [
                     each if final else _convert_refusal_to_unknown(each)
                     for each, final in zip(outcomes, settled, strict=True)
@@ -482,7 +484,7 @@ class Client:
                 raise answers.Rejected(Code.UNKNOWN_PROJECT, (f"there is no project {project}",))
             if state.projection["Lifecycle"]["Phase"] != "BOOT":
                 return state
-            if not await retry.wait_before_retry(self._clock, READY_POLL_SECONDS, deadline):
+            if not await retry.wait_if_time_left_for_retry(self._clock, READY_POLL_SECONDS, deadline):
                 phase = state.projection["Boot"]["Phase"]
                 raise answers.Unavailable(
                     f"{project} is still in {phase}; GET /health of the leader says what it waits for"
@@ -524,7 +526,7 @@ class Client:
         Raises:
             Unavailable, Rejected: as for ``get``.
         """
-        reply = await self._get_with_retries(answers.build_result_path(idem_key, project), self._compute_deadline())
+        reply = await self._get_with_retries(answers.build_result_url_path(idem_key, project), self._compute_deadline())
         return None if reply.status == 404 else answers.parse_read_response(reply, Accepted)
 
     async def wal(
@@ -619,14 +621,14 @@ class Client:
             failures.add(asked, last, fate, reply)
             if endpoint is None:
                 self._rotate_endpoints()
-            if not await retry.wait_before_retry(self._clock, pauses.next_delay_seconds(reply), deadline):
+            if not await retry.wait_if_time_left_for_retry(self._clock, pauses.next_delay_seconds(reply), deadline):
                 return _SendResult(None, may_be_applied, failures.most_informative_message, last_reply)
 
     async def _send_once(
         self, path: str, body: bytes | None, deadline: float, *, prefer: str = "", endpoint: str | None = None
     ) -> HttpReply:
         seconds = min(self._policy.attempt, max(0.01, deadline - self._clock.monotonic()))
-        headers = {"Accept": "application/json", "Prefer": retry.format_prefer_wait(seconds) + prefer}
+        headers = {"Accept": "application/json", "Prefer": retry.format_prefer_wait_header(seconds) + prefer}
         if body is not None:
             headers["Content-Type"] = "application/json"
         url, method = (endpoint or self._endpoints[0]).rstrip("/") + path, "GET" if body is None else "POST"
@@ -666,13 +668,13 @@ class Client:
             "expires_at": now_ms + valid_ms,
             "provider": self._require_signing_key().principal,
         }
-        with _raise_as_invalid():
+        with _convert_errors_to_invalid():
             fact["body"] = _normalize_unicode(dict(body))
             canonical.check(fact, "fact")
             return canonical.encode(self._require_signing_key().sign_fact(fact, cluster_id))
 
     def _build_proposal(self, draft: Draft, head: str) -> dict[str, Any]:
-        with _raise_as_invalid():
+        with _convert_errors_to_invalid():
             inputs = _normalize_unicode(dict(draft.inputs or {}))
             canonical.check(inputs, "inputs")
             proposal = {
@@ -708,13 +710,13 @@ class Client:
         ``propose`` calls this if it is given no key.
         """
         window = window_id.replace(":", "-")[:32] or "-"
-        return f"{project}:{window}:{transition}:{self._entropy.uuid()}"
+        return f"{project}:{window}:{transition}:{self._entropy.generate_uuid()}"
 
     async def _resolve_state_hashes(self, drafts: Sequence[Draft], deadline: float) -> list[str]:
-        """Return, for each draft of a batch, the state hash on which it is decided.
+        """Return the state hash that each draft of a batch is based on.
 
-        That is the draft's own ``decided_on`` if it has one, or ``@prev`` if an earlier draft has the same project, or
-        else the project's current state hash.
+        Use the draft's own ``decided_on`` if it has one. Otherwise use ``@prev`` if an earlier draft has the same
+        project. Otherwise use the project's current state hash.
         """
         heads: list[str] = []
         for position, draft in enumerate(drafts):
@@ -746,7 +748,10 @@ class Client:
         return state
 
     async def _read_and_observe_hlc(self, kind: type[T], path: str, query: Mapping[str, str]) -> T:
-        """Read a route whose response includes the project's ``hlc_last``, and make later proposals follow that HLC."""
+        """Read a route whose response includes ``hlc_last``, the project's latest time stamp.
+
+        Remember that time stamp, so that this client's later proposals get greater ones.
+        """
         answer = answers.parse_read_response(
             await self._get_with_retries(_append_query(path, query), self._compute_deadline()), kind
         )
@@ -773,9 +778,9 @@ class Client:
             return False
         return self._stamps.correct_clock_offset(
             outcome.code, reply, again=again
-        ) or await self._refresh_restored_cluster_id(outcome, deadline)
+        ) or await self._refresh_cluster_id_after_restore(outcome, deadline)
 
-    async def _refresh_restored_cluster_id(self, refused: Refused, deadline: float) -> bool:
+    async def _refresh_cluster_id_after_restore(self, refused: Refused, deadline: float) -> bool:
         """Read the cluster id again after a signature was refused, and return whether the id has changed.
 
         That happens when the cluster was restored from a backup.
@@ -796,7 +801,7 @@ class Client:
             raise Invalid("this client was made without a key: it can read, but not propose")
         return self._key
 
-    def _observe_outcome(self, outcome: Outcome) -> None:
+    def _remember_hlc_and_state_hash(self, outcome: Outcome) -> None:
         if isinstance(outcome, Accepted):
             self._stamps.observe_hlc(outcome.hlc)
             self._left = (outcome.project, outcome.state_post_hash)
@@ -814,7 +819,7 @@ def _may_resend(outcome: Refused, on_stale: OnStale) -> bool:
     return outcome.code in (Code.HLC_REGRESSION, Code.HLC_TIE)
 
 
-def _compute_final_outcome_flags(drafts: Sequence[Draft], outcomes: Sequence[Outcome], doubt: bool) -> list[bool]:
+def _mark_which_outcomes_are_final(drafts: Sequence[Draft], outcomes: Sequence[Outcome], doubt: bool) -> list[bool]:
     """Return, for each outcome of a batch, whether the outcome is final, so that a retry cannot change it.
 
     ``doubt`` is true if an earlier attempt may still be applied.
@@ -873,7 +878,7 @@ def normalize_endpoint(text: str) -> str:
 
 
 @contextmanager
-def _raise_as_invalid() -> Iterator[None]:
+def _convert_errors_to_invalid() -> Iterator[None]:
     """Convert errors caused by a caller's values into ``Invalid``."""
     try:
         yield

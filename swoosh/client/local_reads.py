@@ -73,4 +73,5 @@ class _BufferedResponseSocket(BytesIO):
     """Holds a complete response, and replaces the socket from which ``HTTPResponse`` reads."""
 
     def makefile(self, _mode: str) -> BytesIO:
+        """Return this buffer as the file from which ``HTTPResponse`` reads."""
         return self

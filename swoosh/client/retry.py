@@ -148,7 +148,7 @@ class RetryBackoff:
         return max(pause, parse_retry_after(reply) if shared or code is None else 0.0)
 
 
-async def wait_before_retry(clock: ClientClock, seconds: float, deadline: float) -> bool:
+async def wait_if_time_left_for_retry(clock: ClientClock, seconds: float, deadline: float) -> bool:
     """Sleep for ``seconds`` and return True, if that leaves enough time before ``deadline`` for another attempt.
 
     Otherwise return False at once.
@@ -161,7 +161,7 @@ async def wait_before_retry(clock: ClientClock, seconds: float, deadline: float)
     return True
 
 
-def format_prefer_wait(seconds: float) -> str:
+def format_prefer_wait_header(seconds: float) -> str:
     """Format the value of the ``Prefer`` header (RFC 7240) for an attempt that times out after ``seconds``.
 
     The header makes the node respond a little before the timeout, because a response that the outcome is unknown is

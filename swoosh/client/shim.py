@@ -28,7 +28,13 @@ import aiohttp
 import msgspec
 
 from swoosh.client import retry
-from swoosh.client.additions import AmendedRequest, OriginalRequest, Place, amend_request, locate_added_fields
+from swoosh.client.additions import (
+    AmendedRequest,
+    OriginalRequest,
+    Place,
+    add_missing_request_fields,
+    get_place_for_added_fields,
+)
 from swoosh.client.retry import AttemptStatus, Policy, RetryBackoff
 from swoosh.client.stamps import HlcGenerator
 from swoosh.client.transport import (
@@ -195,19 +201,21 @@ class Shim:
             RequestNotSent, ResponseLost: the last attempt failed with this error, and no earlier attempt has an unknown
                 outcome.
         """
-        place, deadline = locate_added_fields(call.path), self._clock.monotonic() + self._policy.budget
+        place, deadline = get_place_for_added_fields(call.path), self._clock.monotonic() + self._policy.budget
         pauses = RetryBackoff(self._policy, self._endpoints_behind, self._entropy)
-        key = self._generate_call_key(place)
+        key = self._generate_idempotency_key(place)
         may_be_applied, dropped = False, set[str]()
         while True:
             amended = await self._add_missing_fields(call, key, dropped, ask_window)
             result = await self._send_attempt(send, amended, deadline)
             if result.fate is AttemptStatus.FINAL:
                 assert result.answer is not None
-                was_corrected = result.reply and await self._correct_added_fields(
+                was_corrected = result.reply and await self._prepare_retry_with_corrected_fields(
                     result.reply, amended, place, dropped, ask_window
                 )
-                if not was_corrected and (not may_be_applied or await _settles_earlier_attempts(call.path, result)):
+                if not was_corrected and (
+                    not may_be_applied or await _resolves_earlier_attempt_outcomes(call.path, result)
+                ):
                     return result.answer
             elif result.fate is AttemptStatus.IN_DOUBT:
                 may_be_applied = True
@@ -216,7 +224,7 @@ class Shim:
                 or place is not Place.NOWHERE
                 or call.path in _IDEMPOTENT_PATHS
             )
-            if not may_repeat or not await retry.wait_before_retry(
+            if not may_repeat or not await retry.wait_if_time_left_for_retry(
                 self._clock, pauses.next_delay_seconds(result.reply), deadline
             ):
                 return _return_last_response_or_raise(result, may_be_applied, amended)
@@ -224,7 +232,7 @@ class Shim:
     async def _add_missing_fields(
         self, call: OriginalRequest, key: str, dropped: set[str], ask_window: WindowFetcher
     ) -> AmendedRequest:
-        place = locate_added_fields(call.path)
+        place = get_place_for_added_fields(call.path)
         if place is Place.NOWHERE:
             return AmendedRequest({}, call.body, {})
         window = await self._get_current_window(ask_window)
@@ -236,7 +244,7 @@ class Shim:
                 return str(self._stamps.next_hlc())
             return key if member == "idem_key" else window
 
-        return amend_request(call, source)
+        return add_missing_request_fields(call, source)
 
     async def _send_attempt(
         self, send: Callable[[AmendedRequest, float], Awaitable[A]], amended: AmendedRequest, deadline: float
@@ -257,15 +265,13 @@ class Shim:
         self._stamps.observe_hlc(str(retry.parse_error_body(reply).get("hlc_last", "")))
         return _AttemptResult(retry.classify_reply(reply), answer, reply)
 
-    async def _correct_added_fields(
+    async def _prepare_retry_with_corrected_fields(
         self, reply: HttpReply, amended: AmendedRequest, place: Place, dropped: set[str], ask_window: WindowFetcher
     ) -> bool:
         """Prepare a retry if the refusal ``reply`` is about an HLC or window that the shim added.
 
-        Return whether the next attempt will differ, so that it is worth making.
-
-        The shim renews the value, or adds the field's name to ``dropped``. The field is then not sent, and the node
-        uses its own value.
+        Either renew the refused value, or add the field's name to ``dropped``. A dropped field is not sent, so the node
+        uses its own value. Return whether the next attempt will differ, and so is worth making.
         """
         problem = retry.parse_error_body(reply)
         code, own = problem.get("code"), amended.own
@@ -288,12 +294,12 @@ class Shim:
 
     # --- stamps -------------------------------------------------------------------------------------------------------
 
-    def _generate_call_key(self, place: Place) -> str:
+    def _generate_idempotency_key(self, place: Place) -> str:
         """Generate one idempotency key for all attempts of a call.
 
         A proposal's key is usually derived from its content instead (additions.py).
         """
-        return f"shim:{self._entropy.uuid()}" if self._keys_for_whoosh or place is Place.BODY else ""
+        return f"shim:{self._entropy.generate_uuid()}" if self._keys_for_whoosh or place is Place.BODY else ""
 
     async def _get_current_window(self, ask_window: WindowFetcher) -> str:
         """Return the id of the cluster's current time window, or an empty string if it is unknown.
@@ -322,7 +328,7 @@ def _is_under_base_url(url: str, base: str) -> bool:
     return len(servers) == 1 and f"{asked.path}/".startswith(f"{own.path}/")
 
 
-async def _settles_earlier_attempts(path: str, heard: _AttemptResult[A]) -> bool:
+async def _resolves_earlier_attempt_outcomes(path: str, heard: _AttemptResult[A]) -> bool:
     """Return whether the response ``heard`` also determines the outcome of all earlier attempts of the same request.
 
     For a batch, that must hold for every item.
@@ -339,8 +345,8 @@ async def _settles_earlier_attempts(path: str, heard: _AttemptResult[A]) -> bool
 def _return_last_response_or_raise(heard: _AttemptResult[A], doubt: bool, amended: AmendedRequest) -> A:
     """Return the response of the last attempt, ``heard``, or raise that attempt's error.
 
-    Raise ``OutcomeUnknown`` instead if the last attempt was certainly not applied, but ``doubt`` says that an earlier
-    attempt may have been applied.
+    ``doubt`` is true if an earlier attempt may have been applied. If so, and the last attempt was certainly not
+    applied, raise ``OutcomeUnknown`` instead.
     """
     if doubt and heard.fate is not AttemptStatus.IN_DOUBT:
         raise OutcomeUnknown(amended.own.get("idem_key", ""), heard.error_summary)
@@ -354,7 +360,7 @@ def build_prefer_header(headers: Mapping[str, str], seconds: float) -> dict[str,
     """Build a ``Prefer: wait`` header, unless the caller has sent one."""
     if any(name.lower() == "prefer" and "wait" in text.lower() for name, text in headers.items()):
         return {}
-    return {"Prefer": retry.format_prefer_wait(seconds)}
+    return {"Prefer": retry.format_prefer_wait_header(seconds)}
 
 
 async def fetch_current_window(session: aiohttp.ClientSession, base: str, headers: Mapping[str, str]) -> str:

@@ -83,15 +83,15 @@ class Key:
 
     def sign_fact(self, fact: Mapping[str, Any], cluster_id: str) -> dict[str, Any]:
         """Return a copy of the fact with its signature added."""
-        return {**fact, "signature": self._sign_bytes(signing.build_fact_preimage(fact, cluster_id))}
+        return {**fact, "signature": self._sign_bytes(signing.build_fact_bytes_to_sign(fact, cluster_id))}
 
     def sign_order(self, order: Mapping[str, Any], cluster_id: str) -> dict[str, Any]:
         """Return a copy of ``order``, an admin's order to one node, with the signature added."""
-        return {**order, "signature": self._sign_bytes(signing.build_order_preimage(order, cluster_id))}
+        return {**order, "signature": self._sign_bytes(signing.build_admin_order_bytes_to_sign(order, cluster_id))}
 
     def sign_batch(self, proposals: list[dict[str, Any]], cluster_id: str) -> dict[str, Any]:
         """Build the body of ``POST /transitions``, in which one signature covers all proposals and their order."""
-        signature = self._sign_bytes(signing.build_batch_preimage(proposals, cluster_id))
+        signature = self._sign_bytes(signing.build_batch_bytes_to_sign(proposals, cluster_id))
         return {"proposals": proposals, "signer": self.principal, "signature": signature}
 
     def sign_vote(
@@ -100,11 +100,11 @@ class Key:
         """Sign an elector's vote in a council's ``election``, on exactly the set of members with the hash
         ``member_set_hash``. Return the signature.
         """
-        return self._sign_bytes(signing.vote_preimage(cluster_id, project, election, member_set_hash, vote))
+        return self._sign_bytes(signing.build_vote_bytes_to_sign(cluster_id, project, election, member_set_hash, vote))
 
     def sign_statement(self, statement: bytes) -> str:
         """Sign a statement for a receipt (see ``swoosh.statements``)."""
-        return statements.sign(self._private, statement)
+        return statements.sign_statement_as_hex(self._private, statement)
 
     def _sign_bytes(self, data: bytes) -> str:
-        return signing.sign(self._private, data)
+        return signing.sign_to_base64url(self._private, data)

@@ -110,7 +110,7 @@ class TaskIndex:
         The task with the lowest rank should start first.
         """
         if not self._ranks:
-            self._ranks.update(task_order.rank_tasks(tasks, self.get_task_names(TaskGroup.UNFINISHED)))
+            self._ranks.update(task_order.compute_start_order_ranks(tasks, self.get_task_names(TaskGroup.UNFINISHED)))
         return self._ranks
 
     def get_dependents(self, name: str) -> Sequence[str]:
@@ -139,16 +139,20 @@ class TaskIndex:
     def with_changes(
         self, before: Mapping[str, BoardTask], after: Mapping[str, BoardTask], changed: Sequence[str]
     ) -> TaskIndex:
-        """Build the index for the tasks ``after``, given that this index describes the tasks ``before`` and that
-        only the tasks in ``changed`` differ. New tasks are added in the order of ``changed``.
+        """Build the index for the updated tasks ``after``.
+
+        This index must describe the tasks ``before``, and ``changed`` must name every task that differs between the
+        two. New tasks are added in the order of ``changed``.
         """
         positions = self._positions
         if added := [name for name in changed if name not in before]:
             positions = {**positions, **{name: place for place, name in enumerate(added, len(positions))}}
-        dependents = self._extend_dependents(before, after, changed)
+        dependents = self._add_new_dependents(before, after, changed)
         affected = dict.fromkeys(changed)
         for name in changed:
-            if name in before and _get_blocking_fields(before[name]) != _get_blocking_fields(after[name]):
+            if name in before and _get_fields_affecting_dependents(before[name]) != _get_fields_affecting_dependents(
+                after[name]
+            ):
                 affected.update(dict.fromkeys(dependents.get(name, ())))
 
         copies: dict[_IndexKey, list[str]] = {}
@@ -165,13 +169,13 @@ class TaskIndex:
                 insort(names, name, key=positions.__getitem__)
         changes = (*self._changes[1 - CHANGE_HISTORY_LENGTH :], list(changed))
         is_same_order = self._ranks and all(
-            task_order.preserves_task_order(before.get(n), after[n], after) for n in changed
+            task_order.is_start_order_unaffected(before.get(n), after[n], after) for n in changed
         )
         return TaskIndex(
             {**self._lists, **copies}, positions, dependents, changes, self._ranks if is_same_order else {}
         )
 
-    def _extend_dependents(
+    def _add_new_dependents(
         self, before: Mapping[str, BoardTask], after: Mapping[str, BoardTask], changed: Sequence[str]
     ) -> Mapping[str, tuple[str, ...]]:
         new: dict[str, list[str]] = {}
@@ -185,7 +189,7 @@ class TaskIndex:
         )
 
 
-def _get_blocking_fields(task: BoardTask) -> tuple[bool, tuple[str, ...] | None]:
+def _get_fields_affecting_dependents(task: BoardTask) -> tuple[bool, tuple[str, ...] | None]:
     """Return the fields of a task that determine whether other tasks wait for it."""
     return task.is_finished, task.stack
 
@@ -266,20 +270,20 @@ def get_task_index(tasks: Mapping[str, BoardTask]) -> TaskIndex:
     return TaskIndex().with_changes({}, tasks, list(tasks))
 
 
-def sort_by_rank(tasks: Mapping[str, BoardTask], names: Iterable[str]) -> list[str]:
+def sort_by_start_order(tasks: Mapping[str, BoardTask], names: Iterable[str]) -> list[str]:
     """Sort the names of unfinished tasks into the order in which the tasks should start."""
     return sorted(names, key=get_task_index(tasks).get_ranks(tasks).__getitem__)
 
 
-def list_open_tasks_by_rank(tasks: Mapping[str, BoardTask]) -> list[str]:
+def list_open_tasks_in_start_order(tasks: Mapping[str, BoardTask]) -> list[str]:
     """List the open tasks for display, sorted by rank: first those that can start, and then those that wait for
     other tasks.
     """
     index = get_task_index(tasks)
     ready = index.get_task_names(TaskGroup.READY)
     return [
-        *sort_by_rank(tasks, ready),
-        *sort_by_rank(tasks, filterfalse(set(ready).__contains__, index.get_task_names("OPEN"))),
+        *sort_by_start_order(tasks, ready),
+        *sort_by_start_order(tasks, filterfalse(set(ready).__contains__, index.get_task_names("OPEN"))),
     ]
 
 
@@ -288,7 +292,7 @@ def list_first_tasks_in_state(tasks: Mapping[str, BoardTask], state: str, count:
     names = get_task_index(tasks).get_task_names(state)
     if state in ("MERGED", "DROPPED"):
         return nsmallest(count, reversed(names), key=lambda name: (-tasks[name].since_ms, name))
-    return (list_open_tasks_by_rank(tasks) if state == "OPEN" and count else names)[:count]
+    return (list_open_tasks_in_start_order(tasks) if state == "OPEN" and count else names)[:count]
 
 
 def find_changed_tasks(before: Mapping[str, BoardTask], after: Mapping[str, BoardTask]) -> dict[str, BoardTask]:

@@ -18,8 +18,9 @@ from swoosh.state import BoardTask
 
 
 class TaskRank(NamedTuple):
-    """Holds a task's ``place`` in the start order, and the ``priority`` and dependency ``chain`` length that
-    determine it.
+    """Holds a task's ``place`` in the order in which tasks start, and the two values that determine that place.
+
+    They are the task's ``priority``, and ``chain``, the length of the longest chain of tasks that wait for it.
     """
 
     place: int
@@ -27,7 +28,7 @@ class TaskRank(NamedTuple):
     chain: int
 
 
-def rank_tasks(tasks: Mapping[str, BoardTask], unfinished: Iterable[str]) -> dict[str, TaskRank]:
+def compute_start_order_ranks(tasks: Mapping[str, BoardTask], unfinished: Iterable[str]) -> dict[str, TaskRank]:
     """Compute the rank of each unfinished task. It takes linear time, apart from the sorting."""
     priorities = {name: tasks[name].effective_priority for name in unfinished}
     lengths = dict.fromkeys(priorities, 1)
@@ -45,7 +46,7 @@ def rank_tasks(tasks: Mapping[str, BoardTask], unfinished: Iterable[str]) -> dic
     return {name: TaskRank(place, priorities[name], lengths[name]) for place, name in enumerate(order)}
 
 
-def preserves_task_order(old: BoardTask | None, new: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
+def is_start_order_unaffected(old: BoardTask | None, new: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
     """Return whether changing a task from ``old`` to ``new`` leaves the start order of all other tasks unchanged.
 
     That is the case for claims, reviews and merges.

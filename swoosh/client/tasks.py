@@ -124,7 +124,10 @@ class BoardSnapshot(_RulesAndTasks):
 
     @property
     def removed(self) -> list[str]:
-        """Return the ids of the finished tasks that retention has reduced to their ids, outcomes and commits."""
+        """Return the ids of the finished tasks whose details were removed after the retention period.
+
+        Only their ids, outcomes and commits remain.
+        """
         return list(get_task_index(self.tasks).get_task_names(TaskGroup.REMOVED))
 
     def list_in_states(self, *states: str) -> list[str]:
@@ -231,8 +234,9 @@ class Ending(NamedTuple):
 
 
 class WorkLocation(NamedTuple):
-    """Says where else the merged work of ``task`` is found: ``commit`` contains the same change as the task's merge
-    commit ``merge``.
+    """Says that the merged work of ``task`` also exists in another commit.
+
+    ``merge`` is the task's merge commit, and ``commit`` is the other commit with the same change.
     """
 
     task: str
@@ -517,7 +521,7 @@ class Board:
         if unpushed:
             more["unpushed"] = {"machine": unpushed.machine, "cause": unpushed.cause, "reason": unpushed.reason}
         inputs = {"task": task, "commit": commit, "branch": branch, "evidence": evidence, "note": note, **more}
-        return await self._propose_with_statement(
+        return await self._propose_with_signed_statement(
             "TASK_DONE", idem_key, statements.build_submission_statement(self.project, task, commit), inputs
         )
 
@@ -618,7 +622,7 @@ class Board:
         more = _omit_empty_inputs(comments=_structs_to_inputs(comments), tasks=_structs_to_inputs(tasks))
         inputs = {"task": task, "commit": commit, "verdict": verdict, "reason": reason, **more}
         statement = statements.verdict(self.project, task, commit, verdict, statements.hash_free_text(reason))
-        return await self._propose_with_statement("TASK_JUDGED", idem_key, statement, inputs)
+        return await self._propose_with_signed_statement("TASK_JUDGED", idem_key, statement, inputs)
 
     async def delay(
         self, task: str, commit: str, reason: str, *, cause: str | None = None, idem_key: str | None = None
@@ -822,10 +826,11 @@ class Board:
     # Each takes the ``queue`` on which it was decided, and is refused if another of these steps was taken since.
 
     async def follow_base(self, queue: MergeQueue, branch: str, commit: str) -> Outcome:
-        """Record ``commit`` as the newest commit of the user's branch, before a merger brings that commit into the
-        target branch.
+        """Record ``commit`` as the newest commit of the user's branch.
+
+        A merger does this before it brings that commit into the target branch.
         """
-        return await self._propose_following_step("BASE_FOLLOWED", queue, branch=branch, commit=commit)
+        return await self._propose_branch_following_step("BASE_FOLLOWED", queue, branch=branch, commit=commit)
 
     async def locate_work(
         self, queue: MergeQueue, *, taken: Sequence[WorkLocation] = (), carried: Sequence[WorkLocation] = ()
@@ -838,11 +843,11 @@ class Board:
         inputs = _omit_empty_inputs(
             taken=[each._asdict() for each in taken], carried=[each._asdict() for each in carried]
         )
-        return await self._propose_following_step("WORK_LOCATED", queue, **inputs)
+        return await self._propose_branch_following_step("WORK_LOCATED", queue, **inputs)
 
     async def request_rebuild(self, queue: MergeQueue, answers: Sequence[RebuildAnswer] = ()) -> Outcome:
         """Ask the mergers to rebuild the target branch on top of the user's branch."""
-        return await self._propose_following_step(
+        return await self._propose_branch_following_step(
             "TARGET_REBUILD_REQUESTED", queue, answers=_structs_to_inputs(answers)
         )
 
@@ -862,9 +867,9 @@ class Board:
         """
         move = {"branch": queue.branch, "commit": commit, "previous": queue.commit, "resets": queue.resets}
         commits = {"replaced": list(replaced), "removed": list(removed), "foreign": list(foreign)}
-        return await self._propose_following_step("TARGET_REBUILT", queue, base=base, **move, **commits)
+        return await self._propose_branch_following_step("TARGET_REBUILT", queue, base=base, **move, **commits)
 
-    async def _propose_following_step(self, transition: str, queue: MergeQueue, **inputs: Any) -> Outcome:
+    async def _propose_branch_following_step(self, transition: str, queue: MergeQueue, **inputs: Any) -> Outcome:
         return await self._propose_step(
             transition, None, version=queue.following.version if queue.following else 0, **inputs
         )
@@ -938,8 +943,9 @@ class Board:
         )
 
     async def merged_at_forge(self, task: str, number: int, merged: str, *, idem_key: str | None = None) -> Outcome:
-        """Report that the forge has merged the task's pull request, although the submission in that pull request
-        was no longer the task's accepted submission.
+        """Report that the forge has merged the task's pull request with an outdated submission.
+
+        The submission in the pull request was no longer the task's accepted submission.
         """
         return await self._propose_step("TASK_MERGED_AT_FORGE", idem_key, task=task, number=number, merged=merged)
 
@@ -976,13 +982,14 @@ class Board:
         }
         return await self._propose_step("TASK_STEERED", idem_key, task=task, **command)
 
-    async def _propose_with_statement(
+    async def _propose_with_signed_statement(
         self, transition: str, idem_key: str | None, statement: bytes, inputs: dict[str, Any]
     ) -> Outcome:
-        """Propose a transition whose inputs include the signature of ``statement``, which later goes into the merge's
-        receipt.
+        """Propose a transition, and include the signature of ``statement`` in its inputs.
 
-        Propose it again without that signature if the cluster refuses the inputs or the idempotency key. Statecharts
+        The signature later goes into the merge's receipt.
+
+        If the cluster refuses the inputs or the idempotency key, propose again without the signature. Statecharts
         before version 5 accept no such signature, and the same proposal may have been sent without it before.
         """
         outcome = await self._propose_step(

@@ -56,7 +56,7 @@ class ClientEntropy(Protocol):
 
     def random(self) -> float: ...
 
-    def uuid(self) -> str: ...
+    def generate_uuid(self) -> str: ...
 
 
 class HttpReply(NamedTuple):
@@ -125,7 +125,7 @@ class SystemClientEntropy:
     def random(self) -> float:
         return random.random()
 
-    def uuid(self) -> str:
+    def generate_uuid(self) -> str:
         return str(uuid.uuid4())
 
 
@@ -243,7 +243,9 @@ def _build_connector() -> aiohttp.TCPConnector:
     return aiohttp.TCPConnector(resolver=build_dns_resolver())
 
 
-def _select_tls_verification(url: str, usual: ssl.SSLContext | bool = True) -> tuple[str, ssl.SSLContext | bool]:
+def _strip_pin_and_select_tls_setting(
+    url: str, usual: ssl.SSLContext | bool = True
+) -> tuple[str, ssl.SSLContext | bool]:
     """Return ``url`` without its key pin, and the TLS setting that aiohttp should use for it.
 
     If the URL has a pin, the setting verifies the server's key against the pin. Otherwise the setting is ``usual``.
@@ -272,7 +274,7 @@ class HttpTransport:
         import aiohttp
 
         limits = aiohttp.ClientTimeout(total=timeout, sock_connect=min(timeout, CONNECT_TIMEOUT_SECONDS))
-        url, tls = _select_tls_verification(url, self._tls)
+        url, tls = _strip_pin_and_select_tls_setting(url, self._tls)
         with translate_aiohttp_errors(url):
             session = await self._ensure_session()
             async with session.request(method, url, headers=headers, data=body, timeout=limits, ssl=tls) as answer:
@@ -286,7 +288,7 @@ class HttpTransport:
         import aiohttp
 
         limits = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_SECONDS, sock_read=idle)
-        url, tls = _select_tls_verification(url, self._tls)
+        url, tls = _strip_pin_and_select_tls_setting(url, self._tls)
         with translate_aiohttp_errors(url):
             async with (await self._ensure_session()).get(url, headers=headers, timeout=limits, ssl=tls) as answer:
                 if answer.status != 200:
@@ -314,11 +316,11 @@ class HttpTransport:
         """
         self._detach_session_after_fork()
         if self._session is None or self._session.closed:
-            self._sessions = self._yield_session()
+            self._sessions = self._open_session_as_generator()
             self._session = await anext(self._sessions)
         return self._session
 
-    async def _yield_session(self) -> AsyncGenerator[aiohttp.ClientSession]:
+    async def _open_session_as_generator(self) -> AsyncGenerator[aiohttp.ClientSession]:
         import aiohttp
 
         headers = {"Authorization": f"Bearer {self._bearer}"} if self._bearer else None
@@ -360,7 +362,7 @@ class ProxyUpstream:
 
         limits = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_SECONDS, sock_read=idle)
         data = BytesIO(body) if body else None
-        url, tls = _select_tls_verification(url)
+        url, tls = _strip_pin_and_select_tls_setting(url)
         with translate_aiohttp_errors(url):
             return await self.session.request(
                 method, url, headers=list(headers), data=data, timeout=limits, allow_redirects=False, ssl=tls

@@ -47,7 +47,7 @@ def grant_license(c: Context) -> Mapping[str, Any]:
     """Record the license fact in two regions: permanently in ``boot``, and in ``license`` until the license is
     renewed.
     """
-    fact = c.registry.fact("license", c.registry.cluster_id)
+    fact = c.registry.get_newest_fact("license", c.registry.cluster_id)
     assert fact is not None, "license_active saw it"
     until = min(said(fact, facts.LicenseFact).valid_until, limits.HLC_MS_MAX)
     boot = replace(c.regions.boot, licensed=True, license_expiry=format_timestamp(until), fact_digest=fact.digest)

@@ -27,8 +27,12 @@ def elected_council_below_quorum(c: Context) -> Verdict:
     if seated == 0:
         return refused("the project has no council yet, so it cannot lose its quorum")
     if len(present) >= quorum.majority(seated):
-        return refused(f"{_describe_presence(c)}, which is a majority; recovery begins when it is lost", facts=present)
-    return passed(f"{_describe_presence(c)}; {quorum.majority(seated)} are needed to decide anything", facts=present)
+        return refused(
+            f"{_describe_member_presence(c)}, which is a majority; recovery begins when it is lost", facts=present
+        )
+    return passed(
+        f"{_describe_member_presence(c)}; {quorum.majority(seated)} are needed to decide anything", facts=present
+    )
 
 
 @guard
@@ -41,14 +45,14 @@ def quorate_or_formed(c: Context) -> Verdict:
     if seated == 0:
         return refused("the project has no council; elect one first")
     if len(present) < quorum.majority(seated):
-        return refused(f"{_describe_presence(c)}; wait for {quorum.majority(seated)}", facts=present)
-    return passed(_describe_presence(c), facts=present)
+        return refused(f"{_describe_member_presence(c)}; wait for {quorum.majority(seated)}", facts=present)
+    return passed(_describe_member_presence(c), facts=present)
 
 
 @effect
 def enter_recovery(c: Context) -> Mapping[str, Any]:
     """Record how many members are present, and the time."""
-    return {"recovery": replace(c.regions.recovery, reason=_describe_presence(c), since_hlc=c.hlc)}
+    return {"recovery": replace(c.regions.recovery, reason=_describe_member_presence(c), since_hlc=c.hlc)}
 
 
 @effect
@@ -64,12 +68,15 @@ def record_pause(c: Context) -> Mapping[str, Any]:
 
 
 def _list_presence_fact_digests(c: Context) -> tuple[str, ...]:
-    """Return the digest of the unexpired ``agent`` fact of each council member that is present and not revoked."""
+    """Return the digests of the facts that show which council members are present.
+
+    Each present member has an unexpired ``agent`` fact. Revoked members are left out.
+    """
     found = [
         c.fresh("agent", each.principal) for each in c.regions.council.members if not is_revoked(c, each.principal)
     ]
     return tuple(fact.digest for fact in found if fact is not None)
 
 
-def _describe_presence(c: Context) -> str:
+def _describe_member_presence(c: Context) -> str:
     return f"{len(_list_presence_fact_digests(c))} of {len(c.regions.council.members)} seated members are present"

@@ -23,12 +23,12 @@ from msgspec.structs import replace
 from swoosh import facts, limits, pins, quorum, windows
 from swoosh.board_council import SeatAttendance
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.council_description import describe_council
+from swoosh.council_description import build_board_council
 from swoosh.guards import has_role, holds, is_revoked, said, signed_by_operator
 from swoosh.hlc import duration_text
 from swoosh.inputs import (
+    CouncilFormationWithDescriptions,
     Count,
-    DescribedFormation,
     Inputs,
     Principal,
     Text,
@@ -65,7 +65,7 @@ class DescribedProfiles(Inputs, frozen=True):
     roles: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.ROLES_MAX)]
     electorate: Annotated[tuple[Principal, ...], Meta(min_length=1, max_length=limits.ELECTORS_MAX)]
     threshold: Count
-    formation: DescribedFormation | None = None
+    formation: CouncilFormationWithDescriptions | None = None
 
     def __post_init__(self) -> None:
         check_names("roles", *self.roles)
@@ -87,19 +87,21 @@ class RoleClaim(Inputs, frozen=True):
         check_names("agent", self.agent)
 
 
-class Ballot(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Holds one vote, which is ``approve``, ``eject:<role>`` or ``reelect``. Its voter signs
-    ``signing.vote_preimage``."""
+class ElectorVoteInput(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Holds one elector's vote, which is ``approve``, ``eject:<role>`` or ``reelect``.
+
+    The voter signs the bytes that ``signing.build_vote_bytes_to_sign`` returns.
+    """
 
     voter: Principal
     vote: quorum.Motion
     signature: quorum.Signature
 
 
-Ballots = Annotated[tuple[Ballot, ...], Meta(max_length=limits.ELECTORS_MAX)]
+Ballots = Annotated[tuple[ElectorVoteInput, ...], Meta(max_length=limits.ELECTORS_MAX)]
 
 
-def _check_voters_distinct(ballots: tuple[Ballot, ...]) -> None:
+def _check_voters_distinct(ballots: tuple[ElectorVoteInput, ...]) -> None:
     check_distinct("votes", tuple(normalise(ballot.voter) for ballot in ballots))
 
 
@@ -198,7 +200,7 @@ def role_open(c: Context) -> Verdict:
     role, council = c.inputs.role, c.regions.council
     if role not in list_claimable_roles(council):
         return refused(f"the council has no role {role}; its roles are {', '.join(list_claimable_roles(council))}")
-    claim = _get_valid_claims(c).get(role)
+    claim = _get_unrevoked_role_claims(c).get(role)
     if claim is not None:
         return refused(f"{claim.agent} ({claim.principal}) has already claimed {role}; it must be released first")
     return passed(f"{role} is open")
@@ -219,7 +221,9 @@ def agent_welcome(c: Context) -> Verdict:
         return refused(f"{c.principal} lacks the role agent in {c.project}")
     if not is_printable(c.principal):
         return refused(f"{c.principal!r} cannot be a member: use printable ASCII without spaces")
-    if claimed := sorted(name for name, claim in _get_valid_claims(c).items() if claim.principal == c.principal):
+    if claimed := sorted(
+        name for name, claim in _get_unrevoked_role_claims(c).items() if claim.principal == c.principal
+    ):
         return refused(f"{c.principal} has already claimed {claimed[0]}; an agent can have one role")
     return passed(f"{c.inputs.agent} is an agent{' its node vouches for' if is_vouched_for else ''} without a role")
 
@@ -241,7 +245,7 @@ def claim_owner_or_operator(c: Context) -> Verdict:
 @guard
 def quorum_certificate(c: Context) -> Verdict:
     """Reads claims, election, electorate and verified votes; refuses unless a quorum voted for exactly these claims."""
-    council, sent, claims = c.regions.council, c.inputs, _get_valid_claims(c)
+    council, sent, claims = c.regions.council, c.inputs, _get_unrevoked_role_claims(c)
     held = _hash_members(_convert_claims_to_members(claims))
     electors = _list_valid_voters(c)
     faults = [f"the role {role} is not claimed yet" for role in council.planned_roles if role not in claims]
@@ -311,7 +315,7 @@ def free_role(c: Context) -> Mapping[str, Any]:
 def seat_members(c: Context) -> Mapping[str, Any]:
     """Make the certified claimants members, and store the votes that counted in the certificate."""
     council, electors = c.regions.council, _list_valid_voters(c)
-    members = _convert_claims_to_members(_get_valid_claims(c))
+    members = _convert_claims_to_members(_get_unrevoked_role_claims(c))
     signatures = {normalise(ballot.voter): ballot.signature for ballot in c.inputs.votes}
     certificate = Certificate(
         election=council.election,
@@ -478,7 +482,7 @@ def claimant_has_key(c: Context) -> Verdict:
 def seat_vacant(c: Context) -> Verdict:
     """Reads the members and which are present; refuses unless the role is open or its member is absent, the claimant
     has no seat, and the nodes elect this council on the board."""
-    council, role = describe_council(c.regions, c.registry, c.now_ms), c.inputs.role
+    council, role = build_board_council(c.regions, c.registry, c.now_ms), c.inputs.role
     if council is None or not council.is_formed:
         return refused("only a council on the board that the nodes elect offers seats; ask its electors to eject one")
     seat = next((each for each in council.seats if each.role == role), None)
@@ -512,10 +516,10 @@ IdentityLookup = Callable[[str], Identity | None]
 
 
 class CouncilPoll(NamedTuple):
-    """Describes a motion on which a council's electors may vote now, with the election and the exact set of members
-    that the votes must name.
+    """Describes a motion on which a council's electors may vote now.
 
-    ``lacking`` lists the roles that must still be claimed before a vote can seat the council.
+    Each vote must name this election and exactly this set of members. ``lacking`` lists the roles that must still be
+    claimed before a vote can seat the council.
     """
 
     project: str
@@ -547,9 +551,11 @@ class CouncilPoll(NamedTuple):
 
 
 def build_council_poll(project: str, council: Council, motion: str, known: IdentityLookup) -> CouncilPoll | Refused:
-    """Return the poll in which a council's electors may vote on ``motion`` now, or a refusal that says why they cannot.
+    """Describe the vote on ``motion`` that a council's electors may hold now.
 
-    The poll states what the guards will require of the votes. This function checks no votes itself.
+    Return a refusal if they cannot vote on it.
+
+    The result states what the guards will require of the votes. This function checks no votes itself.
     """
     lacking: tuple[str, ...] = ()
     if motion == quorum.APPROVE_MOTION:
@@ -591,8 +597,8 @@ def list_claimable_roles(council: Council) -> tuple[str, ...]:
 
 
 def is_vote_already_certified(council: Council, vote: quorum.SubmittedVote) -> bool:
-    """Return whether ``vote`` approves the same election and set of members that the council's quorum certificate
-    has already certified.
+    """Return whether the council's quorum certificate already confirms what ``vote`` approves: the same election,
+    and the same set of members.
     """
     held = council.certificate
     if held is None or vote.vote != quorum.APPROVE_MOTION:
@@ -635,14 +641,16 @@ def _begin_replacement_election(council: Council, role: str) -> Council:
 
 
 def _record_removed_members(council: Council, before: Council, taken: tuple[Member, ...]) -> Council:
-    """Return a copy of ``council`` whose list of removed members has the entries of ``before``, followed by the
-    members in ``taken``. The oldest entries are dropped if there are too many.
+    """Record in a copy of ``council`` that the members in ``taken`` were removed, and return the copy.
+
+    ``before`` is the council before the change, and its list of removed members is continued. The oldest entries are
+    dropped if there are too many.
     """
     removed = (*(before.removed or ()), *taken)[-limits.REMOVALS_KEPT :]
     return replace(council, removed=removed or UNSET)
 
 
-def _get_valid_claims(c: Context) -> dict[str, Claim]:
+def _get_unrevoked_role_claims(c: Context) -> dict[str, Claim]:
     return _drop_revoked_claims(c.regions.council.claims, c.registry.cluster.identities.entries.get)
 
 

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from swoosh import budgets, limits, windows
 from swoosh.board_council import BoardCouncil, is_goal_being_planned, is_task_running, record_cycle_result
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.council_description import describe_council
+from swoosh.council_description import build_board_council
 from swoosh.hashing import digest
 from swoosh.hlc import format_timestamp
 from swoosh.inputs import Address, Agreement, Count, Inputs, Word, check_distinct
@@ -63,7 +63,7 @@ class CyclePlan(Agreement, frozen=True):
 def setup_passed(c: Context) -> Verdict:
     """Reads the last trial run and the board's setup command; refuses unless that command has passed."""
     council = _describe_board_council(c)
-    if council is None or not council.has_passed_trial(c.regions.tasks.rules):
+    if council is None or not council.has_passed_trial_run(c.regions.tasks.rules):
         return refused("the setup has not passed a trial run; record one with ENVIRONMENT_TRIAL_RECORDED")
     return passed("the setup has passed its trial run")
 
@@ -82,7 +82,7 @@ def tasks_plannable(c: Context) -> Verdict:
     left_out = {name for name, _ in tasks.iter_matching(_is_task_claimed_or_submitted)}.difference(named)
     if left_out and len(named) < limits.PLANNED_TASKS_MAX:
         return refused(f"task {min(left_out)} is running or submitted; name it too")
-    if not named and not council.list_unsubmitted_work(tasks):
+    if not named and not council.list_work_missing_from_cycle_submission(tasks):
         return refused("the plan has no tasks, and nothing is left to submit; wait until a task can begin")
     return passed(f"{len(named)} tasks are running or submitted, or can begin")
 
@@ -104,10 +104,10 @@ def lock_cycle_plan(c: Context) -> Mapping[str, Any]:
         member_set_hash=sent.member_set_hash,
         environment_hash=sent.environment_hash,
         window_id=c.window_id,
-        deadline_ms=c.now_ms + _get_board_rule(c).work_ms,
+        deadline_ms=c.now_ms + _get_council_board_settings(c).work_ms,
         board=BoardPlan(sent.tasks, c.now_ms, accepted=ended[-1].pending if ended else ()),
     )
-    return {"execution": _enter_window_with_plan(c, plan)}
+    return {"execution": _set_plan_and_active_window(c, plan)}
 
 
 # --- work -------------------------------------------------------------------------------------------------------------
@@ -124,17 +124,17 @@ def work_over(c: Context) -> Verdict:
     left = [
         name
         for name, task in council.list_planned_tasks(tasks)
-        if is_task_running(task) or (may_begin and council.is_sure_to_be_claimed(name, task, tasks))
+        if is_task_running(task) or (may_begin and council.will_certainly_be_claimed(name, task, tasks))
     ]
-    return _require_no_tasks_left(council, left, "running or can be claimed")
+    return _require_no_tasks_left_or_deadline_past(council, left, "running or can be claimed")
 
 
 @effect
 def open_cycle_review(c: Context) -> Mapping[str, Any]:
     """Record the window of the review, and its deadline."""
     return {
-        "execution": _enter_window_with_plan(
-            c, replace(_get_locked_plan(c), deadline_ms=c.now_ms + _get_board_rule(c).review_ms)
+        "execution": _set_plan_and_active_window(
+            c, replace(_get_locked_plan(c), deadline_ms=c.now_ms + _get_council_board_settings(c).review_ms)
         )
     }
 
@@ -167,8 +167,8 @@ def review_over(c: Context) -> Verdict:
     if council is None:
         return refused(_NO_CYCLE_REASON)
     planned = council.list_planned_tasks(board.entries) if _may_agents_start_attempts(c) else ()
-    left = [name for name, task in planned if council.is_sure_to_be_reviewed(task, board.rules)]
-    return _require_no_tasks_left(council, left, "in review by members")
+    left = [name for name, task in planned if council.will_certainly_get_verdict(task, board.rules)]
+    return _require_no_tasks_left_or_deadline_past(council, left, "in review by members")
 
 
 @guard
@@ -200,9 +200,9 @@ def accept_cycle_work(c: Context) -> Mapping[str, Any]:
     accepted = ((name, replace(board.entries[name], state="ACCEPTED", since_ms=c.now_ms, delay="")) for name in names)
     planned = _get_board_plan(c)
     planned = replace(planned, accepted=tuple(dict.fromkeys((*planned.accepted, *names))))
-    plan = replace(_get_locked_plan(c), board=planned, deadline_ms=c.now_ms + _get_board_rule(c).review_ms)
+    plan = replace(_get_locked_plan(c), board=planned, deadline_ms=c.now_ms + _get_council_board_settings(c).review_ms)
     return {
-        "execution": _enter_window_with_plan(c, plan),
+        "execution": _set_plan_and_active_window(c, plan),
         "tasks": replace(board, entries=board.entries.update(accepted)),
     }
 
@@ -217,7 +217,7 @@ def merges_over(c: Context) -> Verdict:
     council = _describe_board_council(c)
     if council is None:
         return refused(_NO_CYCLE_REASON)
-    return _require_no_tasks_left(
+    return _require_no_tasks_left_or_deadline_past(
         council, council.list_tasks_awaiting_merger(c.regions.tasks.entries), "in the merge queue"
     )
 
@@ -226,7 +226,7 @@ def merges_over(c: Context) -> Verdict:
 def work_to_submit(c: Context) -> Verdict:
     """Reads the accepted tasks; refuses unless one was merged or delivered, and no submission names it yet."""
     council = _describe_board_council(c)
-    delivered = council.list_unsubmitted_work(c.regions.tasks.entries) if council else ()
+    delivered = council.list_work_missing_from_cycle_submission(c.regions.tasks.entries) if council else ()
     if not delivered:
         return refused("the cycle has nothing new to submit; end it with CYCLE_ENDED")
     return passed(f"{len(delivered)} tasks were merged or delivered")
@@ -236,7 +236,7 @@ def work_to_submit(c: Context) -> Verdict:
 def work_submitted(c: Context) -> Verdict:
     """Reads the accepted tasks; refuses while one was merged or delivered, and no submission names it."""
     council = _describe_board_council(c)
-    if delivered := council.list_unsubmitted_work(c.regions.tasks.entries) if council else ():
+    if delivered := council.list_work_missing_from_cycle_submission(c.regions.tasks.entries) if council else ():
         return refused(f"no submission names task {delivered[0].task}; propose CYCLE_SUBMITTED first")
     return passed("all that the cycle has delivered is submitted")
 
@@ -248,12 +248,12 @@ def submit_cycle_work(c: Context) -> Mapping[str, Any]:
     """
     council, planned = _describe_board_council(c), _get_board_plan(c)
     assert council is not None, "council_on_board has seen it"
-    delivered = (*planned.delivered, *council.list_unsubmitted_work(c.regions.tasks.entries))
+    delivered = (*planned.delivered, *council.list_work_missing_from_cycle_submission(c.regions.tasks.entries))
     plan = replace(_get_locked_plan(c), board=replace(planned, delivered=delivered))
     artifact = digest("delivered", [[each.task, each.commit, each.merged, each.pull_request] for each in delivered])
     submission = SlurpSubmission(plan.plan_hash, c.window_id, (artifact,), c.principal)
     submissions = (*c.regions.execution.submissions, submission)[-limits.SUBMISSIONS_KEPT :]
-    return {"execution": replace(_enter_window_with_plan(c, plan), submissions=submissions)}
+    return {"execution": replace(_set_plan_and_active_window(c, plan), submissions=submissions)}
 
 
 @effect
@@ -290,7 +290,7 @@ def interrupt_cycle(c: Context) -> Mapping[str, Any]:
 
 
 def _describe_board_council(c: Context) -> BoardCouncil | None:
-    return describe_council(c.regions, c.registry, c.now_ms)
+    return build_board_council(c.regions, c.registry, c.now_ms)
 
 
 def _may_agents_start_attempts(c: Context) -> bool:
@@ -298,9 +298,11 @@ def _may_agents_start_attempts(c: Context) -> bool:
     return not (board.rules.paused or budgets.describe_spent_day_budget(board.rules, board.usage, c.now_ms))
 
 
-def _require_no_tasks_left(council: BoardCouncil, left: Sequence[str], what: str) -> Verdict:
-    """Return a passing verdict if ``left``, the tasks that the council's phase still waits for, is empty, or if the
-    phase's deadline has passed. Otherwise return a refusal. ``what`` describes the state of those tasks.
+def _require_no_tasks_left_or_deadline_past(council: BoardCouncil, left: Sequence[str], what: str) -> Verdict:
+    """Decide whether the council's current phase may end, and return the guard's verdict.
+
+    ``left`` lists the tasks that the phase still waits for, and ``what`` describes their state. The phase may end if
+    ``left`` is empty, or if its deadline has passed.
     """
     if not left:
         return passed(f"no task is {what}")
@@ -311,15 +313,16 @@ def _require_no_tasks_left(council: BoardCouncil, left: Sequence[str], what: str
     )
 
 
-def _enter_window_with_plan(c: Context, plan: Plan) -> Execution:
-    """Return the region ``execution`` with ``plan`` as its plan, and with the time window that the proposal names
-    as its active window.
+def _set_plan_and_active_window(c: Context, plan: Plan) -> Execution:
+    """Return a copy of the region ``execution`` that has ``plan`` as its plan.
+
+    The time window named in the proposal becomes its active window.
     """
     beat = windows.beat_index(c.registry)
     return replace(c.regions.execution, plan=plan, active_window_id=c.window_id, beat_index=beat)
 
 
-def _get_board_rule(c: Context) -> BoardRule:
+def _get_council_board_settings(c: Context) -> BoardRule:
     assert c.regions.council.board, "council_on_board has seen it"
     return c.regions.council.board
 

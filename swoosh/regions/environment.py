@@ -34,9 +34,11 @@ from swoosh.state import Asset, Trial
 DEFAULT_CAPACITY_POOL = "default"
 
 
-class SagaStep(NamedTuple):
-    """Describes one step in provisioning or reverting an asset: the states that the asset may be in, the state that
-    it enters, and whether the step sends a request or records a receipt.
+class AssetProvisioningStep(NamedTuple):
+    """Describes one step in provisioning or reverting an asset.
+
+    ``sources`` are the states that the asset may be in, and ``target`` is the state that it enters. ``requests`` is
+    true if the step sends a request, and false if it records a receipt.
     """
 
     sources: tuple[str, ...]
@@ -45,10 +47,12 @@ class SagaStep(NamedTuple):
 
 
 _SAGA_STEPS_BY_TRANSITION = {
-    "ENVIRONMENT_EFFECT_REQUESTED": SagaStep(("ALLOCATED",), "REQUESTED", requests=True),
-    "ENVIRONMENT_EFFECT_CONFIRMED": SagaStep(("REQUESTED",), "CONFIRMED", requests=False),
-    "ENVIRONMENT_EFFECT_REVERT_REQUESTED": SagaStep(("REQUESTED", "CONFIRMED"), "REVERTING", requests=True),
-    "ENVIRONMENT_EFFECT_REVERTED": SagaStep(("REVERTING",), "REVERTED", requests=False),
+    "ENVIRONMENT_EFFECT_REQUESTED": AssetProvisioningStep(("ALLOCATED",), "REQUESTED", requests=True),
+    "ENVIRONMENT_EFFECT_CONFIRMED": AssetProvisioningStep(("REQUESTED",), "CONFIRMED", requests=False),
+    "ENVIRONMENT_EFFECT_REVERT_REQUESTED": AssetProvisioningStep(
+        ("REQUESTED", "CONFIRMED"), "REVERTING", requests=True
+    ),
+    "ENVIRONMENT_EFFECT_REVERTED": AssetProvisioningStep(("REVERTING",), "REVERTED", requests=False),
 }
 
 
@@ -133,7 +137,7 @@ def setup_current(c: Context) -> Verdict:
 def record_trial(c: Context) -> Mapping[str, Any]:
     """Record the trial run of the setup command, with the hash of the content version that is pinned now."""
     sent, content = c.inputs, c.regions.ingestion.content_hash
-    return _change_environment(c, trial=Trial(sent.setup, sent.passed, content, c.now_ms, sent.output))
+    return _replace_environment_fields(c, trial=Trial(sent.setup, sent.passed, content, c.now_ms, sent.output))
 
 
 @guard
@@ -245,7 +249,7 @@ def no_fault_reported(c: Context) -> Verdict:
 def assets_present_or_unneeded_v2(c: Context) -> Verdict:
     """Reads the assets, the capacity facts and the signer; refuses unless all assets are CONFIRMED. A project without
     assets is refused only if an outside system has offered capacity within the last day, and no operator signs."""
-    environment, capacity = c.regions.environment, c.registry.fact("capacity", DEFAULT_CAPACITY_POOL)
+    environment, capacity = c.regions.environment, c.registry.get_newest_fact("capacity", DEFAULT_CAPACITY_POOL)
     if environment.assets:
         return _require_asset_states(c, ("CONFIRMED",))
     is_offered = capacity is not None and capacity.expires_at > c.now_ms - facts.KEPT_MS
@@ -262,7 +266,7 @@ def allocate(c: Context) -> Mapping[str, Any]:
     """Record the planned assets. Nothing is requested yet."""
     held = c.regions.environment
     assets = MerkleMap({asset.name: Asset("ALLOCATED", asset.kind, asset.units) for asset in c.inputs.assets})
-    return _change_environment(
+    return _replace_environment_fields(
         c, assets=assets, allocation=held.allocation + 1, environment_hash="", health="", basis=""
     )
 
@@ -272,13 +276,15 @@ def saga_step(c: Context) -> Mapping[str, Any]:
     """Move the asset to the step's state. Store the name and log index of a request, or the receipt of an answer."""
     step, assets, sent = _SAGA_STEPS_BY_TRANSITION[c.transition.name], c.regions.environment.assets, c.inputs
     news = {"effect": sent.effect, "index": c.log_index} if step.requests else {"receipt": sent.receipt}
-    return _change_environment(c, assets=assets.set(sent.asset, replace(assets[sent.asset], state=step.target, **news)))
+    return _replace_environment_fields(
+        c, assets=assets.set(sent.asset, replace(assets[sent.asset], state=step.target, **news))
+    )
 
 
 @effect
 def record_environment(c: Context) -> Mapping[str, Any]:
     """Record the hash of the environment that was built."""
-    return _change_environment(c, environment_hash=c.inputs.environment_hash)
+    return _replace_environment_fields(c, environment_hash=c.inputs.environment_hash)
 
 
 @effect
@@ -289,7 +295,7 @@ def return_to_service(c: Context) -> Mapping[str, Any]:
     """
     built = c.regions.environment.environment_hash or digest("environment", {})
     changes = {"health": "green", "basis": c.inputs.content_hash, "withdrawn_by": UNSET}
-    return _change_environment(c, environment_hash=built, **changes)
+    return _replace_environment_fields(c, environment_hash=built, **changes)
 
 
 @effect
@@ -299,7 +305,7 @@ def take_out_of_service(c: Context) -> Mapping[str, Any]:
     The environment then no longer counts as healthy for any content version.
     """
     operator = c.signer if signed_by_operator(c) else UNSET
-    return _change_environment(c, health=c.inputs.reason, basis="", withdrawn_by=operator)
+    return _replace_environment_fields(c, health=c.inputs.reason, basis="", withdrawn_by=operator)
 
 
 @effect
@@ -308,7 +314,7 @@ def remove_environment(c: Context) -> Mapping[str, Any]:
 
     The reason is kept until the next allocation.
     """
-    return _change_environment(
+    return _replace_environment_fields(
         c, assets=MerkleMap(), environment_hash="", health=c.inputs.reason, basis="", withdrawn_by=UNSET
     )
 
@@ -332,5 +338,5 @@ def _require_asset_states(c: Context, states: tuple[str, ...]) -> Verdict:
     return passed(f"{len(assets)} assets are {' or '.join(states)}")
 
 
-def _change_environment(c: Context, **changes: Any) -> Mapping[str, Any]:
+def _replace_environment_fields(c: Context, **changes: Any) -> Mapping[str, Any]:
     return {"environment": replace(c.regions.environment, **changes)}

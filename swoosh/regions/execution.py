@@ -130,7 +130,7 @@ def pins_hold(c: Context) -> Verdict:
 @effect
 def begin_execution(c: Context) -> Mapping[str, Any]:
     """Record the time window in which the project's execution begins."""
-    return {"execution": _enter_window(c)}
+    return {"execution": _set_active_window(c)}
 
 
 @effect
@@ -153,7 +153,7 @@ def lock_plan_v2(c: Context) -> Mapping[str, Any]:
     )
     tasks = MerkleMap({name: Task(title) for name, title in sent.tasks.items()})
     results = _rename_clashing_finished_tasks(c.regions.results, tasks)
-    return {"execution": replace(_enter_window(c), plan=plan, tasks=tasks), "results": results}
+    return {"execution": replace(_set_active_window(c), plan=plan, tasks=tasks), "results": results}
 
 
 def _rename_clashing_finished_tasks(results: CouncilResultsRegion, tasks: MerkleMap[Task]) -> CouncilResultsRegion:
@@ -166,12 +166,12 @@ def _rename_clashing_finished_tasks(results: CouncilResultsRegion, tasks: Merkle
             renamed = name
             while renamed in entries or renamed in tasks:
                 renamed += f"@{finished.cycle}"
-            entries = entries.without(name).set(renamed, finished)
+            entries = entries.without_key(name).set(renamed, finished)
     return replace(results, entries=entries)
 
 
-def _add_finished_tasks(c: Context, *, delivered: bool) -> CouncilResultsRegion:
-    """Return the region ``results`` with the finished tasks of the council's ending plan added.
+def _move_finished_tasks_to_results(c: Context, *, delivered: bool) -> CouncilResultsRegion:
+    """Add the finished tasks of a council's plan to the region ``results`` when the plan ends, and return that region.
 
     ``delivered`` says whether the plan was delivered or dropped.
     """
@@ -194,7 +194,7 @@ def drop_plan_v2(c: Context) -> Mapping[str, Any]:
     execution = replace(c.regions.execution, plan=None, tasks=MerkleMap())
     if c.regions.council.board:
         return {"execution": execution, "results": record_cycle_result(c.regions, CycleOutcome.DROPPED, c.now_ms)}
-    return {"execution": execution, "results": _add_finished_tasks(c, delivered=False)}
+    return {"execution": execution, "results": _move_finished_tasks_to_results(c, delivered=False)}
 
 
 # --- work -------------------------------------------------------------------------------------------------------------
@@ -203,7 +203,7 @@ def drop_plan_v2(c: Context) -> Mapping[str, Any]:
 @guard
 def task_open(c: Context) -> Verdict:
     """Reads the task; refuses one that is unknown, claimed or done."""
-    task = _find_task(c, c.inputs.task)
+    task = _find_plan_task(c, c.inputs.task)
     if task is None:
         return refused(_describe_unknown_task(c.inputs.task))
     if task.state == "OPEN" or (task.state == "CLAIMED" and is_revoked(c, task.owner)):
@@ -224,7 +224,7 @@ def agent_seated(c: Context) -> Verdict:
 def task_owner(c: Context) -> Verdict:
     """Reads the task; refuses anyone but its owner. After the claim expires, the owner may still finish the task until
     it is released."""
-    task = _find_task(c, c.inputs.task)
+    task = _find_plan_task(c, c.inputs.task)
     if task is None:
         return refused(_describe_unknown_task(c.inputs.task))
     if task.state != "CLAIMED" or task.owner != c.principal:
@@ -235,7 +235,7 @@ def task_owner(c: Context) -> Verdict:
 @guard
 def task_owner_expired_or_operator(c: Context) -> Verdict:
     """Reads the claim and the time; refuses unless the owner or an operator signs, or the claim has expired."""
-    task = _find_task(c, c.inputs.task)
+    task = _find_plan_task(c, c.inputs.task)
     if task is None:
         return refused(_describe_unknown_task(c.inputs.task))
     if task.state != "CLAIMED":
@@ -255,7 +255,7 @@ def task_owner_expired_or_operator(c: Context) -> Verdict:
 @guard
 def task_owned_last(c: Context) -> Verdict:
     """Reads the task; refuses unless it is open, and the claim that was released last was that of this member."""
-    name, task = c.inputs.task, _find_task(c, c.inputs.task)
+    name, task = c.inputs.task, _find_plan_task(c, c.inputs.task)
     if task is None:
         return refused(_describe_unknown_task(name))
     if task.state != "OPEN" or task.last_owner != c.principal:
@@ -278,7 +278,7 @@ def claim_task_v2(c: Context) -> Mapping[str, Any]:
         "expires_beat": _compute_deadline(windows.beat_index(c.registry), plan.claim_beats),
         "expires_ms": _compute_deadline(c.now_ms, plan.claim_ms),
     }
-    return {"execution": _change_task(_enter_window(c), c.inputs.task, changes)}
+    return {"execution": _replace_task_fields(_set_active_window(c), c.inputs.task, changes)}
 
 
 @effect
@@ -287,7 +287,7 @@ def complete_task_v3(c: Context) -> Mapping[str, Any]:
     no result are removed."""
     done = {"state": "DONE", "owner": c.principal, "last_owner": UNSET, "expires_beat": 0, "expires_ms": 0}
     result = {"evidence": c.inputs.evidence, "result": c.inputs.result or UNSET, "verdicts": {}}
-    return {"execution": _change_task(c.regions.execution, c.inputs.task, {**done, **result})}
+    return {"execution": _replace_task_fields(c.regions.execution, c.inputs.task, {**done, **result})}
 
 
 @effect
@@ -295,7 +295,11 @@ def release_task_v2(c: Context) -> Mapping[str, Any]:
     """Reopen the task, and record its last owner, because a late result from that owner may still count."""
     execution, name = c.regions.execution, c.inputs.task
     task = execution.tasks[name]
-    return {"execution": _change_task(execution, name, {**_build_reopening_changes(task), "last_owner": task.owner})}
+    return {
+        "execution": _replace_task_fields(
+            execution, name, {**_build_reopened_task_fields(task), "last_owner": task.owner}
+        )
+    }
 
 
 # --- review -----------------------------------------------------------------------------------------------------------
@@ -321,7 +325,7 @@ def tasks_named(c: Context) -> Verdict:
     """Reads the tasks; refuses a verdict on an unknown task, and approval of one that is not done."""
     faults = []
     for name in c.inputs.tasks:
-        task = _find_task(c, name)
+        task = _find_plan_task(c, name)
         if task is None:
             faults.append(_describe_unknown_task(name))
         elif c.inputs.verdict == APPROVE and task.state != "DONE":
@@ -332,7 +336,7 @@ def tasks_named(c: Context) -> Verdict:
 @guard
 def not_own_work(c: Context) -> Verdict:
     """Reads the owners of the named tasks; refuses a verdict on the signer's own task."""
-    named = ((name, _find_task(c, name)) for name in c.inputs.tasks)
+    named = ((name, _find_plan_task(c, name)) for name in c.inputs.tasks)
     own = [name for name, task in named if task is not None and task.owner == c.principal]
     if own:
         return refused(f"{c.principal} cannot review its own task {own[0]}; another member must")
@@ -342,13 +346,13 @@ def not_own_work(c: Context) -> Verdict:
 @effect
 def open_review(c: Context) -> Mapping[str, Any]:
     """Record the window of the review."""
-    return {"execution": _enter_window(c)}
+    return {"execution": _set_active_window(c)}
 
 
 @effect
 def accept_work(c: Context) -> Mapping[str, Any]:
     """Record the beat at which the work was accepted."""
-    return {"execution": _enter_window(c)}
+    return {"execution": _set_active_window(c)}
 
 
 @guard
@@ -398,7 +402,7 @@ def record_approval_v2(c: Context) -> Mapping[str, Any]:
 
     An operator's verdict replaces the earlier verdicts of all operators.
     """
-    execution, is_operator = _enter_window(c), signed_by_operator(c)
+    execution, is_operator = _set_active_window(c), signed_by_operator(c)
     verdict, seats = (
         Review(c.inputs.verdict, c.inputs.reason, by_operator=is_operator or UNSET),
         _get_roles_by_principal(c),
@@ -423,7 +427,7 @@ def reopen_rejected_v3(c: Context) -> Mapping[str, Any]:
 
     The tasks that were not rejected keep an operator's approval, and lose the members' verdicts.
     """
-    execution, review = _enter_window(c), _build_council_review(c)
+    execution, review = _set_active_window(c), _build_council_review(c)
     changed = []
     for name, task in execution.tasks.entries():
         if review.is_rejected(task):
@@ -431,7 +435,7 @@ def reopen_rejected_v3(c: Context) -> Mapping[str, Any]:
             rejections = (*task.rejections, *reasons)[-limits.REJECTIONS_KEPT :]
             last_owner = task.owner if task.state == "CLAIMED" else task.last_owner
             reopened = replace(
-                task, verdicts={}, rejections=rejections, last_owner=last_owner, **_build_reopening_changes(task)
+                task, verdicts={}, rejections=rejections, last_owner=last_owner, **_build_reopened_task_fields(task)
             )
             changed.append((name, reopened))
         elif task.verdicts:
@@ -471,7 +475,7 @@ def new_window(c: Context) -> Verdict:
 @effect
 def record_submission(c: Context) -> Mapping[str, Any]:
     """Record the artifacts, the plan and the window of the submission."""
-    held = _enter_window(c)
+    held = _set_active_window(c)
     submitted = SlurpSubmission(c.inputs.plan_hash, held.active_window_id, c.inputs.artifacts, c.principal)
     return {"execution": replace(held, submissions=(*held.submissions, submitted)[-limits.SUBMISSIONS_KEPT :])}
 
@@ -486,25 +490,25 @@ def next_window_v2(c: Context) -> Mapping[str, Any]:
     assert execution.plan is not None, "REVERB has a plan"
     history = (*execution.history, execution.plan.plan_hash)[-limits.HISTORY_KEPT :]
     ended = replace(execution, plan=None, tasks=MerkleMap(), history=history)
-    return {"execution": ended, "results": _add_finished_tasks(c, delivered=True)}
+    return {"execution": ended, "results": _move_finished_tasks_to_results(c, delivered=True)}
 
 
 # --- shared -----------------------------------------------------------------------------------------------------------
 
 
-def _enter_window(c: Context) -> Execution:
-    """Return the region ``execution`` with the time window that the proposal names as its active window.
+def _set_active_window(c: Context) -> Execution:
+    """Return a copy of the region ``execution`` whose active time window is the one named in the proposal.
 
     The guard window_open has already checked that window.
     """
     return replace(c.regions.execution, active_window_id=c.window_id, beat_index=windows.beat_index(c.registry))
 
 
-def _change_task(held: Execution, name: str, changes: Mapping[str, Any]) -> Execution:
+def _replace_task_fields(held: Execution, name: str, changes: Mapping[str, Any]) -> Execution:
     return replace(held, tasks=held.tasks.set(name, replace(held.tasks[name], **changes)))
 
 
-def _build_reopening_changes(task: Task) -> dict[str, Any]:
+def _build_reopened_task_fields(task: Task) -> dict[str, Any]:
     """Return the field values that reopen a council's ``task``.
 
     They increase the task's count of releases, which distinguishes a later claim from a repeated request.
@@ -519,7 +523,7 @@ def _build_reopening_changes(task: Task) -> dict[str, Any]:
     }
 
 
-def _find_task(c: Context, name: str) -> Task | None:
+def _find_plan_task(c: Context, name: str) -> Task | None:
     return c.regions.execution.tasks.get(name)
 
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from swoosh import facts, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.guards import is_blocking_severity, is_finding_released, said
+from swoosh.guards import is_blocking_severity, is_finding_released_or_allowed, said
 from swoosh.inputs import Address, Inputs, Text, Word, check_names
 from swoosh.state import ContentVersion, IngestionRegion
 
@@ -60,7 +60,7 @@ def content_clear(c: Context) -> Verdict:
     seen = f"{finding.rule[:80]} found {finding.severity[:40]} in {candidate} at {finding.location[:80] or 'no place'}"
     if not is_blocking_severity(finding.severity):
         return passed(f"{seen}, which policy lets through", facts=(fact.digest,))
-    if is_finding_released(c.regions.policy, finding.rule, finding.location, finding.value_hash):
+    if is_finding_released_or_allowed(c.regions.policy, finding.rule, finding.location, finding.value_hash):
         return passed(f"{seen}, which a policy signer released", facts=(fact.digest,))
     return refused(f"{seen}; propose INGESTION_REJECTED, then fetch other content", facts=(fact.digest,))
 
@@ -88,19 +88,19 @@ def previous_version_exists(c: Context) -> Verdict:
 @effect
 def resolve_sources(c: Context) -> Mapping[str, Any]:
     """Record the source set, sorted and without duplicates."""
-    return _change_ingestion(c, source_set=_sort_distinct(c.inputs.sources), last_error="")
+    return _replace_ingestion_fields(c, source_set=_sort_distinct(c.inputs.sources), last_error="")
 
 
 @effect
 def record_candidate(c: Context) -> Mapping[str, Any]:
     """Record the hash of the fetched content as the candidate for the next content version."""
-    return _change_ingestion(c, candidate=c.inputs.content_hash, validation={})
+    return _replace_ingestion_fields(c, candidate=c.inputs.content_hash, validation={})
 
 
 @effect
 def record_validation(c: Context) -> Mapping[str, Any]:
     """Record the result of each check of the fetched content."""
-    return _change_ingestion(c, validation=c.inputs.outcomes)
+    return _replace_ingestion_fields(c, validation=c.inputs.outcomes)
 
 
 @effect
@@ -110,12 +110,12 @@ def pin_version(c: Context) -> Mapping[str, Any]:
     """
     held = c.regions.ingestion
     number = held.latest_version + 1
-    return _change_ingestion(
+    return _replace_ingestion_fields(
         c,
         content_hash=held.candidate,
         content_version=number,
         latest_version=number,
-        previous=(*held.previous, *_get_pinned_version(held))[-limits.VERSIONS_KEPT :],
+        previous=(*held.previous, *_get_pinned_version_as_tuple(held))[-limits.VERSIONS_KEPT :],
         candidate="",
     )
 
@@ -125,14 +125,14 @@ def record_failure(c: Context) -> Mapping[str, Any]:
     """Record why the ingestion failed, and discard the content that it had fetched. The pinned content version
     stays.
     """
-    return _change_ingestion(c, candidate="", last_error=c.inputs.reason)
+    return _replace_ingestion_fields(c, candidate="", last_error=c.inputs.reason)
 
 
 @effect
 def request_reindex(c: Context) -> Mapping[str, Any]:
     """Begin the ingestion of a new content version. Replace the project's sources if the inputs name any."""
     sources = _sort_distinct(c.inputs.sources) or c.regions.ingestion.source_set
-    return _change_ingestion(c, source_set=sources, candidate="", validation={}, last_error="")
+    return _replace_ingestion_fields(c, source_set=sources, candidate="", validation={}, last_error="")
 
 
 @effect
@@ -141,7 +141,7 @@ def roll_back_index(c: Context) -> Mapping[str, Any]:
     held = c.regions.ingestion
     target = _find_rollback_version(held)
     assert target is not None, "previous_version_exists saw it"
-    return _change_ingestion(
+    return _replace_ingestion_fields(
         c,
         content_hash=target.content_hash,
         content_version=target.version,
@@ -156,11 +156,11 @@ def _find_rollback_version(held: IngestionRegion) -> ContentVersion | None:
 
     That is the version before the pinned version, or the pinned version itself while a new version is being ingested.
     """
-    choices = held.previous if held.phase == "READY" else _get_pinned_version(held)
+    choices = held.previous if held.phase == "READY" else _get_pinned_version_as_tuple(held)
     return choices[-1] if choices else None
 
 
-def _get_pinned_version(held: IngestionRegion) -> tuple[ContentVersion, ...]:
+def _get_pinned_version_as_tuple(held: IngestionRegion) -> tuple[ContentVersion, ...]:
     """Return a tuple with the project's pinned content version, or an empty tuple if no version is pinned."""
     return (ContentVersion(held.content_version, held.content_hash),) if held.content_hash else ()
 
@@ -169,5 +169,5 @@ def _sort_distinct(addresses: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(sorted(set(addresses)))
 
 
-def _change_ingestion(c: Context, **changes: Any) -> Mapping[str, Any]:
+def _replace_ingestion_fields(c: Context, **changes: Any) -> Mapping[str, Any]:
     return {"ingestion": replace(c.regions.ingestion, **changes)}

@@ -120,7 +120,7 @@ def expire_license(c: Context) -> Mapping[str, Any]:
 
 
 def _get_license_fact(c: Context) -> StoredFact | None:
-    return c.registry.fact("license", c.registry.cluster_id)
+    return c.registry.get_newest_fact("license", c.registry.cluster_id)
 
 
 def is_license_active(fact: StoredFact | None, now_ms: int) -> bool:
@@ -144,8 +144,9 @@ def compute_outbound_deadline_ms(fact: StoredFact | None, grace_ms: int) -> int:
 
 
 def explain_lapsed_license(fact: StoredFact | None, now_ms: int, grace_ms: int) -> str | None:
-    """Return why the license forbids calls to outside systems at ``now_ms``, or None during the license and its
-    grace period.
+    """Return why the license forbids calls to outside systems at ``now_ms``.
+
+    Return None if the license is still valid, or is in its grace period.
     """
     until = compute_outbound_deadline_ms(fact, grace_ms)
     if now_ms < until:

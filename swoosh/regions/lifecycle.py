@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from swoosh import limits, state
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import find_pending_asset
-from swoosh.inputs import DescribedFormation, Inputs, check_distinct, check_names
+from swoosh.inputs import CouncilFormationWithDescriptions, Inputs, check_distinct, check_names
 from swoosh.schema import SCHEMA_HASH
 
 
@@ -26,7 +26,7 @@ class DescribedProject(Inputs, frozen=True):
     brief: Annotated[str, Meta(min_length=1, max_length=limits.BRIEF_CHARS_MAX)]
     repository: Annotated[str, Meta(max_length=limits.ADDRESS_CHARS_MAX)] = ""
     planned_roles: Annotated[tuple[str, ...], Meta(max_length=limits.ROLES_MAX)] = ()
-    formation: DescribedFormation | None = None
+    formation: CouncilFormationWithDescriptions | None = None
 
     def __post_init__(self) -> None:
         check_names("planned_roles", *self.planned_roles)

@@ -26,7 +26,7 @@ NODE_NAME_PATTERN = r"^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\Z"
 NodeName = Annotated[str, Meta(pattern=NODE_NAME_PATTERN)]
 
 
-class NewNode(Inputs, frozen=True):
+class JoiningNodeInput(Inputs, frozen=True):
     """Gives the address at which the other nodes reach a node that joins the cluster, and the key that the new node
     signs with.
     """
@@ -44,7 +44,7 @@ class NextMembers(Inputs, frozen=True):
     """
 
     members: Annotated[tuple[NodeName, ...], Meta(max_length=limits.MEMBERS_MAX)]
-    adding: Annotated[dict[NodeName, NewNode], Meta(max_length=limits.MEMBERS_MAX)]
+    adding: Annotated[dict[NodeName, JoiningNodeInput], Meta(max_length=limits.MEMBERS_MAX)]
 
     def __post_init__(self) -> None:
         check_distinct("members", self.members)
@@ -58,9 +58,10 @@ class ChangeName(Inputs, frozen=True):
     begun_at: Annotated[int, Meta(ge=0, le=limits.INTEGER_MAX)]
 
 
-class ReadyNode(Inputs, frozen=True):
-    """Describes a node that is ready for a change of members: the id of the store that it runs on
-    (``incarnation``), and the key that it signs with.
+class ReadyMemberInput(Inputs, frozen=True):
+    """Describes a node that is ready for a change of the cluster's members.
+
+    ``incarnation`` is the id of the node's store, and ``principal`` is the key that the node signs with.
     """
 
     incarnation: Annotated[str, Meta(pattern=r"^[0-9a-f]{1,64}\Z")]
@@ -74,7 +75,7 @@ class Seal(ChangeName, frozen=True):
     The seal puts the next members in force.
     """
 
-    ready: Annotated[dict[NodeName, ReadyNode], Meta(max_length=limits.MEMBERS_MAX)]
+    ready: Annotated[dict[NodeName, ReadyMemberInput], Meta(max_length=limits.MEMBERS_MAX)]
 
 
 @guard
@@ -184,11 +185,12 @@ def finish_member_change(c: Context) -> Mapping[str, Any]:
 
 
 def _iter_identity_changes(c: Context, change: MemberChange) -> Iterator[tuple[str, Identity]]:
-    """Yield the principal and the new identity of each key that is registered or revoked when a change of members is
-    sealed.
+    """Yield the keys that are registered or revoked when a change of members takes effect.
 
-    A removed node may be dead, and its key may be registered under any name. So every key with the role node is
-    revoked, unless one of the next members signs with that key or has the key's name.
+    Each item is a principal and its new identity.
+
+    Every key with the role node is revoked, unless one of the next members signs with that key or has the key's name.
+    The rule is that broad because a removed node may be dead, and its key may be registered under any name.
     """
     in_use = {principal.normalise(each.principal) for each in c.inputs.ready.values()}
     for key, held in c.registry.cluster.identities.entries.entries() if change.removing else ():

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, choice, effect, guard, inputs, passed, refused
-from swoosh.guards import is_blocking_severity, is_finding_released
+from swoosh.guards import is_blocking_severity, is_finding_released_or_allowed
 from swoosh.inputs import Address, Inputs, Principal, Text, Word, check_hashes, check_names
 from swoosh.state import PolicyFinding
 
@@ -91,7 +91,7 @@ def breach_grave(c: Context) -> Verdict:
     counted = [
         each
         for each in grave
-        if each.principal or not is_finding_released(held, each.rule, each.location, each.value_hash)
+        if each.principal or not is_finding_released_or_allowed(held, each.rule, each.location, each.value_hash)
     ]
     if not counted:
         return refused("a policy signer has released these findings; go on without them")
@@ -128,7 +128,9 @@ def quarantine(c: Context) -> Mapping[str, Any]:
         for found in c.inputs.findings
     )
     version = c.inputs.policy_version or c.regions.policy.policy_version
-    return _change_policy(c, quarantined=True, rationale=c.inputs.rationale, findings=findings, policy_version=version)
+    return _replace_policy_fields(
+        c, quarantined=True, rationale=c.inputs.rationale, findings=findings, policy_version=version
+    )
 
 
 @effect
@@ -136,7 +138,7 @@ def release_findings(c: Context) -> Mapping[str, Any]:
     """End the quarantine: record the reason, and move the recorded findings to the list of released findings."""
     policy = c.regions.policy
     released = (*(policy.released or ()), *policy.findings)[-limits.RELEASES_KEPT :]
-    return _change_policy(c, quarantined=False, rationale=c.inputs.reason, findings=(), released=released)
+    return _replace_policy_fields(c, quarantined=False, rationale=c.inputs.reason, findings=(), released=released)
 
 
 @effect
@@ -148,7 +150,7 @@ def apply_policy_v2(c: Context) -> Mapping[str, Any]:
     policy, sent, remaining = c.regions.policy, c.inputs, _list_still_forbidden_findings(c)
     known = (*(policy.allowed or ()), *policy.findings)
     allowed = tuple(each for each in known if each.rule not in sent.quarantines)[-limits.RELEASES_KEPT :]
-    return _change_policy(
+    return _replace_policy_fields(
         c,
         quarantined=bool(remaining),
         rationale=policy.rationale if remaining else f"policy {sent.policy_version}: {sent.policy}",
@@ -162,5 +164,5 @@ def _list_still_forbidden_findings(c: Context) -> tuple[PolicyFinding, ...]:
     return tuple(finding for finding in c.regions.policy.findings if finding.rule in c.inputs.quarantines)
 
 
-def _change_policy(c: Context, **changes: Any) -> Mapping[str, Any]:
+def _replace_policy_fields(c: Context, **changes: Any) -> Mapping[str, Any]:
     return {"policy": replace(c.regions.policy, **changes)}

@@ -105,7 +105,7 @@ def admin_remains(c: Context) -> Verdict:
     """Reads the identities; refuses to leave the cluster without an admin."""
     entries, name = _get_cluster_regions(c).identities.entries, principal.normalise(c.inputs.principal)
     held = entries.get(name)
-    keeps = isinstance(c.inputs, NewIdentity) and _is_admin(_make_identity(c.inputs))
+    keeps = isinstance(c.inputs, NewIdentity) and _is_admin(_build_identity(c.inputs))
     if held is None or not _is_admin(held) or keeps:
         return passed("the number of admins does not fall")
     if not any(_is_admin(identity) for other, identity in entries.items() if other != name):
@@ -117,11 +117,11 @@ def admin_remains(c: Context) -> Verdict:
 def add_identity(c: Context) -> Mapping[str, Any]:
     """Register the key. If it is registered already, replace its name, roles and projects."""
     held = _get_cluster_regions(c).identities
-    entries = held.entries.set(principal.normalise(c.inputs.principal), _make_identity(c.inputs))
+    entries = held.entries.set(principal.normalise(c.inputs.principal), _build_identity(c.inputs))
     return {"identities": replace(held, entries=entries)}
 
 
-def _make_identity(sent: NewIdentity) -> Identity:
+def _build_identity(sent: NewIdentity) -> Identity:
     return Identity(sent.name, tuple(sorted(sent.roles)), tuple(sorted(sent.projects)))
 
 
@@ -283,9 +283,10 @@ class StopSign(Inputs, frozen=True):
     source: Address
 
 
-class StopLimit(Inputs, frozen=True):
-    """Defines one stop sign of a rollout plan: the ``source`` that is measured, and the highest value that does not
-    halt the rollout.
+class RolloutStopLimit(Inputs, frozen=True):
+    """Defines one measurement that can halt the rollout of SWOOSH.
+
+    ``source`` names what is measured. A value above ``limit`` halts the rollout.
     """
 
     source: Word
@@ -304,7 +305,7 @@ class RolloutPlan(Inputs, frozen=True):
     clean_seconds: Count
     events: Count
     period_seconds: Annotated[int, Meta(ge=1, le=limits.COUNT_MAX)]
-    stop: Annotated[dict[Word, StopLimit], Meta(max_length=limits.STOP_SIGNS_MAX)]
+    stop: Annotated[dict[Word, RolloutStopLimit], Meta(max_length=limits.STOP_SIGNS_MAX)]
 
 
 @guard

@@ -53,5 +53,5 @@ def remove_results(c: Context) -> Mapping[str, Any]:
     results = c.regions.results
     entries = results.entries
     for name in c.inputs.tasks:
-        entries = entries.without(name)
+        entries = entries.without_key(name)
     return {"results": replace(results, entries=entries, removed=results.removed + len(c.inputs.tasks))}

@@ -83,7 +83,7 @@ def set_cluster_retention(c: Context) -> Mapping[str, Any]:
 # --- gaps in the log's time -------------------------------------------------------------------------------------------
 
 
-class NamedGap(Inputs, frozen=True):
+class TimeGapInput(Inputs, frozen=True):
     """Names a span of the log's time that no leader has observed, by its start and its end."""
 
     start_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
@@ -97,7 +97,7 @@ class TimeGaps(Inputs, frozen=True):
     The leader refuses any other spans.
     """
 
-    gaps: Annotated[tuple[NamedGap, ...], Meta(min_length=1, max_length=limits.TIME_GAPS_MAX)]
+    gaps: Annotated[tuple[TimeGapInput, ...], Meta(min_length=1, max_length=limits.TIME_GAPS_MAX)]
 
 
 @effect

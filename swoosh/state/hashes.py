@@ -20,13 +20,13 @@ from swoosh.state.project import Project, ProjectRegions, Regions
 from swoosh.state.structure import SERVED_REGION_NAMES, get_regions_in_use
 
 
-def _replace_map_with_root(value: Any) -> Any:
+def _replace_merkle_map_with_root_hash(value: Any) -> Any:
     if isinstance(value, MerkleMap):
         return value.root
     raise TypeError(f"{type(value).__name__} has no place in a hashed document")
 
 
-_encode_by_root = canonical.build_encoder(_replace_map_with_root)
+_encode_by_root = canonical.build_encoder(_replace_merkle_map_with_root_hash)
 
 
 def compute_region_hash(region: Any) -> str:
@@ -55,7 +55,7 @@ def build_new_project(project_id: str, regions: Regions) -> Project:
     return Project(project_id, regions, hashes, combine_region_hashes(hashes))
 
 
-def build_absent_project(project_id: str) -> Project:
+def build_uncreated_project_state(project_id: str) -> Project:
     """Build the state of a project that does not exist yet. Proposals refer to its hash as ``genesis``."""
     return msgspec.structs.replace(_EMPTY_PROJECT, id=project_id)
 

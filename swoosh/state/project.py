@@ -67,8 +67,8 @@ class ProjectRegions(msgspec.Struct, frozen=True, rename="pascal"):
     def cycle(self) -> int:
         """Return the number of the council's cycle that is running or comes next.
 
-        The length of the execution's history is considered too, because statecharts before version 7 did not count
-        cycles in the region ``results``.
+        Statecharts before version 7 did not count cycles in the region ``results``. So the length of the execution's
+        history is considered too.
         """
         return max(self.results.cycles, len(self.execution.history)) + 1
 
@@ -131,8 +131,9 @@ def as_cluster_regions(regions: Regions) -> ClusterRegions:
 
 
 def derive_control_flags(regions: ProjectRegions) -> dict[str, bool]:
-    """Derive the flags Paused, Degraded and Recovering, which the design brief lists as the region CONTROL, from
-    the phases of other regions. The flags are not part of the state hash.
+    """Derive the flags Paused, Degraded and Recovering from the phases of the project's regions.
+
+    The design brief lists these flags as the region CONTROL. They are not part of the state hash.
     """
     return {
         "Paused": regions.pause.phase == "PAUSED" or regions.license.phase == "EXPIRED",

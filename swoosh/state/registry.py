@@ -52,11 +52,11 @@ class FlagsRegion(StateRegion, frozen=True):
 
 
 class SettingsRegion(StateRegion, frozen=True):
-    """Holds the cluster's settings that differ from their defaults, and the ``retention`` policy for projects that have
-    no policy of their own.
+    """Holds the cluster's settings that differ from their defaults.
 
-    ``accepted_gaps`` has the start and the end of the most recent spans of unobserved time that admins have accepted as
-    counting toward the age of records.
+    ``retention`` is the retention policy for projects that have none of their own. ``accepted_gaps`` lists recent spans
+    of time that no leader has observed, each as a start and an end. Admins have accepted these spans, so they count
+    toward the age of records.
     """
 
     phase: str = "OPEN"

@@ -21,8 +21,8 @@ class RetentionPolicy(StateValue, frozen=True):
 class RemovedRecords(StateValue, frozen=True):
     """Says that a project's records up to the sequence number ``seq`` have been removed.
 
-    The hashes are the latest hashes of the project's hash chains as of that record, so verification starts from them.
-    No removed record has a later log index than ``index``, a later time than ``stamp_ms``, or a later HLC than ``hlc``.
+    The hashes show where the project's hash chains stood at that record, so verification starts from them. ``index``,
+    ``stamp_ms`` and ``hlc`` are upper bounds for the log indexes, times and HLCs of the removed records.
     """
 
     seq: int

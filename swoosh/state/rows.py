@@ -51,7 +51,7 @@ def iter_changed_rows(before: Project | None, after: Project) -> Iterator[Row]:
         for attribute in maps:
             empty: MerkleMap[Any] = MerkleMap()
             earlier = getattr(old, attribute) if old is not None else empty
-            for key, value in getattr(new, attribute).changes_since(earlier):
+            for key, value in getattr(new, attribute).iter_changes_since(earlier):
                 yield (after.id, name, attribute, key), None if value is None else canonical.encode(value)
 
 
@@ -123,7 +123,7 @@ def decode_head_row(head_row: bytes) -> ProjectHeadRow:
     return msgspec.json.decode(head_row, type=ProjectHeadRow)
 
 
-def _encode_map_as_empty(value: Any) -> Any:
+def _encode_merkle_map_as_empty(value: Any) -> Any:
     if isinstance(value, MerkleMap):
         return {}
     raise TypeError(f"{type(value).__name__} cannot be stored")
@@ -135,4 +135,4 @@ def _decode_merkle_map(kind: type[Any], value: Any) -> Any:
     raise TypeError(f"{kind} cannot be read back")
 
 
-_encode_region_without_collections = canonical.build_encoder(_encode_map_as_empty)
+_encode_region_without_collections = canonical.build_encoder(_encode_merkle_map_as_empty)

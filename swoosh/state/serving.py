@@ -11,7 +11,7 @@ import msgspec
 from swoosh import canonical
 from swoosh.merkle import MerkleMap
 from swoosh.state.project import Regions
-from swoosh.state.structure import COLLECTION_VALUE_TYPES, SERVED_REGION_NAMES, get_served_names
+from swoosh.state.structure import COLLECTION_VALUE_TYPES, SERVED_REGION_NAMES, get_http_field_names
 
 ENTRIES_PER_CHUNK = 64
 
@@ -29,7 +29,7 @@ def iter_region_json_chunks(regions: Regions, name: str) -> Iterator[bytes]:
         yield canonical.encode(region)
         return
     opening = b"{"
-    for member, served_as in get_served_names(type(region)).items():
+    for member, served_as in get_http_field_names(type(region)).items():
         value = getattr(region, member)
         if value is msgspec.UNSET:
             continue

@@ -17,7 +17,7 @@ from swoosh.state.project import ADDED_REGIONS, ClusterRegions, Project, Project
 _served_names_cache: dict[type[Any], dict[str, str]] = {}
 
 
-def get_served_names(regions: type[msgspec.Struct]) -> dict[str, str]:
+def get_http_field_names(regions: type[msgspec.Struct]) -> dict[str, str]:
     """Map each attribute of a Struct to its name over HTTP.
 
     The result is cached for each type, because msgspec evaluates the annotations each time.
@@ -46,7 +46,7 @@ REGION_TYPES: dict[type[Any], dict[str, Any]] = {
 
 The table is computed once, because reading the type hints of a class takes longer than hashing a region.
 """
-SERVED_REGION_NAMES: dict[type[Any], dict[str, str]] = {kind: get_served_names(kind) for kind in REGION_TYPES}
+SERVED_REGION_NAMES: dict[type[Any], dict[str, str]] = {kind: get_http_field_names(kind) for kind in REGION_TYPES}
 COLLECTION_VALUE_TYPES: dict[type[Any], dict[str, dict[str, type[Any]]]] = {
     kind: _find_collection_types(kind) for kind in REGION_TYPES
 }
@@ -62,7 +62,7 @@ def _build_collection_paths(regions: type[Any]) -> list[str]:
     return [
         f"{SERVED_REGION_NAMES[regions][region]}.{served}"
         for region, fields in COLLECTION_VALUE_TYPES[regions].items()
-        for attribute, served in get_served_names(REGION_TYPES[regions][region]).items()
+        for attribute, served in get_http_field_names(REGION_TYPES[regions][region]).items()
         if attribute in fields
     ]
 

@@ -8,12 +8,12 @@ import pytest
 from cluster import config
 from cluster.agents.connecting import RUNNING_LOCK_FILE, open_repository_client
 from cluster.agents.copies import CopiedRepositoryError, find_original_repository
-from cluster.agents.home import OUTSIDE_KEYS_FOLDER, Membership, find_home, user_cache_folder
+from cluster.agents.home import OUTSIDE_KEYS_FOLDER, ClusterMembershipFile, find_repository_home, get_user_cache_folder
 from cluster.agents.local import node_ports
-from cluster.agents.local.background import hold_up_lock
-from cluster.agents.local.membership import JoinOptions, LocalClusterOptions, join_cluster, prepare_local_nodes
+from cluster.agents.local.background import hold_swoosh_up_lock
+from cluster.agents.local.membership import ClusterJoinOptions, LocalClusterOptions, join_cluster, prepare_local_nodes
 from cluster.agents.local.plan_checkout import GitPlanFiles
-from cluster.agents.names import try_lock
+from cluster.agents.names import try_lock_file
 from cluster.agents.page.address import load_or_create_token
 from cluster.cli.local_cluster import LocalServer
 from cluster.runtime.clock import ManualClock
@@ -22,7 +22,7 @@ from tests.helpers.desk import KEYS, Desk
 from tests.helpers.gits import Repository
 from tests.helpers.terminal import listening, typed
 
-ELSEWHERE = Membership(("http://127.0.0.1:9",), "atlas")
+ELSEWHERE = ClusterMembershipFile(("http://127.0.0.1:9",), "atlas")
 
 
 @pytest.fixture
@@ -41,28 +41,28 @@ def repository(tmp_path, monkeypatch, taken):
 
 @pytest.fixture
 async def home(repository):
-    return await find_home(repository.path)
+    return await find_repository_home(repository.path)
 
 
 def start(home, **wanted):
     """What `swoosh up` does before its nodes run. Returns what it says."""
     said = []
-    with hold_up_lock(home):
+    with hold_swoosh_up_lock(home):
         prepare_local_nodes(home, LocalClusterOptions(**wanted), LocalServer(), ManualClock(), said.append)
         load_or_create_token(home)
     return " ".join(said)
 
 
 def port(home):
-    return int(home.membership().endpoints[0].rpartition(":")[2])
+    return int(home.read_membership().endpoints[0].rpartition(":")[2])
 
 
 async def copied(home, name="copy"):
-    return await find_home(shutil.copytree(home.top, home.top.with_name(name), symlinks=True))
+    return await find_repository_home(shutil.copytree(home.top, home.top.with_name(name), symlinks=True))
 
 
 async def moved(home):
-    return await find_home(home.top.rename(home.top.with_name("moved")))
+    return await find_repository_home(home.top.rename(home.top.with_name("moved")))
 
 
 @pytest.mark.parametrize("case", ["plain", "of version 0.7", "no cache", "original moved"])
@@ -72,7 +72,7 @@ async def test_a_copy_gets_other_ports_although_the_original_is_stopped(home, ca
         (home.folder / "identity").unlink()
     copy = await copied(home)
     if case == "no cache":
-        shutil.rmtree(user_cache_folder())
+        shutil.rmtree(get_user_cache_folder())
     if case == "original moved":
         home = await moved(home)
         assert not start(home)
@@ -85,7 +85,7 @@ async def test_a_moved_folder_keeps_its_ports_from_later_repositories(home, tmp_
     start(home)
     home = await moved(home)
     assert not start(home)
-    start(other := await find_home(Repository(tmp_path / "other").path))
+    start(other := await find_repository_home(Repository(tmp_path / "other").path))
     assert (port(home), port(other)) == (8101, 8111)
 
 
@@ -100,10 +100,10 @@ async def test_a_linked_worktree_and_a_symbolic_link_are_no_copies(repository, h
     start(home)
     repository.commit({"readme": "hello"})
     repository.git("worktree", "add", "--quiet", "../linked")
-    assert not start(await find_home(tmp_path / "linked"))
+    assert not start(await find_repository_home(tmp_path / "linked"))
     elsewhere = await moved(home)
     home.top.symlink_to(elsewhere.top)
-    assert not start(elsewhere) and not start(await find_home(home.top)) and port(home) == 8101
+    assert not start(elsewhere) and not start(await find_repository_home(home.top)) and port(home) == 8101
 
 
 async def test_three_nodes_get_other_ports_and_keep_the_users_settings(home):
@@ -115,7 +115,7 @@ async def test_three_nodes_get_other_ports_and_keep_the_users_settings(home):
     settings = config.load_config(file, {}).file
     assert (settings.http.listen, settings.peer.listen) == ("127.0.0.1:9003", "127.0.0.1:9103")
     assert list(settings.members.values()) == [f"127.0.0.1:{each}" for each in (9102, 9103, 9104)]
-    assert home.membership().endpoints == tuple(f"http://127.0.0.1:{each}" for each in (9002, 9003, 9004))
+    assert home.read_membership().endpoints == tuple(f"http://127.0.0.1:{each}" for each in (9002, 9003, 9004))
     assert file.read_text().startswith("scrub_seconds = 9002  # mine\n")
 
 
@@ -149,30 +149,32 @@ async def test_a_port_that_other_machines_know_is_left_only_on_request(home, tak
     taken.add(8101)
     with pytest.raises(OSError, match="with --port and tell the machines"):
         start(home)
-    assert "swoosh up --join URL" in start(home, port=9001) and port(home) == 9001 and home.membership().read_token()
+    assert (
+        "swoosh up --join URL" in start(home, port=9001) and port(home) == 9001 and home.read_membership().read_token()
+    )
 
 
 async def test_a_client_reaches_only_nodes_that_run_in_this_folder_and_follows_their_address(home):
     async with listening(Desk()) as url:
-        home.join(ELSEWHERE, key := Key.generate())
+        home.store_cluster_membership(ELSEWHERE, key := Key.generate())
         home.nodes_folder.mkdir()
         async with (
             open_repository_client(home, key) as patient,
             open_repository_client(home, key, Policy(budget=0.1)) as hasty,
         ):
-            home.join(Membership((url,), "atlas"), key)
+            home.store_cluster_membership(ClusterMembershipFile((url,), "atlas"), key)
             with pytest.raises(Unavailable, match="are not running"):
                 await hasty.health()
-            with os.fdopen(try_lock(home.nodes_folder / RUNNING_LOCK_FILE)):
+            with os.fdopen(try_lock_file(home.nodes_folder / RUNNING_LOCK_FILE)):
                 assert (await patient.health())["cluster_id"]
-                home.temporary_nodes_lock.write_text(url)  # agents must not begin work on such nodes
+                home.temporary_nodes_lock_path.write_text(url)  # agents must not begin work on such nodes
                 with pytest.raises(Unavailable, match="are not running"):
                     await hasty.health()
 
 
 @pytest.mark.parametrize("has_identity", [True, False])
 async def test_a_copy_of_a_joined_clone_is_refused_until_the_original_is_gone(home, monkeypatch, has_identity):
-    home.join(ELSEWHERE, Key.generate())
+    home.store_cluster_membership(ELSEWHERE, Key.generate())
     start(home)
     if not has_identity:
         (home.folder / "identity").unlink()
@@ -182,16 +184,16 @@ async def test_a_copy_of_a_joined_clone_is_refused_until_the_original_is_gone(ho
     monkeypatch.chdir(copy.top)
     assert f"is a copy of {home.git_folder}" in (await typed("task", "add", "Write it")).stderr
     with pytest.raises(CopiedRepositoryError):
-        open_repository_client(copy, copy.key())
+        open_repository_client(copy, copy.load_signing_key())
     shutil.rmtree(home.top)
     assert not start(copy)
 
 
 async def test_a_joined_clone_that_is_moved_keeps_its_plans_and_is_no_copy_of_another_clone(home, tmp_path):
-    key, second = Key.generate(), await find_home(Repository(tmp_path / "second").path)
+    key, second = Key.generate(), await find_repository_home(Repository(tmp_path / "second").path)
     for each in (home, second):
-        with hold_up_lock(each):
-            each.join(ELSEWHERE, key)
+        with hold_swoosh_up_lock(each):
+            each.store_cluster_membership(ELSEWHERE, key)
     place = (await GitPlanFiles.from_home(home)).place
     home = await moved(home)
     assert not start(home)
@@ -204,16 +206,16 @@ async def test_a_copy_that_joins_by_itself_gets_agents_of_its_own(repository, ho
     repository.git("remote", "add", "origin", "https://git.example/atlas")
     (tmp_path / "op.pem").write_bytes(key.pem())
     async with listening(desk) as url:
-        with hold_up_lock(home):
-            await join_cluster(home, wanted := JoinOptions((url,), key, key_file=tmp_path / "op.pem"))
-        home.agent_key_file("ada").parent.mkdir()
-        home.agent_key_file("ada").touch()
+        with hold_swoosh_up_lock(home):
+            await join_cluster(home, wanted := ClusterJoinOptions((url,), key, key_file=tmp_path / "op.pem"))
+        home.get_agent_key_path("ada").parent.mkdir()
+        home.get_agent_key_path("ada").touch()
         for each in (copy := await copied(home), home):
             await join_cluster(each, wanted)
     assert (
         not find_original_repository(copy)
-        and not copy.agent_key_file("ada").exists()
-        and home.agent_key_file("ada").exists()
+        and not copy.get_agent_key_path("ada").exists()
+        and home.get_agent_key_path("ada").exists()
     )
     assert [link.readlink() for link in (home.folder / OUTSIDE_KEYS_FOLDER).iterdir()] == [tmp_path / "op.pem"]
 
@@ -222,7 +224,7 @@ async def test_a_copy_that_joins_by_itself_gets_agents_of_its_own(repository, ho
 async def test_stopped_nodes_are_not_mistaken_for_whatever_has_their_port(home, monkeypatch, command):
     monkeypatch.chdir(home.top)
     async with listening(Desk()) as url:
-        home.join(Membership((url,), "atlas"), Key.generate())
+        home.store_cluster_membership(ClusterMembershipFile((url,), "atlas"), Key.generate())
         home.nodes_folder.mkdir()
         done = await typed(command)
     assert done.exit_code == 4 and "are stopped; `swoosh up` starts them" in done.stderr

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.git.command import GitError, git
-from cluster.agents.home import Membership, find_home
+from cluster.agents.git.command import GitError, run_git_in_folder
+from cluster.agents.home import ClusterMembershipFile, find_repository_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.runner.pool import PoolOptions
 from cluster.agents.runner.start import run_agents
@@ -25,74 +25,76 @@ from tests.helpers.worker_world import PROJECT, World, sdk
 async def test_a_worktree_finds_the_cluster_of_its_repository(tmp_path: Path) -> None:
     top = tmp_path / "atlas"
     Repository(top).commit({"readme": "hello\n"})
-    key, joined = Key.generate(), Membership(("http://127.0.0.1:8101",), "atlas")
-    (await find_home(top)).join(joined, key)
-    await git(top, "worktree", "add", "-q", "-b", "other", str(tmp_path / "other"))
+    key, joined = Key.generate(), ClusterMembershipFile(("http://127.0.0.1:8101",), "atlas")
+    (await find_repository_home(top)).store_cluster_membership(joined, key)
+    await run_git_in_folder(top, "worktree", "add", "-q", "-b", "other", str(tmp_path / "other"))
     (tmp_path / "other" / "folder").mkdir()
-    home = await find_home(tmp_path / "other" / "folder")
-    assert home.membership() == replace(joined, key=str(top / ".git" / "swoosh" / "key.pem"))
-    assert home.key().principal == key.principal
+    home = await find_repository_home(tmp_path / "other" / "folder")
+    assert home.read_membership() == replace(joined, key=str(top / ".git" / "swoosh" / "key.pem"))
+    assert home.load_signing_key().principal == key.principal
     assert (home.folder / "key.pem").stat().st_mode & 0o077 == 0
-    assert await git(top, "status", "--porcelain") == ""
+    assert await run_git_in_folder(top, "status", "--porcelain") == ""
 
 
 async def test_nodes_that_ask_for_a_token_get_that_of_the_repository(tmp_path: Path) -> None:
-    home, key = await find_home(Repository(tmp_path / "atlas").path), Key.generate()
+    home, key = await find_repository_home(Repository(tmp_path / "atlas").path), Key.generate()
     (tmp_path / "token").write_text("sesame\n")
     async with listening(Desk(read_tokens=("sesame",))) as url:
-        home.join(Membership((url,), "atlas", token_file=str(tmp_path / "token")), key)
-        async with home.membership().open_client(key) as client:
+        home.store_cluster_membership(ClusterMembershipFile((url,), "atlas", token_file=str(tmp_path / "token")), key)
+        async with home.read_membership().open_client(key) as client:
             assert await client.state("atlas") is None
 
 
 async def test_a_key_that_was_not_written_is_made_anew(tmp_path: Path) -> None:
     Repository(tmp_path / "atlas")
-    home, key = await find_home(tmp_path / "atlas"), Key.generate()
+    home, key = await find_repository_home(tmp_path / "atlas"), Key.generate()
     (home.folder / "agents").mkdir(parents=True)
     (home.folder / "key.pem").touch()
     (home.folder / "agents" / "ada.pem").touch()
-    home.join(Membership(("http://127.0.0.1:8101",), "atlas"), key)
-    assert home.key().principal == key.principal
+    home.store_cluster_membership(ClusterMembershipFile(("http://127.0.0.1:8101",), "atlas"), key)
+    assert home.load_signing_key().principal == key.principal
     admin = sdk(World(), "root")
     agent, name = await home.register_agent("ada", admin, PROJECT)
     assert (await Board(admin, PROJECT).names())[agent.principal] == name == "ada"
 
 
 async def test_a_power_cut_loses_no_key_that_the_cluster_knows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    home, kept = await find_home(Repository(tmp_path / "atlas").path), synced(monkeypatch)
-    home.join(Membership(("http://127.0.0.1:8101",), "atlas"), Key.generate())
+    home, kept = await find_repository_home(Repository(tmp_path / "atlas").path), synced(monkeypatch)
+    home.store_cluster_membership(ClusterMembershipFile(("http://127.0.0.1:8101",), "atlas"), Key.generate())
     await home.register_agent("ada", sdk(World(), "root"), PROJECT)
     assert [path for path in home.folder.rglob("*") if path.stat().st_ino not in kept] == []
 
 
 async def test_a_full_disk_leaves_the_key_that_was_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    home, key = await find_home(Repository(tmp_path / "atlas").path), Key.generate()
-    joined = Membership(("http://127.0.0.1:8101",), "atlas")
-    home.join(joined, key)
+    home, key = await find_repository_home(Repository(tmp_path / "atlas").path), Key.generate()
+    joined = ClusterMembershipFile(("http://127.0.0.1:8101",), "atlas")
+    home.store_cluster_membership(joined, key)
 
     def fail(path: Path, data: bytes) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
 
     monkeypatch.setattr("cluster.agents.home.write_private_file", fail)
     with pytest.raises(OSError, match="No space left"):
-        home.join(joined, key)
-    assert home.key().principal == key.principal
+        home.store_cluster_membership(joined, key)
+    assert home.load_signing_key().principal == key.principal
 
 
 async def test_agents_begin_with_no_remote_that_does_not_exist(tmp_path: Path) -> None:
     repository = Repository(tmp_path / "atlas")
     repository.git("config", "swoosh.remote", "orign")
     async with listening(Desk()) as url:
-        (await find_home(repository.path)).join(Membership((url,), "atlas"), Key.generate())
+        (await find_repository_home(repository.path)).store_cluster_membership(
+            ClusterMembershipFile((url,), "atlas"), Key.generate()
+        )
         with pytest.raises(GitError, match="'orign' does not appear to be a git repository"):
-            await run_agents(await find_home(repository.path), [], PoolOptions(), SandboxMode.OFF, print)
+            await run_agents(await find_repository_home(repository.path), [], PoolOptions(), SandboxMode.OFF, print)
 
 
 async def test_agents_of_two_machines_have_different_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     admin, names = sdk(World(), "root", SystemEntropy()), list[str]()
     for machine in ("north", "south.example"):
         monkeypatch.setattr("platform.node", lambda machine=machine: machine)
-        home = await find_home(Repository(tmp_path / machine).path)
+        home = await find_repository_home(Repository(tmp_path / machine).path)
         home.folder.mkdir()
         names += [(await home.register_agent("claude-1", admin, PROJECT))[1] for _ in range(2)]
     assert names == ["claude-1", "claude-1", "claude-1-south", "claude-1-south"]
@@ -101,4 +103,4 @@ async def test_agents_of_two_machines_have_different_names(tmp_path: Path, monke
 
 async def test_a_folder_without_a_repository_is_named(tmp_path: Path) -> None:
     with pytest.raises(GitError, match="is not in a git repository; go to one"):
-        await find_home(tmp_path)
+        await find_repository_home(tmp_path)

@@ -2,13 +2,13 @@
 
 import pytest
 
-from cluster.agents.git.branches import kept_branch, task_branch
+from cluster.agents.git.branches import format_kept_branch_name, format_task_branch_name
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from swoosh.state import Delivery, TaskRules
 from tests.helpers.merging import sure
 from tests.helpers.virtual_team import on_virtual_time, story
 
-BRANCH = task_branch("parser")
+BRANCH = format_task_branch_name("parser")
 STRICTER = TaskRules("main", check="make test lint")
 
 
@@ -82,7 +82,7 @@ def test_other_work_on_the_tasks_branch_gets_a_branch_of_its_own_before_it_is_re
         theirs = team.branches[BRANCH]
         await team.approve("parser")
         await team.until(lambda: team.task("parser").is_delivered)
-        assert team.branches.get(kept_branch("parser", theirs)) == theirs
+        assert team.branches.get(format_kept_branch_name("parser", theirs)) == theirs
 
     on_virtual_time(run)
 

@@ -16,7 +16,7 @@ async def break_main(team):
     await team.until(lambda: DEFAULT_TARGET_BRANCH in team.branches)
     team.fails = lambda files, _: files.get("state") == "broken\n"
     team.push("main", {"state": "broken\n"})
-    await team.until(lambda: team.warnings() or helper.merger.unrecorded_warnings())
+    await team.until(lambda: team.warnings() or helper.merger.list_unrecorded_warnings())
     return helper
 
 
@@ -101,17 +101,17 @@ def test_statechart_5_leaves_a_warning_with_its_merger_until_the_upgrade():
     async def run(team):
         merger = (await break_main(team)).merger
         assert merger.is_following_blocked
-        assert [each.code for each in merger.unrecorded_warnings()] == [MergerProblem.COMMITS_LEFT_OUT]
+        assert [each.code for each in merger.list_unrecorded_warnings()] == [MergerProblem.COMMITS_LEFT_OUT]
         team.push("main", {"state": "mended\n"})
-        await team.until(lambda: not merger.unrecorded_warnings())
+        await team.until(lambda: not merger.list_unrecorded_warnings())
         assert not merger.is_following_blocked
         team.push("main", {"state": "broken\n"})
-        await team.until(merger.unrecorded_warnings)
+        await team.until(merger.list_unrecorded_warnings)
         team.upgrade()
         await team.clock.sleep(600)
         await team.work("parser")
         await team.until(
-            lambda: team.warnings() == [MergerProblem.COMMITS_LEFT_OUT] and not merger.unrecorded_warnings()
+            lambda: team.warnings() == [MergerProblem.COMMITS_LEFT_OUT] and not merger.list_unrecorded_warnings()
         )
 
     on_virtual_time(run, chart=5)

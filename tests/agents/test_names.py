@@ -11,20 +11,20 @@ from cluster.agents import names
 
 
 def test_numbers_of_agents_that_have_gone_are_used_again(tmp_path: Path) -> None:
-    first, second = names.reserve_numbered_names(tmp_path, "claude", 2)
-    (third,) = names.reserve_numbered_names(tmp_path, "claude", 1)
+    first, second = names.reserve_numbered_agent_names(tmp_path, "claude", 2)
+    (third,) = names.reserve_numbered_agent_names(tmp_path, "claude", 1)
     assert [each.text for each in (first, second, third)] == ["claude-1", "claude-2", "claude-3"]
     os.close(first.lock)
-    (again,) = names.reserve_numbered_names(tmp_path, "claude", 1)
+    (again,) = names.reserve_numbered_agent_names(tmp_path, "claude", 1)
     assert again.text == "claude-1"
     for name in (second, third, again):
         os.close(name.lock)
 
 
 def test_a_name_that_is_taken_is_refused(tmp_path: Path) -> None:
-    ada = names.reserve_name(tmp_path, "ada")
+    ada = names.reserve_agent_name(tmp_path, "ada")
     with pytest.raises(OSError, match="an agent named ada is at work already"):
-        names.reserve_name(tmp_path, "ada")
+        names.reserve_agent_name(tmp_path, "ada")
     os.close(ada.lock)
 
 

@@ -13,7 +13,7 @@ import pytest
 from cluster.agents import process
 from cluster.agents.interfaces import PreparedCommand
 from cluster.agents.policy.runs import CommandEndCause
-from cluster.agents.process import OMITTED_OUTPUT_NOTICE, OutputFile
+from cluster.agents.process import OMITTED_OUTPUT_NOTICE, CommandOutputFile
 from cluster.runtime.children import PACKAGE_ROOT
 from cluster.runtime.clock import SystemClock
 
@@ -49,7 +49,7 @@ class Stepping(SystemClock):
 class Shell:
     def __init__(self, folder):
         self.folder, self.lines = folder, []
-        self.output = OutputFile(folder / "logs" / "out.log", self.lines.append)
+        self.output = CommandOutputFile(folder / "logs" / "out.log", self.lines.append)
 
     async def run(self, script, **options):
         command = PreparedCommand(("sh", "-c", script), self.folder, dict(os.environ))

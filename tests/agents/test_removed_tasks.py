@@ -9,19 +9,19 @@ from cluster.agents.policy.plans.sync import decide_add_only_sync
 from cluster.agents.policy.reports import task_list
 from cluster.agents.policy.reports.news import describe_board_changes
 from cluster.agents.policy.reports.report import RunRecord, build_run_report, format_run_report
-from cluster.agents.policy.tasks.revert import build_revert_source, is_reverted
+from cluster.agents.policy.tasks.revert import build_revert_source_field, is_task_reverted
 from cluster.agents.policy.tasks.unmerged_dependencies import list_unmerged_dependencies
-from cluster.agents.policy.views.board import CardSelection, build_board_view
+from cluster.agents.policy.views.board import BoardCardFilter, build_board_view
 from cluster.agents.policy.views.graph import build_graph_view
 from cluster.agents.policy.views.needs import build_all_done_notice
 from cluster.agents.policy.views.slices import run_without_pauses
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.agents.policy.views.task import build_task_view
 from cluster.agents.pull_requests.policy import decision
 from cluster.agents.runner import background
 from swoosh.client.task_index import IndexedTasks
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
-from swoosh.removed_tasks import build_removed_task
+from swoosh.removed_tasks import strip_task_after_retention
 from swoosh.state import BoardTask, Dependency, Goal, MergeQueue, ProjectUsage, PullRequest, TaskRules
 from tests.helpers.issue_site import COMMIT, MERGE, followed, site
 from tests.helpers.plan_sync import DONE, desk, empty, item, plan_of
@@ -127,12 +127,12 @@ WHOLE = {
     "open": BoardTask("Open", 5, after=("newer", "part"), part_of="goal"),
 }
 BEFORE = BoardSnapshot(TaskRules(), IndexedTasks.from_tasks(WHOLE))
-REMOVED = {name: build_removed_task(WHOLE[name]) for name in ("merged", "goal", "part")}
+REMOVED = {name: strip_task_after_retention(WHOLE[name]) for name in ("merged", "goal", "part")}
 AFTER = BoardSnapshot(TaskRules(), BEFORE.tasks.with_changes(REMOVED))
 
 
 def source_of(board):
-    return BoardViewSource("atlas", FullBoardSnapshot(board, MergeQueue(), ProjectUsage()), 1)
+    return BoardViewInputs("atlas", FullBoardSnapshot(board, MergeQueue(), ProjectUsage()), 1)
 
 
 def test_lists_count_removed_tasks_and_a_removal_is_no_news():
@@ -148,7 +148,7 @@ def test_lists_count_removed_tasks_and_a_removal_is_no_news():
 
 def test_the_page_leaves_removed_tasks_out_and_offers_no_action_for_them():
     source = source_of(AFTER)
-    board = run_without_pauses(build_board_view(source, CardSelection()))
+    board = run_without_pauses(build_board_view(source, BoardCardFilter()))
     assert {card.id for column in board.columns for card in column.cards} == {"newer", "open"}
     assert (board.progress.total, board.progress.finished, board.progress.removed) == (5, 4, 3)
     graph = run_without_pauses(build_graph_view(source))
@@ -162,7 +162,9 @@ def test_the_page_leaves_removed_tasks_out_and_offers_no_action_for_them():
 
 
 def test_nobody_is_told_what_a_removed_goal_said_or_to_retry_it():
-    assert "(removed)" not in "".join(background.format_worker_background(WHOLE["open"], AFTER.tasks, AFTER.rules))
+    assert "(removed)" not in "".join(
+        background.format_task_context_paragraphs(WHOLE["open"], AFTER.tasks, AFTER.rules)
+    )
     assert "reword it" in goals.describe_goal_status("goal", REMOVED["goal"])
 
 
@@ -171,8 +173,8 @@ def test_nobody_is_told_what_a_removed_goal_said_or_to_retry_it():
 
 def test_follow_ups_of_a_strangers_removed_task_stay_untrusted():
     tasks = {
-        "issue": build_removed_task(BoardTask("Issue", 1, state="MERGED", outside=True, owner="ada")),
-        "first": build_removed_task(BoardTask("First", 2, state="DROPPED", added_by="ada", authors={"bo": 1})),
+        "issue": strip_task_after_retention(BoardTask("Issue", 1, state="MERGED", outside=True, owner="ada")),
+        "first": strip_task_after_retention(BoardTask("First", 2, state="DROPPED", added_by="ada", authors={"bo": 1})),
         "second": BoardTask("Second", 3, added_by="bo"),
         "other": BoardTask("Other", 4, added_by="cy"),
     }
@@ -180,15 +182,17 @@ def test_follow_ups_of_a_strangers_removed_task_stay_untrusted():
 
 
 def test_removed_work_is_still_known_to_be_reverted():
-    revert = replace(WHOLE["newer"], source=build_revert_source("merged", WHOLE["merged"]))
-    assert is_reverted("merged", {"merged": REMOVED["merged"], "revert-merged": build_removed_task(revert)})
+    revert = replace(WHOLE["newer"], source=build_revert_source_field("merged", WHOLE["merged"]))
+    assert is_task_reverted(
+        "merged", {"merged": REMOVED["merged"], "revert-merged": strip_task_after_retention(revert)}
+    )
 
 
 def test_a_stack_of_pull_requests_reaches_through_a_removed_task():
     pull = PullRequest(1, "https://forge.example/1", COMMIT, stackable=True)
     tasks = {
         "lowest": BoardTask("Lowest", state="ACCEPTED", commit=COMMIT, pull_request=pull),
-        "between": build_removed_task(BoardTask("Between", state="DROPPED", after=("lowest",), commit=COMMIT)),
+        "between": strip_task_after_retention(BoardTask("Between", state="DROPPED", after=("lowest",), commit=COMMIT)),
         "top": BoardTask("Top", after=("between",)),
     }
     assert list_unmerged_dependencies("top", tasks) == (Dependency("lowest", COMMIT),)

@@ -3,14 +3,14 @@
 import pytest
 
 from chaos.workload import merges
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.status.result import summarize_untaken_work
 from cluster.agents.receipts.audit import AuditRequirements, audit_history
 from cluster.agents.receipts.history import read_audited_history
 from cluster.agents.revert.request import revert_task
-from cluster.agents.take.outstanding import read_outstanding_work
+from cluster.agents.take.outstanding import read_work_missing_from_user_branch
 from cluster.agents.take.taker import TakeOptions
 from cluster.agents.target_branch.reset import TargetResetter
 from tests.helpers.forge_team import LINES, plan, subjects, team
@@ -66,7 +66,9 @@ async def test_a_choice_brings_the_removed_work_that_it_depends_on_and_the_repor
     remove_finished(story.world.solo)
     assert await take(story, "two") == [("one", "First"), ("two", "Second")]
     board, queue = await story.board().read_with_queue()
-    result = summarize_untaken_work(board, await read_outstanding_work(await find_home(story.atlas.path), board, queue))
+    result = summarize_untaken_work(
+        board, await read_work_missing_from_user_branch(await find_repository_home(story.atlas.path), board, queue)
+    )
     assert (result.tasks, result.unchecked, result.untested) == (["other"], 0, 0)
 
 
@@ -123,14 +125,14 @@ async def test_a_target_that_loses_the_work_gets_it_back_and_a_reset_drops_it(st
     story.atlas.git("branch", "--force", DEFAULT_TARGET_BRANCH, story.base)
     await story.merge()
     assert story.files() == {"one"}
-    home, board = await find_home(story.atlas.path), story.board()
+    home, board = await find_repository_home(story.atlas.path), story.board()
     with pytest.raises(ValueError, match="git revert -m 1"):
         await revert_task(home, board, story.clock, "one", "", story.say)
     resetter = TargetResetter(home, GitMergeRepository(home, story.clock), *await board.read_with_queue())
-    reset = await resetter.plan(story.base, drop=False)
+    reset = await resetter.plan_reset(story.base, drop=False)
     assert (reset.reopened, reset.dropped) == ((), ("one",))
     await resetter.carry_out_reset(reset, board)
-    assert await story.states() == {"one": "DROPPED"} and story.files(*reset.backups) == {"one"}
+    assert await story.states() == {"one": "DROPPED"} and story.files(*reset.backup_tips_by_branch) == {"one"}
 
 
 @extended

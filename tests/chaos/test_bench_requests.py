@@ -15,11 +15,11 @@ from swoosh import hlc
 from swoosh.client import Client, Draft, Key, Rejected
 from swoosh.client.stamps import HlcGenerator
 from swoosh.client.tasks import Board
-from swoosh.hashing import digest, digest_bytes
+from swoosh.hashing import compute_raw_sha256, digest
 
 KEY = Key.from_seed(bytes(32))
 HEAD = digest("state", {})
-COMMIT = digest_bytes(b"t-0").hex()
+COMMIT = compute_raw_sha256(b"t-0").hex()
 
 
 @pytest.fixture(autouse=True)

@@ -9,11 +9,11 @@ import pytest
 
 from cluster.chaos.command_faults import CommandFaultInjector, FaultCommands, read_fault_commands, run_undo_commands
 from cluster.chaos.faults import ProgressPrinter, RunAborted
-from cluster.chaos.leftovers import LeftoversFile, NodeShellCommand, find_recorded_cluster_id
+from cluster.chaos.leftovers import ChaosLeftoversFile, NodeShellCommand, find_cluster_id_in_leftovers
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, InvalidChaosPlan, read_chaos_plan
 from cluster.chaos.remote import build_cluster_from_surveys
-from cluster.cli.inspect import ClusterSurvey
+from cluster.cli.inspect import ClusterHealthSurvey
 from tests.helpers.terminal import swoosh
 
 URLS = {"a; touch injected": "http://a.example:1", "b": "http://b.example:1", "c": "http://c.example:1"}
@@ -24,14 +24,16 @@ EXAMPLES = sorted((Path(__file__).parents[2] / "deploy" / "chaos").glob("*.toml"
 def record(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     monkeypatch.chdir(tmp_path)
-    with closing(LeftoversFile("atlas", list(URLS.values()))) as made:
+    with closing(ChaosLeftoversFile("atlas", list(URLS.values()))) as made:
         yield made
 
 
 async def kill(record, commands, to=FaultTarget.LEADER):
     cluster = ObservedCluster("atlas", URLS)
-    cluster.wait_until_ready, cluster.wait_until_up = AsyncMock(return_value=next(iter(URLS))), AsyncMock()
-    cluster.survey = AsyncMock(return_value=ClusterSurvey({name: {"node": name} for name in URLS}, {}))
+    cluster.wait_until_ready, cluster.wait_until_nodes_respond = AsyncMock(return_value=next(iter(URLS))), AsyncMock()
+    cluster.fetch_all_status_reports = AsyncMock(
+        return_value=ClusterHealthSurvey({name: {"node": name} for name in URLS}, {})
+    )
     faults = CommandFaultInjector(cluster, {FaultKind.KILL: commands}, record, 0)
     await faults.run_step_once(FaultStep(do=FaultKind.KILL, to=to, hold=0))
     return faults.faults
@@ -61,8 +63,8 @@ async def test_an_undo_that_fails_does_not_hide_that_its_cause_has_failed(record
 @pytest.mark.parametrize("do", [FaultKind.KILL, FaultKind.PAUSE, FaultKind.ISOLATE])
 async def test_a_silent_node_shows_an_effect_only_if_the_fault_explains_it(record, do, has_restarted):
     cluster = ObservedCluster("atlas", URLS)
-    cluster.wait_until_ready, cluster.wait_until_up = AsyncMock(return_value="b"), AsyncMock()
-    cluster.survey = AsyncMock(return_value=ClusterSurvey({}, {}))
+    cluster.wait_until_ready, cluster.wait_until_nodes_respond = AsyncMock(return_value="b"), AsyncMock()
+    cluster.fetch_all_status_reports = AsyncMock(return_value=ClusterHealthSurvey({}, {}))
     cluster.fetch_status_report = AsyncMock(side_effect=[{"started_ms": 1}, {"started_ms": 1 + has_restarted}])
     faults = CommandFaultInjector(cluster, {do: FaultCommands("true", "true")}, record, 0)
     await faults.run_step_once(FaultStep(do=do, to=FaultTarget.LEADER, hold=0))
@@ -71,9 +73,9 @@ async def test_a_silent_node_shows_an_effect_only_if_the_fault_explains_it(recor
 
 def test_a_repair_that_does_not_name_the_cluster_says_what_is_left_there(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    with closing(LeftoversFile("atlas", [URLS["b"]])) as running:
+    with closing(ChaosLeftoversFile("atlas", [URLS["b"]])) as running:
         running.left.undo.append(NodeShellCommand("b", "true", "/", {}, 1))
-        running.store()
+        running.write_to_disk()
         assert swoosh("chaos", "--repair").exit_code == 0, "a run that still runs will undo it"
     done = swoosh("chaos", "--repair")
     assert done.exit_code == 3 and "Nothing is left" not in done.output
@@ -84,19 +86,19 @@ def test_a_run_goes_on_if_nobody_reads_its_output():
     closed = Mock(write=Mock(side_effect=BrokenPipeError))
     with redirect_stdout(closed), redirect_stderr(closed):
         ProgressPrinter().print_progress("kill node-1")
-        ProgressPrinter().warn("the run was interrupted")
+        ProgressPrinter().print_warning("the run was interrupted")
     assert closed.write.call_count == 2
 
 
 async def test_an_undo_that_fails_stays_for_the_next_run_and_keeps_no_other_from_running(record, tmp_path):
     with pytest.raises(RunAborted, match="--repair"):
         await kill(record, FaultCommands("true", 'test "$CHAOS_NODE" != b -o -e fixed'), FaultTarget.ALL)
-    assert [each.node for each in record.left.undo] == ["b"] and find_recorded_cluster_id([URLS["c"]]) == "atlas"
+    assert [each.node for each in record.left.undo] == ["b"] and find_cluster_id_in_leftovers([URLS["c"]]) == "atlas"
     with pytest.raises(RunAborted, match="is running"):
-        LeftoversFile("atlas", [])
+        ChaosLeftoversFile("atlas", [])
     (tmp_path / "fixed").touch()
     await run_undo_commands(record)
-    assert find_recorded_cluster_id([URLS["c"]]) is None
+    assert find_cluster_id_in_leftovers([URLS["c"]]) is None
 
 
 @pytest.mark.parametrize(
@@ -128,7 +130,7 @@ def test_the_examples_are_valid_shell(example):
 
 def answer(node, members="abc", cluster="atlas", missing=()):
     peers = [{"id": each} for each in members if each != node]
-    return ClusterSurvey(
+    return ClusterHealthSurvey(
         {node: {"node": node, "cluster_id": cluster, "missing": missing, "consensus": {"peers": peers}}}, {}
     )
 
@@ -141,7 +143,7 @@ def answer(node, members="abc", cluster="atlas", missing=()):
         ([answer("a", "a")], "one node"),
         ([answer("a"), answer("b"), answer("c", cluster="other")], "different clusters"),
         ([answer("a"), answer("b"), answer("c", missing=["leader"])], "c is not ready"),
-        ([answer("a"), answer("b"), ClusterSurvey({}, {"c": "cannot connect"})], "cannot connect"),
+        ([answer("a"), answer("b"), ClusterHealthSurvey({}, {"c": "cannot connect"})], "cannot connect"),
     ],
 )
 def test_only_a_whole_and_ready_cluster_is_tested(answers, words):

@@ -18,8 +18,8 @@ from msgspec.structs import replace
 from chaos.live.run import HISTORY, RECORDS, RUN, judged_again
 from chaos.workload.solo import Solo, the_chart
 from cluster.chaos.checker.agreement import Violation, ViolationKind, check_consistency
-from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalVerdict, Read
-from cluster.chaos.checker.recording import HistoryJournal, write_dumps
+from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalResponseKind, Read
+from cluster.chaos.checker.recording import HistoryJournal, write_node_dumps
 from cluster.chaos.faults import InjectedFault
 from cluster.chaos.plan import FaultKind, MinimumTraffic, Plan
 from cluster.chaos.result import ChaosRun, RunVerdict
@@ -69,7 +69,7 @@ def honest(chain: bytes) -> list[HistoryEvent]:
                 node="node-1",
                 start=record.seq,
                 end=record.seq + 0.4,
-                verdict=ProposalVerdict.ACCEPTED,
+                verdict=ProposalResponseKind.ACCEPTED,
                 state_pre_hash=record.state_pre_hash,
                 state_post_hash=record.state_post_hash,
                 seq=record.seq,
@@ -106,7 +106,7 @@ def test_a_correct_history_passes(chain: bytes) -> None:
 
 
 def test_an_unknown_attempt_may_be_applied_or_not(chain: bytes) -> None:
-    doubtful = changed(honest(chain), 3, verdict=ProposalVerdict.UNKNOWN, end=3.1)
+    doubtful = changed(honest(chain), 3, verdict=ProposalResponseKind.UNKNOWN, end=3.1)
     never = replace(attempt(doubtful, 3), key="never-seen-again")
     assert judged([*doubtful, never], chain) == []
 
@@ -118,7 +118,7 @@ def test_a_refusal_after_an_acceptance_is_another_operation(chain: bytes) -> Non
         start=7,
         end=8,
         inputs_hash="other",
-        verdict=ProposalVerdict.REFUSED,
+        verdict=ProposalResponseKind.REFUSED,
         code=Code.IDEM_KEY_REUSED,
     )
     assert judged([*events, reused], chain) == []
@@ -128,7 +128,10 @@ def test_a_duplicate_counts_from_its_first_attempt_to_its_first_acknowledgement(
     """Sent at 1.1 with an unknown outcome. Its state was read before the proposal was repeated and acknowledged."""
     events = honest(chain)
     second = attempt(events, 2)
-    again = [replace(second, start=1.1, end=1.2, verdict=ProposalVerdict.UNKNOWN), replace(second, start=5.0, end=5.1)]
+    again = [
+        replace(second, start=1.1, end=1.2, verdict=ProposalResponseKind.UNKNOWN),
+        replace(second, start=5.0, end=5.1),
+    ]
     others = [event for event in events if event is not second]
     assert judged([*others, *again], chain) == []
     assert kinds(judged([*others, again[1]], chain)) == {ViolationKind.OUT_OF_ORDER}
@@ -142,7 +145,7 @@ def test_a_read_may_be_as_old_as_it_says(chain: bytes) -> None:
 
 def test_a_read_can_prove_that_an_unknown_attempt_was_applied(chain: bytes) -> None:
     """An old read showed record 3, which was never acknowledged. Later reads must not show record 2."""
-    doubtful = [event for event in changed(honest(chain), 3, verdict=ProposalVerdict.UNKNOWN) if event.start < 3.1]
+    doubtful = [event for event in changed(honest(chain), 3, verdict=ProposalResponseKind.UNKNOWN) if event.start < 3.1]
     seen = Read(PROJECT, "node-1", 3.5, 3.6, records(chain)[2].state_post_hash, staleness=5.0)
     stale = Read(PROJECT, "node-2", 3.7, 3.8, records(chain)[1].state_post_hash)
     short = joined(chain.splitlines()[:3])
@@ -170,9 +173,9 @@ def test_records_before_the_base_are_counted_and_old_reads_are_found(chain: byte
 def test_a_kept_run_is_judged_by_its_files_alone(chain: bytes, tmp_path: Path) -> None:
     journal, nodes = HistoryJournal(tmp_path / HISTORY), ["node-1", "node-2"]
     for event in honest(chain):
-        journal.add(event)
+        journal.record_event(event)
     journal.close()
-    write_dumps({node: {PROJECT: chain} for node in nodes}, tmp_path / RECORDS)
+    write_node_dumps({node: {PROJECT: chain} for node in nodes}, tmp_path / RECORDS)
     little = MinimumTraffic(per_second=0, acknowledged=1, reads=1, nodes=1)
     run = ChaosRun(
         plan=Plan(name="kill", why="Nothing is lost.", steps=(), minimum=little), seed=7, date="", machine="",
@@ -203,7 +206,7 @@ def refused(events: list[HistoryEvent], start: float, head: str) -> Attempt:
         "node-3",
         start,
         start + 0.05,
-        ProposalVerdict.REFUSED,
+        ProposalResponseKind.REFUSED,
         Code.STALE_STATE,
         head=head,
     )
@@ -231,14 +234,14 @@ LIES: list[tuple[str, ViolationKind, Callable[[list[HistoryEvent]], list[History
     (
         "of a guard",
         ViolationKind.REFUSED_APPLIED,
-        lambda events: changed(events, 4, verdict=ProposalVerdict.REFUSED, code=Code.GUARD_REJECTED),
+        lambda events: changed(events, 4, verdict=ProposalResponseKind.REFUSED, code=Code.GUARD_REJECTED),
     ),
     (
         "forgotten key",
         ViolationKind.APPLIED_REFUSED,
         lambda events: [
             *events,
-            replace(attempt(events, 2), start=8, end=9, verdict=ProposalVerdict.REFUSED, code=Code.STALE_STATE),
+            replace(attempt(events, 2), start=8, end=9, verdict=ProposalResponseKind.REFUSED, code=Code.STALE_STATE),
         ],
     ),
     ("of a part", ViolationKind.UNSEEN, lambda events: changed(events, 4, saw=1)),
@@ -295,13 +298,13 @@ def test_transitions_without_a_history_can_be_listed_by_name(chain: bytes) -> No
     assert kinds(check_consistency(without, dumps, unrecorded=frozenset({"OTHER"})).violations) == {
         ViolationKind.UNASKED
     }
-    refused = changed(whole, 5, verdict=ProposalVerdict.REFUSED, code=Code.GUARD_REJECTED)
+    refused = changed(whole, 5, verdict=ProposalResponseKind.REFUSED, code=Code.GUARD_REJECTED)
     assert ViolationKind.REFUSED_APPLIED in kinds(check_consistency(refused, dumps, unrecorded=its).violations)
 
 
 @pytest.mark.parametrize("code", [*Code])
 def test_a_duplicated_request_may_get_another_verdict_only_because_of_time_or_facts(chain: bytes, code: Code) -> None:
-    refused = changed(honest(chain), 5, verdict=ProposalVerdict.REFUSED, code=code)
+    refused = changed(honest(chain), 5, verdict=ProposalResponseKind.REFUSED, code=code)
     dumps = {"node-1": {PROJECT: chain}}
     assert ViolationKind.REFUSED_APPLIED in kinds(check_consistency(refused, dumps).violations)
     excused = ViolationKind.REFUSED_APPLIED not in kinds(check_consistency(refused, dumps, doubled=True).violations)
@@ -311,7 +314,7 @@ def test_a_duplicated_request_may_get_another_verdict_only_because_of_time_or_fa
 @pytest.mark.parametrize("code", [*Code])
 def test_a_duplicated_request_that_names_a_part_may_also_meet_another_state(chain: bytes, code: Code) -> None:
     """A step is refused while its project is paused. Its copy arrives after the pause, and its part is as it was."""
-    refused = changed(honest(chain), STEPS, verdict=ProposalVerdict.REFUSED, code=code)
+    refused = changed(honest(chain), STEPS, verdict=ProposalResponseKind.REFUSED, code=code)
     *before, last = records(chain)
     dumps = {"node-1": {PROJECT: joined(relinked([*before, replace(last, decided_on={"Pause": "genesis"})]))}}
     assert ViolationKind.REFUSED_APPLIED in kinds(check_consistency(refused, dumps).violations)
@@ -324,7 +327,7 @@ def test_a_duplicated_request_starts_when_it_was_first_sent(chain: bytes) -> Non
     """The request is refused, but its copy is applied, and then another transition. A repeat gets the recorded
     outcome."""
     whole = honest(chain)
-    refused = replace(attempt(whole, 5), verdict=ProposalVerdict.REFUSED, code=Code.HLC_SKEW)
+    refused = replace(attempt(whole, 5), verdict=ProposalResponseKind.REFUSED, code=Code.HLC_SKEW)
     later = changed(whole, 5, start=20.0, end=20.1)
     dumps = {"node-1": {PROJECT: chain}}
     assert ViolationKind.OUT_OF_ORDER in kinds(check_consistency([refused, *later], dumps).violations)
@@ -455,7 +458,7 @@ def a_small_history(found: list[WalRecord], chance: random.Random) -> list[Histo
     for record in found:
         for _ in range(chance.choice([1, 1, 2])):
             start = record.seq * spread + chance.uniform(-2, 2)
-            verdict = ProposalVerdict.ACCEPTED if chance.random() < 0.6 else ProposalVerdict.UNKNOWN
+            verdict = ProposalResponseKind.ACCEPTED if chance.random() < 0.6 else ProposalResponseKind.UNKNOWN
             events.append(
                 Attempt(
                     PROJECT,
@@ -487,7 +490,9 @@ def some_order_exists(events: list[HistoryEvent], found: list[WalRecord]) -> boo
     """
     places = {record.idem_key: record.seq for record in found}
     states = {found[0].state_pre_hash: 0, **{record.state_post_hash: record.seq for record in found}}
-    doubtful = [event for event in events if isinstance(event, Attempt) and event.verdict is ProposalVerdict.UNKNOWN]
+    doubtful = [
+        event for event in events if isinstance(event, Attempt) and event.verdict is ProposalResponseKind.UNKNOWN
+    ]
 
     def starts(event: HistoryEvent) -> float:
         return event.start - event.staleness if isinstance(event, Read) else event.start
@@ -519,7 +524,7 @@ def some_order_exists(events: list[HistoryEvent], found: list[WalRecord]) -> boo
 
 
 def test_the_compared_items_are_counted(chain: bytes) -> None:
-    doubtful = changed(honest(chain), 3, verdict=ProposalVerdict.UNKNOWN)
+    doubtful = changed(honest(chain), 3, verdict=ProposalResponseKind.UNKNOWN)
     counts = check_consistency(doubtful, {"node-1": {PROJECT: chain}}).counts
     assert counts == {
         "records": STEPS,

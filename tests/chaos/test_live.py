@@ -26,7 +26,7 @@ from chaos.live import faults, nemesis, plans
 from chaos.live.disk import flip, keep, put_back, tidy, wipe
 from cluster.chaos import local_faults, plan, report, result
 from cluster.chaos.checker.agreement import ConsistencyFindings, Violation, ViolationKind
-from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalVerdict
+from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalResponseKind
 from cluster.chaos.checker.recording import HistoryJournal
 from cluster.chaos.faults import InjectedFault
 from cluster.chaos.live_cluster import LiveCluster
@@ -193,19 +193,19 @@ async def test_a_cut_proxy_holds_data_until_the_link_is_restored(
     reader, writer = await dial("node-1", "node-2")
     writer.write(b"one\n")
     assert await reader.readline() == b"node-2 heard one\n"
-    proxies.cut("node-1", "node-2")
+    proxies.cut_link("node-1", "node-2")
     writer.write(b"two\n")
     late = asyncio.create_task(reader.readline())
     await asyncio.wait([late], timeout=QUIET_SECONDS)
     assert not late.done()
-    proxies.mend("node-1", "node-2")
+    proxies.restore_link("node-1", "node-2")
     assert await late == b"node-2 heard two\n"
 
 
 async def test_a_cut_affects_one_direction_only(proxied: tuple[LinkProxies, Dial]) -> None:
     """Node 2 hears node 1 and cannot answer it, on the connection of either; node 3 is not concerned."""
     proxies, dial = proxied
-    proxies.cut("node-2", "node-1")
+    proxies.cut_link("node-2", "node-1")
     outward, inward = await dial("node-1", "node-2"), await dial("node-2", "node-1")
     for _, writer in (outward, inward):
         writer.write(b"hello\n")
@@ -215,13 +215,13 @@ async def test_a_cut_affects_one_direction_only(proxied: tuple[LinkProxies, Dial
     assert await third.readline() == b"node-1 heard hello\n"
     await asyncio.wait(waiting, timeout=QUIET_SECONDS)
     assert not any(task.done() for task in waiting)
-    proxies.mend("node-2", "node-1")
+    proxies.restore_link("node-2", "node-1")
     assert await asyncio.gather(*waiting) == [b"node-2 heard hello\n", b"node-1 heard hello\n"]
 
 
 async def test_a_slow_node_is_slow_to_send(proxied: tuple[LinkProxies, Dial]) -> None:
     proxies, dial = proxied
-    proxies.slow("node-1", 1_000_000, 100)
+    proxies.throttle_node("node-1", 1_000_000, 100)
     reader, writer = await dial("node-1", "node-2")
     loop = asyncio.get_running_loop()
     start = loop.time()
@@ -261,9 +261,9 @@ async def test_a_node_may_serve_before_it_finds_its_damage(
     cluster.survey = AsyncMock(return_value=Mock(reports={"node-2": {"missing": []}}))
     cluster.exit_code.return_value = None
     breaker = nemesis.Nemesis(cluster, Mock())
-    fault = await breaker.cause(FaultStep(do=FaultKind.FLIP, to=FaultTarget.FOLLOWER, file=file))
+    fault = await breaker.begin_fault(FaultStep(do=FaultKind.FLIP, to=FaultTarget.FOLLOWER, file=file))
     cluster.exit_code.return_value, cluster.wait_for_exit = code, AsyncMock(return_value=code)
-    await breaker.end(fault)
+    await breaker.end_fault(fault)
     assert (fault.exits, fault.wrong) == (exits, "")
     assert ("--rejoin" in cluster.start.call_args.kwargs.get("options", ())) == is_replaced
 
@@ -284,7 +284,7 @@ async def test_a_node_with_few_files_cannot_reuse_a_descriptor_that_it_has_close
     cluster = Mock(
         nodes=NODES, running=NODES, wait_until_ready=AsyncMock(return_value="node-1"), pid=lambda _: node.pid
     )
-    await nemesis.Nemesis(cluster, Mock()).cause(FaultStep(do=FaultKind.FEW_FILES, to=FaultTarget.LEADER))
+    await nemesis.Nemesis(cluster, Mock()).begin_fault(FaultStep(do=FaultKind.FEW_FILES, to=FaultTarget.LEADER))
     _, said = await node.communicate(b"\n")
     assert b"Too many open files" in said
 
@@ -336,13 +336,13 @@ def test_the_history_is_on_disk_and_contains_the_results_of_the_sdk(tmp_path: Pa
         Refused(Code.NO_LEADER),
         Unknown("k", "no answer"),
     ):
-        journal.add(Attempt(*asked, **extract_history_fields(outcome), session="s"))
+        journal.record_event(Attempt(*asked, **extract_history_fields(outcome), session="s"))
     journal.close()
     assert journal.events == [
-        Attempt(*asked, ProposalVerdict.ACCEPTED, "", "pre", "post", 3, session="s"),
-        Attempt(*asked, ProposalVerdict.REFUSED, Code.STALE_STATE, head="head", session="s"),
-        Attempt(*asked, ProposalVerdict.NOT_ADMITTED, Code.NO_LEADER, session="s"),
-        Attempt(*asked, ProposalVerdict.UNKNOWN, session="s"),
+        Attempt(*asked, ProposalResponseKind.ACCEPTED, "", "pre", "post", 3, session="s"),
+        Attempt(*asked, ProposalResponseKind.REFUSED, Code.STALE_STATE, head="head", session="s"),
+        Attempt(*asked, ProposalResponseKind.NOT_ADMITTED, Code.NO_LEADER, session="s"),
+        Attempt(*asked, ProposalResponseKind.UNKNOWN, session="s"),
     ]
     lines = (tmp_path / "history.jsonl").read_bytes().splitlines()
     assert [msgspec.json.decode(line, type=HistoryEvent) for line in lines] == journal.events
@@ -353,13 +353,13 @@ def test_the_history_is_on_disk_and_contains_the_results_of_the_sdk(tmp_path: Pa
 
 
 def acknowledged(start: float, end: float, node: str = "node-1") -> Attempt:
-    return Attempt("p", f"k{start}", "T", "h", node, start, end, ProposalVerdict.ACCEPTED)
+    return Attempt("p", f"k{start}", "T", "h", node, start, end, ProposalResponseKind.ACCEPTED)
 
 
 def test_proposals_sent_before_a_fault_do_not_count_as_recovery() -> None:
     attempts = [acknowledged(9.0, 10.5), acknowledged(10.2, 12.0), acknowledged(10.4, 11.5)]
-    assert result.measure_acknowledgement_gap(attempts, 10.0) == 1.5
-    assert result.measure_acknowledgement_gap(attempts, 11.0) is None
+    assert result.measure_time_to_next_acknowledgement(attempts, 10.0) == 1.5
+    assert result.measure_time_to_next_acknowledgement(attempts, 11.0) is None
 
 
 KILLED = InjectedFault(FaultKind.KILL, ["node-1"], 10.0, 12.0)
@@ -368,20 +368,26 @@ ENOUGH = MinimumTraffic(per_second=5, acknowledged=100, unknown=0, reads=0)
 
 
 def test_a_run_with_too_little_in_it_is_invalid() -> None:
-    assert result.list_invalidity_reasons(PLENTY, [KILLED], ENOUGH, 0.0) == []
+    assert result.list_reasons_run_is_inconclusive(PLENTY, [KILLED], ENOUGH, 0.0) == []
     reasons = {
-        "before the first fault": result.list_invalidity_reasons(PLENTY, [KILLED], replace(ENOUGH, per_second=20), 0.0),
-        "acknowledged": result.list_invalidity_reasons(PLENTY, [KILLED], replace(ENOUGH, acknowledged=500), 0.0),
-        "unknown": result.list_invalidity_reasons(PLENTY, [KILLED], replace(ENOUGH, unknown=1), 0.0),
-        "reads": result.list_invalidity_reasons(PLENTY, [KILLED], replace(ENOUGH, reads=1), 0.0),
-        "nodes": result.list_invalidity_reasons(
+        "before the first fault": result.list_reasons_run_is_inconclusive(
+            PLENTY, [KILLED], replace(ENOUGH, per_second=20), 0.0
+        ),
+        "acknowledged": result.list_reasons_run_is_inconclusive(
+            PLENTY, [KILLED], replace(ENOUGH, acknowledged=500), 0.0
+        ),
+        "unknown": result.list_reasons_run_is_inconclusive(PLENTY, [KILLED], replace(ENOUGH, unknown=1), 0.0),
+        "reads": result.list_reasons_run_is_inconclusive(PLENTY, [KILLED], replace(ENOUGH, reads=1), 0.0),
+        "nodes": result.list_reasons_run_is_inconclusive(
             [replace(each, node="node-1") for each in PLENTY], [KILLED], ENOUGH, 0.0
         ),
-        "no fault": result.list_invalidity_reasons(PLENTY, [], ENOUGH, 0.0),
-        "effects of kill: 2, at least 3": result.list_invalidity_reasons(
+        "no fault": result.list_reasons_run_is_inconclusive(PLENTY, [], ENOUGH, 0.0),
+        "effects of kill: 2, at least 3": result.list_reasons_run_is_inconclusive(
             PLENTY, [KILLED] * 2, replace(ENOUGH, effects=3), 0.0
         ),
-        "effects of kill: 0": result.list_invalidity_reasons(PLENTY, [replace(KILLED, effective=False)], ENOUGH, 0.0),
+        "effects of kill: 0": result.list_reasons_run_is_inconclusive(
+            PLENTY, [replace(KILLED, effective=False)], ENOUGH, 0.0
+        ),
     }
     for said, [reason] in reasons.items():
         assert said in reason
@@ -389,14 +395,14 @@ def test_a_run_with_too_little_in_it_is_invalid() -> None:
 
 def test_records_nodes_and_a_late_recovery_can_break_promises() -> None:
     fine = ConsistencyFindings([], Counter())
-    assert result.list_violations(fine, [KILLED], 1.0, 10.0) == []
+    assert result.list_broken_guarantees(fine, [KILLED], 1.0, 10.0) == []
     lost = ConsistencyFindings([Violation(ViolationKind.LOST, "p", "k at seq 1")], Counter())
-    [said] = result.list_violations(lost, [KILLED], 1.0, 10.0)
+    [said] = result.list_broken_guarantees(lost, [KILLED], 1.0, 10.0)
     assert said == "p: acknowledged and lost: k at seq 1"
-    [said] = result.list_violations(fine, [replace(KILLED, wrong="node-1 went on serving")], 1.0, 10.0)
+    [said] = result.list_broken_guarantees(fine, [replace(KILLED, wrong="node-1 went on serving")], 1.0, 10.0)
     assert "went on" in said
-    assert "took 11.0 s" in result.list_violations(fine, [KILLED], 11.0, 10.0)[0]
-    assert "nothing" in result.list_violations(fine, [KILLED], None, 10.0)[0]
+    assert "took 11.0 s" in result.list_broken_guarantees(fine, [KILLED], 11.0, 10.0)[0]
+    assert "nothing" in result.list_broken_guarantees(fine, [KILLED], None, 10.0)[0]
 
 
 def test_percentiles_are_values_that_occurred() -> None:

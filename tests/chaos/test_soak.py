@@ -23,7 +23,7 @@ from chaos.live import disk, servers, usage
 from chaos.live.nemesis import Nemesis
 from chaos.soak import acts, own_pauses, picture, progress, promises, scenario, visitors
 from chaos.soak.progress import Progress
-from cluster.chaos.checker.history import Attempt, ProposalVerdict
+from cluster.chaos.checker.history import Attempt, ProposalResponseKind
 from cluster.chaos.faults import InjectedFault
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, MinimumTraffic, Plan
@@ -35,7 +35,7 @@ KILL = InjectedFault(FaultKind.KILL, ["node-1"], 100.0, 105.0)
 
 
 def step(at: float, seconds: float = 0.05) -> Attempt:
-    return Attempt("p", f"k{at}", "CONTROL_PAUSED", "", "node-1", at - seconds, at, ProposalVerdict.ACCEPTED)
+    return Attempt("p", f"k{at}", "CONTROL_PAUSED", "", "node-1", at - seconds, at, ProposalResponseKind.ACCEPTED)
 
 
 def history(*, without: range = range(0), slow: int = 0) -> list[Attempt]:
@@ -297,7 +297,7 @@ async def test_a_soak_tells_in_one_line_how_it_goes_and_at_once_what_went_wrong(
     told.print_progress("kill node-1")
     while "never" not in screen.getvalue():
         await asyncio.sleep(0.001)
-    told.warn("node-1 ended with DISK\nand its log")
+    told.print_warning("node-1 ended with DISK\nand its log")
     told.begin(progress.CALM)
     await asyncio.sleep(0.01)
     following.cancel()

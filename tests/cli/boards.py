@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from cluster.agents.home import Home, Membership
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome
 from swoosh.client import Key
 
 WORK = "1" * 40
@@ -34,7 +34,7 @@ def new_repository(path):
 def home(operator, tmp_path, monkeypatch):
     """A repository that belongs to the node's cluster. Commands run in it."""
     top = new_repository(tmp_path / "atlas")
-    made = Home(top, top / ".git" / "swoosh")
-    made.join(Membership((operator.url,), "default"), Key.load(operator.key))
+    made = RepositoryHome(top, top / ".git" / "swoosh")
+    made.store_cluster_membership(ClusterMembershipFile((operator.url,), "default"), Key.load(operator.key))
     monkeypatch.chdir(top)
     return made

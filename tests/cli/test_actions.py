@@ -11,8 +11,8 @@ import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
 from cluster.agents.actions.base import SECRET_REDACTED_NOTICE, ActionNotAccepted, ActionSender
-from cluster.agents.actions.tasks import DependentsHandling, DropTaskAction
-from cluster.agents.home import Home, Membership
+from cluster.agents.actions.tasks import DependentTaskHandling, DropTaskAction
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome
 from cluster.agents.issues.driver import IssueSync
 from cluster.agents.page.actions import ACTIONS_BY_NAME
 from cluster.agents.page.address import load_or_create_token
@@ -81,10 +81,10 @@ class Project:
         self.forge.open_issue("grace", TASK, labels=["swoosh"])
         never = AsyncMock(return_value=False)
         sync = IssueSync(self.board, self.forge.client("ada"), SystemClock(), said.append, is_on_base_branch=never)
-        await sync.catch_up()
+        await sync.sync_now()
         self.forge.pass_time(120)
         getattr(self.forge, deed)("grace", 1, *words)
-        await sync.catch_up()
+        await sync.sync_now()
         return "\n".join(said)
 
 
@@ -93,9 +93,9 @@ async def project(operator, tmp_path, monkeypatch):
     top = tmp_path / "atlas"
     subprocess.run(["git", "init", "--quiet", top], check=True)
     monkeypatch.chdir(top)
-    home = Home(top, top / ".git" / "swoosh")
-    home.join(Membership((operator.url,), "default"), Key.load(operator.key))
-    async with home.membership().open_client(home.key()) as client:
+    home = RepositoryHome(top, top / ".git" / "swoosh")
+    home.store_cluster_membership(ClusterMembershipFile((operator.url,), "default"), Key.load(operator.key))
+    async with home.read_membership().open_client(home.load_signing_key()) as client:
         yield Project(operator, home, Board(client, "default"), monkeypatch)
 
 
@@ -329,17 +329,17 @@ async def test_going_back_or_a_refusal_drops_nothing(chain):
 
 
 async def test_an_interrupted_drop_frees_no_task_and_can_be_repeated(chain, monkeypatch):
-    action, drop = DropTaskAction(TASK, dependents=DependentsHandling.DROP), chain.board.drop
+    action, drop = DropTaskAction(TASK, dependents=DependentTaskHandling.DROP), chain.board.drop
 
     async def drop_once(*arguments):
         return Unknown("", "no answer") if "DROPPED" in states(chain) else await drop(*arguments)
 
     with monkeypatch.context() as patch, pytest.raises(ActionNotAccepted) as raised:
         patch.setattr(chain.board, "drop", drop_once)
-        await action.perform(ActionSender(chain.board, "click"))
+        await action.redact_and_perform(ActionSender(chain.board, "click"))
     assert "already dropped: docs" in raised.value.progress and (await chain.board.read()).ready == ["free"]
     for _ in range(2):
-        await action.perform(ActionSender(chain.board, "click"))
+        await action.redact_and_perform(ActionSender(chain.board, "click"))
     assert states(chain) == "DROPPED DROPPED DROPPED OPEN"
 
 

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from cluster.agents.git.command import git
-from cluster.agents.home import Membership, find_home
+from cluster.agents.git.command import run_git_in_folder
+from cluster.agents.home import ClusterMembershipFile, find_repository_home
 from cluster.cli import main
 from cluster.cli.output import print_table
 from cluster.cli.submitting import submit_proposal
@@ -98,11 +98,11 @@ async def test_a_named_cluster_keeps_endpoints_key_and_token(
 async def test_a_typed_endpoint_gets_nothing_of_the_repository_s_cluster(
     locked: Operator, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    await git(tmp_path, "init", "--quiet")
-    home = await find_home(tmp_path)
+    await run_git_in_folder(tmp_path, "init", "--quiet")
+    home = await find_repository_home(tmp_path)
     (tmp_path / "token").write_text("that of the repository")
-    joined = Membership(("http://127.0.0.1:1",), "of-the-repository", token_file=str(tmp_path / "token"))
-    home.join(joined, Key.generate())
+    joined = ClusterMembershipFile(("http://127.0.0.1:1",), "of-the-repository", token_file=str(tmp_path / "token"))
+    home.store_cluster_membership(joined, Key.generate())
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SWOOSH_TOKEN", TOKEN)
     shown = await locked.run("state", "-o", "json")
@@ -111,7 +111,9 @@ async def test_a_typed_endpoint_gets_nothing_of_the_repository_s_cluster(
     assert unsigned.exit_code == 2 and "--key" in unsigned.stderr
 
     same = locked.url.replace("127.0.0.1", "localhost")
-    home.join(Membership((same,), "of-the-repository", token_file=str(tmp_path / "token")), Key.generate())
+    home.store_cluster_membership(
+        ClusterMembershipFile((same,), "of-the-repository", token_file=str(tmp_path / "token")), Key.generate()
+    )
     assert "does not know the token" in (await locked.run("state")).stderr
 
 

@@ -23,7 +23,7 @@ from cryptography.hazmat.primitives.serialization import (
 from cluster import config
 from cluster.cli import certs, keys
 from cluster.security import certificates, secret_files, tls
-from cluster.security.certificates import KeyPair
+from cluster.security.certificates import CertificateAndKey
 from tests.cli.conftest import Operator, key_file
 from tests.helpers.terminal import swoosh
 from tests.helpers.tls_handshake import handshake
@@ -84,7 +84,7 @@ def test_an_authority_at_its_end_is_renewed_with_the_first_node(tmp_path: Path) 
     assert swoosh("init", directory).exit_code == 0
     homes = [directory / f"node-{number}" for number in (1, 2)]
     cluster_id = config.load_config(homes[0] / "swoosh.toml").cluster_id
-    held = KeyPair((directory / "ca.crt").read_bytes(), (directory / "ca.key").read_bytes())
+    held = CertificateAndKey((directory / "ca.crt").read_bytes(), (directory / "ca.key").read_bytes())
     over = {"not_before": now - timedelta(days=3650), "not_after": now - timedelta(days=1)}
     for folder in (directory, *homes):
         (folder / "ca.crt").write_bytes(certificates.extend_authority_validity(held, cluster_id, **over).certificate)
@@ -146,7 +146,7 @@ def test_a_node_s_keys_may_have_no_passphrase(cluster: Path, tmp_path: Path) -> 
         (config.TLS_KEY_FILE_NAME, settings.load_peer_credentials),
         ("node.pem.age", settings.load_node_key),
     ):
-        (home / name).write_bytes(secret_files.encrypt_for_recipients(pem, [settings.vault.read_public_recipient()]))
+        (home / name).write_bytes(secret_files.encrypt_for_recipients(pem, [settings.vault.read_age_public_key()]))
         with pytest.raises(config.Misconfigured, match="has a passphrase; remove it with openssl pkey"):
             read()
 

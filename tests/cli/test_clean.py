@@ -7,11 +7,11 @@ import shutil
 import pytest
 
 from cluster.agents.checks import caches
-from cluster.agents.home import Membership, open_cached_clone
+from cluster.agents.home import ClusterMembershipFile, open_cached_clone
 from cluster.agents.local.cleaning import removal
 from cluster.agents.local.cleaning.items import Removability
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.names import try_lock, try_lock_agent_name
+from cluster.agents.names import try_lock_agent_name, try_lock_file
 from cluster.agents.workspace import location
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Key
@@ -101,7 +101,7 @@ async def test_what_a_reset_has_discarded_is_not_merged(user):
 
 async def test_the_board_says_what_is_finished(user, operator):
     user.sh(WORK + "rm -r cluster")
-    (await user.home()).join(Membership((operator.url,), "default"), Key.generate())
+    (await user.home()).store_cluster_membership(ClusterMembershipFile((operator.url,), "default"), Key.generate())
     operator.desk.begins("default")
     operator.desk.does(
         "default", "TASKS_ADDED", {"tasks": [{"id": each, "title": "A"} for each in ("parser", "lexer")]}
@@ -116,7 +116,7 @@ async def test_the_board_says_what_is_finished(user, operator):
 
 async def test_while_up_runs_without_an_answer_no_task_counts_as_finished(user):
     user.sh(WORK)
-    before, lock = (refs(user), files(user)), try_lock((await user.home()).up_lock)
+    before, lock = (refs(user), files(user)), try_lock_file((await user.home()).up_lock_path)
     await clean(user.top, "--yes", "--unmerged")
     os.close(lock)
     assert (refs(user), files(user) | {"checks/good.log"}) == before
@@ -131,7 +131,7 @@ async def test_a_task_that_is_taken_up_again_during_the_question_keeps_everythin
         if item.use is not Removability.KEPT
     ]
     user.sh("git branch swoosh/tasks/parser main")
-    await removal.remove_agreed_items(home, SystemClock(), agreed)
+    await removal.remove_confirmed_items(home, SystemClock(), agreed)
     assert refs(user) > before and "logs/parser.1.log" in files(user)
 
 
@@ -161,7 +161,7 @@ async def test_no_empty_folders_stay(user):
 async def test_of_a_repository_that_is_gone_only_workspaces_need_asking(user):
     workspace, home = await user.open(), await user.home()
     workspace.held.close()
-    home.register()
+    home.add_to_known_repositories()
     home.cache_folder.mkdir()
     assert f"the repository {user.top}" in (await clean("--yes", "--unmerged")).stdout and home.cache_folder.exists()
     shutil.rmtree(user.top)
@@ -186,7 +186,7 @@ async def test_a_clone_goes_once_it_is_long_unused_and_has_nothing_of_its_own(us
 
 async def test_a_clone_stays_while_its_merger_has_nothing_to_do(user):
     home = await open_cached_clone(f"{user.folder}/quiet")
-    async with GitMergeRepository(home, SystemClock()).reserve():
+    async with GitMergeRepository(home, SystemClock()).try_hold_merger_lock():
         user.sh(f"find {home.top} -exec touch -t 200001010000 {{}} +")
         await clean("--yes", "--unmerged")
         assert home.top.exists()
@@ -194,7 +194,7 @@ async def test_a_clone_stays_while_its_merger_has_nothing_to_do(user):
 
 async def test_a_repository_that_has_moved_keeps_its_workspaces_in_use(user):
     workspace, home = await user.open(), await user.home()
-    home.register()
+    home.add_to_known_repositories()
     lock, moved = try_lock_agent_name(home.folder / "agents", "ada"), user.top.rename(user.folder / "moved")
     await clean(moved, "--yes", "--unmerged")
     assert workspace.folder.exists()

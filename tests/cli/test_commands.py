@@ -17,12 +17,12 @@ import pytest
 
 from cluster import config
 from cluster.cli.init import PEER_PORT_OFFSET
-from cluster.cli.inspect import ClusterHealth, ClusterSurvey, print_cluster_status, survey_endpoints
-from cluster.cli.serve import check_startup_requirements, replace_store
+from cluster.cli.inspect import ClusterHealth, ClusterHealthSurvey, fetch_health_of_endpoints, print_cluster_status
+from cluster.cli.serve import check_startup_requirements, replace_store_for_rejoin
 from cluster.runtime import exits
 from cluster.storage.kv import RocksKeyValue
 from cluster.storage.store import INITIAL_POSITION, Store
-from cluster.storage.sync_marker import FileWitness
+from cluster.storage.sync_marker import FileSyncMarker
 from swoosh import genesis, principal, signing
 from swoosh.client import Key
 from swoosh.proposal import CLUSTER
@@ -90,7 +90,9 @@ def test_the_development_license_is_a_fact_signed_by_the_provider(made: Path) ->
     cluster_id = json.loads((made / "cluster.json").read_text())["cluster_id"]
     key = principal.parse_public_key(Key.load(made / "keys" / "provider.pem").principal)
     assert key is not None
-    assert signing.verify(key, signing.build_fact_preimage(document, cluster_id), document["signature"])
+    assert signing.is_signature_valid(
+        key, signing.build_fact_bytes_to_sign(document, cluster_id), document["signature"]
+    )
     assert (document["kind"], document["subject"]) == ("license", cluster_id)
 
 
@@ -99,7 +101,7 @@ def test_each_new_node_has_a_store_with_only_the_genesis(made: Path) -> None:
     for node in ("node-1", "node-2", "node-3"):
         settings = config.load_config(made / node / "swoosh.toml", {})
         assert settings.load_genesis().nodes == ("node-1", "node-2", "node-3")
-        kv, witness = RocksKeyValue.open(settings.store_path), FileWitness.open(settings.witness_path)
+        kv, witness = RocksKeyValue.open(settings.store_path), FileSyncMarker.open(settings.witness_path)
         store = Store(kv)
         assert store.position() == INITIAL_POSITION
         cluster = store.project(CLUSTER)
@@ -177,7 +179,7 @@ def test_a_group_of_one_cannot_rejoin_itself(tmp_path: Path) -> None:
     assert swoosh("init", tmp_path / "c", "--nodes", "1").exit_code == 0
     settings = config.load_config(tmp_path / "c" / "node-1" / "swoosh.toml", {})
     with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit) as stop:
-        replace_store(settings, settings.load_genesis(), config.packaged_chart(), confirmed=True)
+        replace_store_for_rejoin(settings, settings.load_genesis(), config.packaged_chart(), confirmed=True)
     assert stop.value.code is exits.ExitCode.MISCONFIGURED
     assert not list((tmp_path / "c" / "node-1").glob("*.damaged-*"))
 
@@ -241,8 +243,8 @@ def report(node: str, *, leader: str | None = "n1", index: int = 7, state: str =
     return {**body, "cluster_hash": f"sha256-{state * 64}", "licensed": True, "degraded": False, **changes}
 
 
-def surveyed(*reports: dict[str, Any], silent: int = 0) -> ClusterSurvey:
-    return ClusterSurvey(
+def surveyed(*reports: dict[str, Any], silent: int = 0) -> ClusterHealthSurvey:
+    return ClusterHealthSurvey(
         {each["node"]: each for each in reports}, {f"http://{number}": "silent" for number in range(silent)}
     )
 
@@ -270,20 +272,20 @@ def test_status_names_the_missing_nodes_if_there_is_no_majority(capsys: pytest.C
         (surveyed(silent=3), ClusterHealth.UNREACHABLE),
     ],
 )
-def test_status_combines_the_reports_of_all_nodes(found: ClusterSurvey, verdict: ClusterHealth) -> None:
-    assert found.verdict is verdict
+def test_status_combines_the_reports_of_all_nodes(found: ClusterHealthSurvey, verdict: ClusterHealth) -> None:
+    assert found.overall_health is verdict
 
 
 async def test_status_does_not_wait_for_a_node_that_is_down(unused_tcp_port: int) -> None:
     async with asyncio.timeout(60):
-        found = await survey_endpoints([f"http://127.0.0.1:{unused_tcp_port}"], 3_600)
-    assert found.verdict is ClusterHealth.UNREACHABLE
+        found = await fetch_health_of_endpoints([f"http://127.0.0.1:{unused_tcp_port}"], 3_600)
+    assert found.overall_health is ClusterHealth.UNREACHABLE
 
 
 def test_agreement_counts_equal_states_at_equal_indices() -> None:
-    agreement = surveyed(report("n1"), report("n2"), report("n3", index=6)).find_agreement()
+    agreement = surveyed(report("n1"), report("n2"), report("n3", index=6)).find_largest_agreeing_group()
     assert str(agreement) == f"2 of 3 at index 7 sha256-{'a' * 64}"
-    assert surveyed(report("n1", cluster_hash=None)).find_agreement() is None
+    assert surveyed(report("n1", cluster_hash=None)).find_largest_agreeing_group() is None
 
 
 def test_status_shows_a_silent_node_as_the_leader_reports_it(capsys: pytest.CaptureFixture[str]) -> None:

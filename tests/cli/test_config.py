@@ -107,7 +107,7 @@ def test_variables_of_v1_work(file: Path, tmp_path: Path) -> None:
     "host", ["::1", "[::1]", "[fe80::1%eth0]", "10.0.0.1", "node_1", "Node-1.lan.", "bücher.example"]
 )
 def test_hosts_are_ip_addresses_or_names(host: str) -> None:
-    assert config.is_address(f"{host}:80") and config.is_listen_address(f"{host}:80")
+    assert config.is_host_and_port(f"{host}:80") and config.is_listen_address(f"{host}:80")
 
 
 def test_port_alone_is_valid_for_listening_but_not_for_a_member(file: Path) -> None:
@@ -129,12 +129,12 @@ def test_identity_from_systemd_may_be_group_readable(file: Path, tmp_path: Path)
         found = config.load_config(file, variables).vault
         if refused:
             with pytest.raises(SecretError, match="readable by others"):
-                found.read_public_recipient()
+                found.read_age_public_key()
         else:
-            assert found.read_public_recipient().startswith("age1")
+            assert found.read_age_public_key().startswith("age1")
     loaded.chmod(0o440)
     with pytest.raises(SecretError, match="readable by others"):
-        config.load_config(file, {"SWOOSH_IDENTITY": str(loaded)}).vault.read_public_recipient()
+        config.load_config(file, {"SWOOSH_IDENTITY": str(loaded)}).vault.read_age_public_key()
 
 
 def test_unknown_variable_gives_a_notice(file: Path) -> None:
@@ -412,7 +412,7 @@ def test_issues_section_is_read_with_its_secrets(file: Path) -> None:
     )
     file.write_text(text.replace("GitHub", "github"))
     found = config.load_config(file, {}).issues
-    assert (found.secrets["github"], found.label, "between" in repr(found)) == ("between us", "ready", False)
+    assert (found.secrets_by_forge["github"], found.label, "between" in repr(found)) == ("between us", "ready", False)
     assert [
         found.trusts_author(*who) for who in (("github", "ada"), ("gitea", "ada"), ("gitea", "BO"), ("gitea", ""))
     ] == [*(True, False, True, False)]
@@ -435,15 +435,15 @@ def test_invalid_secret_is_refused_and_not_printed(file: Path, key: str, content
 
 
 def test_failpoint_is_armed_by_name_and_count() -> None:
-    config.arm_failpoints({})
-    config.arm_failpoints({"SWOOSH_FAILPOINT": "journal.barrier.after:3"})
+    config.enable_failpoint_from_environment({})
+    config.enable_failpoint_from_environment({"SWOOSH_FAILPOINT": "journal.barrier.after:3"})
     try:
         exits.failpoint("journal.barrier.after")
         exits.failpoint("journal.barrier.after")
     finally:
         exits.disarm_failpoints()
     with pytest.raises(Misconfigured, match="name:nth"):
-        config.arm_failpoints({"SWOOSH_FAILPOINT": "applied"})
+        config.enable_failpoint_from_environment({"SWOOSH_FAILPOINT": "applied"})
 
 
 def test_a_byte_order_mark_changes_nothing(file: Path) -> None:

@@ -81,7 +81,7 @@ async def test_a_vote_goes_to_a_file_or_to_the_leader(office: Office) -> None:
     assert done.exit_code == 0 and vote_of(path.read_text()).voter == KEYS["ed"].principal
     posted = await office.swoosh("council", "vote", "--yes", "--post", key="eva")
     assert posted.exit_code == 0 and "counted" in posted.stderr
-    found: Any = office.desk.votes.tally("default")
+    found: Any = office.desk.votes.add_vote_and_get_tally("default")
     assert [vote.voter for vote in found.votes] == [KEYS["eva"].principal]
 
 

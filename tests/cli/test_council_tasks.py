@@ -20,7 +20,7 @@ from tests.helpers.terminal import listening, typed
 async def operator(tmp_path, monkeypatch):
     """The tasks ast, lexer and parser are in review."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(review, "is_interactive", lambda: True)
+    monkeypatch.setattr(review, "is_interactive_terminal", lambda: True)
     desk = CouncilDesk.seated()
     desk.lock("ast", "lexer", "parser")
     desk.work()
@@ -69,19 +69,19 @@ async def test_task_approve_ends_the_review_and_the_results_stay_readable(operat
 async def test_a_verdict_counts_only_for_the_result_that_was_read(operator):
     desk = operator.desk
     async with Client(operator.url, key=Key.load(operator.key)) as client:
-        [read] = (await council_tasks.read_council_tasks(client, "atlas", task="ast")).tasks
+        [read] = (await council_tasks.fetch_council_tasks(client, "atlas", task="ast")).tasks
         rejection = RecordCouncilVerdicts("atlas", (CouncilVerdict("ast", read.result_id, "reject", "No tests."),))
-        await rejection.perform(ActionSender(Board(client, "atlas"), "once"))
+        await rejection.redact_and_perform(ActionSender(Board(client, "atlas"), "once"))
         desk.step("EXECUTION_REVIEW_REJECTED")
-        assert (await rejection.perform(ActionSender(Board(client, "atlas"), "once"))).message == "Rejected: ast.", (
-            "a repeat"
-        )
+        assert (
+            await rejection.redact_and_perform(ActionSender(Board(client, "atlas"), "once"))
+        ).message == "Rejected: ast.", "a repeat"
         desk.work("Use LR.")
         desk.open_review()
-        [other] = (await council_tasks.read_council_tasks(client, "atlas", task="lexer")).tasks
+        [other] = (await council_tasks.fetch_council_tasks(client, "atlas", task="lexer")).tasks
         approvals = tuple(CouncilVerdict(each.id, each.result_id, "approve") for each in (read, other))
         with pytest.raises(ActionError, match=r"ast has another result.*Approved: lexer"):
-            await RecordCouncilVerdicts("atlas", approvals).perform(ActionSender(Board(client, "atlas")))
+            await RecordCouncilVerdicts("atlas", approvals).redact_and_perform(ActionSender(Board(client, "atlas")))
     assert verdicts(desk) == {"ast": [], "lexer": [("approve", "")], "parser": []}
 
 

@@ -10,14 +10,14 @@ from click.testing import CliRunner
 
 from chaos.live import find_free_base_port
 from cluster.agents.connecting import RUNNING_LOCK_FILE
-from cluster.agents.home import Home, Membership, config_folder
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome, get_user_config_folder
 from cluster.agents.local import dev_record, node_ports
 from cluster.agents.local.throwaway import create_throwaway_folder, remove_abandoned_folders
-from cluster.agents.names import try_lock
+from cluster.agents.names import try_lock_file
 from cluster.cli import dev_folder, known_clusters
-from cluster.cli.connection import connection_options
+from cluster.cli.connection import add_connection_options
 from cluster.cli.known_clusters import DEFAULT_ENDPOINT
-from cluster.cli.project_options import KEY_FILE_META_KEY, key_option
+from cluster.cli.project_options import KEY_FILE_META_KEY, create_key_option
 from cluster.runtime.clock import SystemClock
 from cluster.standins import agent
 from swoosh.client import Key
@@ -49,8 +49,8 @@ def key(tmp_path):
 
 @pytest.fixture
 def running(key):
-    with dev_record.claim_dev_record() as record:
-        record.publish(DEV, key)
+    with dev_record.lock_dev_cluster_file() as record:
+        record.write_connection_details(DEV, key)
         yield
 
 
@@ -58,8 +58,8 @@ def used(*words):
     """The endpoints and the key file that a command gets."""
 
     @click.command()
-    @key_option("A key", required=False)
-    @connection_options
+    @create_key_option("A key", required=False)
+    @add_connection_options
     def command(connection, key):
         return connection.endpoints, click.get_current_context().meta[KEY_FILE_META_KEY]
 
@@ -68,8 +68,8 @@ def used(*words):
 
 def repository_with_a_cluster(top):
     subprocess.run(["git", "init", "--quiet", top], check=True)
-    home = Home(top, top / ".git" / "swoosh")
-    home.join(Membership((OTHER,), "atlas"), Key.generate())
+    home = RepositoryHome(top, top / ".git" / "swoosh")
+    home.store_cluster_membership(ClusterMembershipFile((OTHER,), "atlas"), Key.generate())
     return home
 
 
@@ -87,7 +87,7 @@ def test_a_command_without_options_uses_it_with_its_key(running, key):
 
 
 def test_a_given_cluster_comes_first_and_does_not_get_the_key(running, key, monkeypatch):
-    (config_folder() / "dev.toml").write_text(f'endpoints = ["{OTHER}"]')
+    (get_user_config_folder() / "dev.toml").write_text(f'endpoints = ["{OTHER}"]')
     assert used("--endpoint", OTHER) == used("--cluster", "dev") == ((OTHER,), None)
     monkeypatch.setenv("SWOOSH_ENDPOINTS", OTHER)
     assert used() == ((OTHER,), None)
@@ -103,11 +103,11 @@ def test_the_cluster_of_a_repository_comes_first(running, key, tmp_path):
 
 def test_a_node_on_the_default_port_comes_first_unless_it_is_its_own(key, monkeypatch):
     monkeypatch.setattr(known_clusters, "is_closed_local_port", lambda _: False)
-    with dev_record.claim_dev_record() as record:
-        record.publish(DEV, key)
+    with dev_record.lock_dev_cluster_file() as record:
+        record.write_connection_details(DEV, key)
         assert used() == ((DEFAULT_ENDPOINT,), None)
-    with dev_record.claim_dev_record() as record:
-        record.publish((DEFAULT_ENDPOINT, *DEV), key)
+    with dev_record.lock_dev_cluster_file() as record:
+        record.write_connection_details((DEFAULT_ENDPOINT, *DEV), key)
         assert used() == ((DEFAULT_ENDPOINT, *DEV), key)
 
 
@@ -120,15 +120,15 @@ def test_its_key_is_used_where_its_nodes_are_named(running, key, tmp_path, monke
 
 def test_a_command_of_an_agent_does_not_get_the_users_key(running, tmp_path, monkeypatch):
     (tmp_path / "workspace" / ".git").mkdir(parents=True)
-    Home(tmp_path, tmp_path / "swoosh").configure_workspace(tmp_path / "workspace", None)
+    RepositoryHome(tmp_path, tmp_path / "swoosh").configure_workspace(tmp_path / "workspace", None)
     monkeypatch.setenv("SWOOSH_FOLDER", str(tmp_path / "workspace"))
     assert used() == ((DEFAULT_ENDPOINT,), None) and used("--endpoint", DEV[0]) == ((DEV[0],), None)
 
 
 def test_the_record_of_a_killed_one_counts_nowhere(key):
-    path = config_folder() / "@dev.toml"
-    with dev_record.claim_dev_record() as record:
-        record.publish(DEV, key)
+    path = get_user_config_folder() / "@dev.toml"
+    with dev_record.lock_dev_cluster_file() as record:
+        record.write_connection_details(DEV, key)
         left = path.read_bytes()
     assert not path.exists()
     path.write_bytes(left)
@@ -137,7 +137,7 @@ def test_the_record_of_a_killed_one_counts_nowhere(key):
         assert "`swoosh dev` is not running" in swoosh(*words).stderr
     assert "known clusters: none" in swoosh("status", "--cluster", "other").stderr
     assert "start `swoosh dev`" in CliRunner().invoke(agent.main, env={"WHOOSH_API_BASE_URL": ""}).stderr
-    with dev_record.claim_dev_record():
+    with dev_record.lock_dev_cluster_file():
         assert dev_record.find_running_dev_cluster() is None
 
 
@@ -145,7 +145,7 @@ def test_the_record_of_a_killed_one_counts_nowhere(key):
 
 
 def test_a_second_one_is_refused_and_leaves_the_first_alone(running, key, tmp_path):
-    (dev_folder.get_cluster_folder(key) / "dev.pid").write_text("4711\n")
+    (dev_folder.get_cluster_folder_of_key(key) / "dev.pid").write_text("4711\n")
     refused = swoosh("dev", "--data", "second")
     assert refused.exit_code == 1 and f"running already at {DEV[0]}, as process 4711" in refused.stderr
     assert used() == (DEV, key) and not (tmp_path / "second").exists()
@@ -194,7 +194,7 @@ def test_a_kept_cluster_has_private_keys_and_keeps_its_ports_unless_others_are_n
     assert keys.items() <= contents(folder).items()
     with socket.create_server(("127.0.0.1", second)), pytest.raises(OSError, match="choose another one with --port"):
         port_after_start(None)
-    with open(try_lock(folder / RUNNING_LOCK_FILE)), pytest.raises(OSError, match="another `swoosh dev` is using"):
+    with open(try_lock_file(folder / RUNNING_LOCK_FILE)), pytest.raises(OSError, match="another `swoosh dev` is using"):
         port_after_start(first)
 
 

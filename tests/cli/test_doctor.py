@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from cluster.agents.adapters.registry import ADAPTERS_BY_NAME
-from cluster.agents.home import Home, Membership
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome
 from cluster.agents.local import doctor, node_ports
 from swoosh.client import Key
 from tests.helpers.terminal import swoosh, typed
@@ -105,10 +105,10 @@ def test_one_ready_agent_is_enough(machine, monkeypatch):
 
 def test_a_taken_port_of_the_own_cluster_is_named(machine, monkeypatch):
     monkeypatch.setattr(doctor, "is_port_in_use", node_ports.is_port_in_use)
-    home = Home(machine.top, machine.top / ".git" / "swoosh")
+    home = RepositoryHome(machine.top, machine.top / ".git" / "swoosh")
     with socket.create_server(("127.0.0.1", 0)) as other:
         address = f"127.0.0.1:{other.getsockname()[1]}"
-        home.join(Membership((f"http://{address}",), "default"), Key.generate())
+        home.store_cluster_membership(ClusterMembershipFile((f"http://{address}",), "default"), Key.generate())
         (home.folder / "cluster").mkdir()
         node = {"id": "node-1", "http": f"http://{address}", "peer": address, "config": "swoosh.toml"}
         (home.folder / "cluster" / "cluster.json").write_text(json.dumps({"cluster_id": "c", "nodes": [node]}))
@@ -121,5 +121,7 @@ def test_a_taken_port_of_the_own_cluster_is_named(machine, monkeypatch):
 
 async def test_a_joined_cluster_is_asked(machine, operator):
     operator.desk.begins("default")
-    Home(machine.top, machine.top / ".git" / "swoosh").join(Membership((operator.url,), "default"), Key.generate())
+    RepositoryHome(machine.top, machine.top / ".git" / "swoosh").store_cluster_membership(
+        ClusterMembershipFile((operator.url,), "default"), Key.generate()
+    )
     assert read(await typed("doctor", machine.top, "-o", "json"))["cluster"] == f"ok: it answers at {operator.url}"

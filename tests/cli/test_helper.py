@@ -52,5 +52,5 @@ async def test_trouble_of_any_kind_is_told_again_after_an_hour(
     asked = client(Script(), clock=clock)
     helper = Helper(asked, iter_project_rows, HelperSettings(), clock, print)
     with pytest.raises(asyncio.CancelledError):
-        await helper._keep_serving(_SharedStreamBoard(asked, "p", helper.clock, print), HelperService.MERGING)
+        await helper._keep_service_running(_SharedStreamBoard(asked, "p", helper.clock, print), HelperService.MERGING)
     assert capsys.readouterr().out.splitlines() == ["p: first", "p: RuntimeError()", "p: RuntimeError()"]

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.home import Home, Membership, find_home
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome, find_repository_home
 from cluster.agents.local import sharing
 from cluster.agents.local.invitation import InvitationToken
-from cluster.agents.local.membership import JoinOptions, join_cluster
-from cluster.agents.local.pinned_key import PinnedKey, list_invitation_endpoints
+from cluster.agents.local.membership import ClusterJoinOptions, join_cluster
+from cluster.agents.local.pinned_key import PinnedTlsKey, list_invitation_endpoints
 from cluster.security.key_tokens import create_read_token
 from swoosh.client import Key
 from tests.helpers.caller_tls import Authority, certificate_of, pin_of
@@ -72,16 +72,16 @@ async def test_it_clones_makes_a_key_and_reads_without_the_nodes_token(team):
     invitation = await team.invites("--rights", "agents")
     assert "invitation for registrar (24 h left)" in (await team.admin("identity", "list")).stdout
     await joins(invitation)
-    home = await find_home(team.folder / "atlas")
+    home = await find_repository_home(team.folder / "atlas")
     assert home.remote == "origin" and ADMIN.principal in home.list_trusted_keys()
-    async with home.membership().open_client(home.key()) as client:
+    async with home.read_membership().open_client(home.load_signing_key()) as client:
         agent, name = await home.register_agent("claude-1", client, "atlas")
     assert {key: each.name for key, each in team.keys().items()} == {
-        home.key().principal: "grace",
+        home.load_signing_key().principal: "grace",
         agent.principal: name,
     }
     assert name == "claude-1-grace" and "invitation" not in (await team.admin("identity", "list")).stdout
-    secret = InvitationToken.parse(invitation).key.pem()
+    secret = InvitationToken.from_text(invitation).private_key.pem()
     for path in filter(Path.is_file, home.folder.rglob("*")):
         assert invitation.encode() not in path.read_bytes() and secret != path.read_bytes()
     assert all(not path.stat().st_mode & 0o077 for path in (home.folder / "token", *home.folder.rglob("*.pem")))
@@ -104,7 +104,7 @@ async def test_what_is_wrong_on_this_machine_leaves_the_invitation_unused(team):
         assert f"is for the cluster {team.desk.cluster_id}" in await refusal(invitation, clone, "--address", elsewhere)
     assert not team.keys()
     await joins(f"{invitation[:70]}\n {invitation[70:]}", clone)
-    assert (await find_home(clone)).remote == "up"
+    assert (await find_repository_home(clone)).remote == "up"
 
 
 async def test_a_pinned_invitation_is_used_only_at_the_server_with_its_key(team):
@@ -120,12 +120,14 @@ async def test_a_pinned_invitation_is_used_only_at_the_server_with_its_key(team)
         assert "has another key" in await refusal(invitation, clone, "--address", f"127.0.0.1:{wrong.port}")
         assert not team.keys()
         await joins(invitation, clone)
-        home = await find_home(clone)
-        assert home.membership().endpoints == (pinned,)
+        home = await find_repository_home(clone)
+        assert home.read_membership().endpoints == (pinned,)
         warnings = []
-        await join_cluster(home, JoinOptions((f"https://localhost:{right.port}",), home.key()), warnings.append)
-        assert (home.membership().endpoints, warnings) == ((pinned.replace("127.0.0.1", "localhost"),), [])
-        await join_cluster(home, JoinOptions((team.url,), home.key()), warnings.append)
+        await join_cluster(
+            home, ClusterJoinOptions((f"https://localhost:{right.port}",), home.load_signing_key()), warnings.append
+        )
+        assert (home.read_membership().endpoints, warnings) == ((pinned.replace("127.0.0.1", "localhost"),), [])
+        await join_cluster(home, ClusterJoinOptions((team.url,), home.load_signing_key()), warnings.append)
         assert "now uses plain HTTP" in warnings[0] and pin_of(ours) in warnings[0]
 
 
@@ -135,12 +137,12 @@ async def test_an_interrupted_join_is_finished_by_the_same_command(team, monkeyp
 
     invitation, clone = await team.invites(), team.clone("clone")
     with monkeypatch.context() as patch:
-        patch.setattr(Home, "join", full_disk)
+        patch.setattr(RepositoryHome, "store_cluster_membership", full_disk)
         assert "the disk is full" in await refusal(invitation, clone)
     (registered,) = team.keys()
     for _ in range(2):
         await joins(invitation, clone)
-        assert [(await find_home(clone)).key().principal] == [*team.keys()] == [registered]
+        assert [(await find_repository_home(clone)).load_signing_key().principal] == [*team.keys()] == [registered]
 
 
 async def test_a_revoked_colleague_needs_a_new_invitation_and_gets_new_keys(team):
@@ -148,11 +150,11 @@ async def test_a_revoked_colleague_needs_a_new_invitation_and_gets_new_keys(team
     assert "was revoked or replaced" in await refusal(replaced, clone)
     assert (await team.admin("identity", "revoke", "grace", "--yes")).exit_code == 0
     assert "was revoked or replaced" in await refusal(revoked, clone)
-    home, earlier = await find_home(clone), Key.generate()
-    home.join(Membership((team.url,), "atlas"), earlier)
+    home, earlier = await find_repository_home(clone), Key.generate()
+    home.store_cluster_membership(ClusterMembershipFile((team.url,), "atlas"), earlier)
     for _ in range(2):
         await joins(invitation := await team.invites(), clone)
-        async with home.membership().open_client(home.key()) as client:
+        async with home.read_membership().open_client(home.load_signing_key()) as client:
             await home.register_agent("claude-1", client, "atlas")
         assert len(team.keys()) == 2
         assert "has a key already" in (await team.admin("invite", "grace", "--project", "atlas")).stderr
@@ -171,20 +173,20 @@ async def test_only_an_admin_invites_and_only_to_a_project_that_exists(team, mon
 
 
 async def test_an_admin_joins_without_a_token_file(team):
-    home, both = await find_home(team.clone("clone")), Key.generate()
+    home, both = await find_repository_home(team.clone("clone")), Key.generate()
     await team.admin("identity", "add", "pat", both.principal, "--role", "admin,operator")
-    await join_cluster(home._replace(remote="origin"), JoinOptions((team.url,), both, project="atlas"))
-    assert home.membership().read_token() == create_read_token(both, team.desk.cluster_id)
+    await join_cluster(home._replace(remote="origin"), ClusterJoinOptions((team.url,), both, project="atlas"))
+    assert home.read_membership().read_token() == create_read_token(both, team.desk.cluster_id)
 
 
 def test_nodes_that_listen_everywhere_are_reached_on_loopback_and_offered_by_name(tmp_path, monkeypatch):
     monkeypatch.setattr("socket.gethostname", lambda: "laptop")
-    home, node = Home(tmp_path, tmp_path), "http://127.0.0.1:8101"
+    home, node = RepositoryHome(tmp_path, tmp_path), "http://127.0.0.1:8101"
     (tmp_path / "cluster").mkdir()
     with pytest.raises(ValueError, match="start it with --listen ADDRESS"):
         sharing.list_external_endpoints(home, [node])
     (tmp_path / "listen").write_text("0.0.0.0\n")
-    assert list_invitation_endpoints(home, [node]) == (f"https://{PinnedKey(home).compute_pin()}@laptop:8101",)
+    assert list_invitation_endpoints(home, [node]) == (f"https://{PinnedTlsKey(home).compute_pin()}@laptop:8101",)
     assert sharing.resolve_local_endpoint(node, sharing.read_listen_address(home)) == node
     assert sharing.resolve_local_endpoint(node, ip_address("::")) == "http://[::1]:8101"
     assert sharing.build_listen_variables(node, ip_address("::"))["SWOOSH_HTTP_LISTEN"] == "[::]:8101"

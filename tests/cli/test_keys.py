@@ -44,16 +44,16 @@ def test_a_new_node_has_no_unencrypted_secrets(home: Path) -> None:
 
 def test_the_offline_identity_opens_every_secret_of_every_node(home: Path) -> None:
     offline = SecretFileDecryptor(home.parent / "offline.key")
-    assert {path.name for path in keys.list_sealed_files(home)} == {"node.pem.age", "node.key.age"}
-    for path in keys.list_sealed_files(home):
+    assert {path.name for path in keys.list_encrypted_node_files(home)} == {"node.pem.age", "node.key.age"}
+    for path in keys.list_encrypted_node_files(home):
         assert offline.decrypt_file(path).startswith(b"-----BEGIN PRIVATE KEY")
 
 
 def test_recipients_are_listed_and_checked(home: Path) -> None:
-    own = SecretFileDecryptor(home / "age.key").read_public_recipient()
+    own = SecretFileDecryptor(home / "age.key").read_age_public_key()
     shown = swoosh_keys("recipients", home, "-o", "json")
     assert shown.exit_code == 0 and own in shown.stdout and "node.pem.age" in shown.stdout
-    (home / "recipients.txt").write_text(SecretFileDecryptor(home.parent / "offline.key").read_public_recipient())
+    (home / "recipients.txt").write_text(SecretFileDecryptor(home.parent / "offline.key").read_age_public_key())
     assert swoosh_keys("recipients", home).exit_code != 0, "this node is not among them"
 
 
@@ -71,26 +71,25 @@ def test_a_rotation_changes_the_recipients_and_not_the_secrets(home: Path) -> No
     assert works(home) == before
     (home / "old.key").write_bytes(old)
     (home / "old.key").chmod(0o600)
-    for path in keys.list_sealed_files(home):
+    for path in keys.list_encrypted_node_files(home):
         with pytest.raises(SecretError):
             SecretFileDecryptor(home / "old.key").decrypt_file(path)
         SecretFileDecryptor(home.parent / "offline.key").decrypt_file(path)
     assert (
-        read_recipients_file(home / "recipients.txt")[0]
-        == SecretFileDecryptor(home / "age.key").read_public_recipient()
+        read_recipients_file(home / "recipients.txt")[0] == SecretFileDecryptor(home / "age.key").read_age_public_key()
     )
     assert swoosh_keys("recipients", home).exit_code == 0
 
 
 def test_a_rotation_keeps_every_other_recipient(home: Path) -> None:
-    offline = SecretFileDecryptor(home.parent / "offline.key").read_public_recipient()
+    offline = SecretFileDecryptor(home.parent / "offline.key").read_age_public_key()
     _, spare = generate_age_identity()
-    own = SecretFileDecryptor(home / "age.key").read_public_recipient()
+    own = SecretFileDecryptor(home / "age.key").read_age_public_key()
     for listed, kept in (([offline, own, spare], [offline, spare]), ([offline], [offline])):
         (home / "recipients.txt").write_text("\n".join(listed))
         assert swoosh_keys("rotate", home).exit_code == 0
         assert read_recipients_file(home / "recipients.txt") == [
-            SecretFileDecryptor(home / "age.key").read_public_recipient(),
+            SecretFileDecryptor(home / "age.key").read_age_public_key(),
             *kept,
         ]
 
@@ -164,7 +163,7 @@ def test_a_replaced_file_stays_readable_for_its_group(home: Path) -> None:
 def test_a_node_starts_after_an_interrupted_rotation(home: Path, step: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Two secrets sealed for both, the identity, two secrets for the new one alone, the list: six writes."""
     before, write, left = works(home), keys.replace_file_keeping_owner, step
-    offline = SecretFileDecryptor(home.parent / "offline.key").read_public_recipient()
+    offline = SecretFileDecryptor(home.parent / "offline.key").read_age_public_key()
 
     def broken_off(path: Path, data: bytes) -> None:
         nonlocal left
@@ -180,12 +179,12 @@ def test_a_node_starts_after_an_interrupted_rotation(home: Path, step: int, monk
     assert swoosh_keys("rotate", home).exit_code == 0
     assert works(home) == before
     assert read_recipients_file(home / "recipients.txt") == [
-        SecretFileDecryptor(home / "age.key").read_public_recipient(),
+        SecretFileDecryptor(home / "age.key").read_age_public_key(),
         offline,
     ]
 
 
 def test_an_identity_is_made_with_a_separate_option(tmp_path: Path) -> None:
     made = swoosh_keys("new", tmp_path / "spare.key", "--age", "-o", "json")
-    assert SecretFileDecryptor(tmp_path / "spare.key").read_public_recipient() in made.stdout
+    assert SecretFileDecryptor(tmp_path / "spare.key").read_age_public_key() in made.stdout
     assert swoosh_keys("new", tmp_path / "spare.key", "--age").exit_code != 0

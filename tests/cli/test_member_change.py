@@ -34,8 +34,8 @@ def test_a_new_node_shares_the_secrets_of_a_member_but_no_key(files):
     files.create_node_directory("new", HTTP, key, like="node-1", members=MEMBERS)
     made = config.load_config(files.get_config_path("new"), {})
     assert (made.read_tokens, made.members, made.file.http.listen) == (("reader",), MEMBERS, ":8080")
-    assert store_files.diagnose_store(made).rejoining and files.read_node_principal("new", HTTP) == key.principal
-    assert files.list_shared_secrets("new") == ["http.read_tokens"]
+    assert store_files.diagnose_store(made).rejoining and files.read_new_node_public_key("new", HTTP) == key.principal
+    assert files.list_shared_secret_config_keys("new") == ["http.read_tokens"]
     assert secret_files.SecretFileDecryptor(files.path / "offline.key").decrypt_file(made.key_path) == key.pem()
     with pytest.raises(secret_files.SecretError):
         secret_files.SecretFileDecryptor(old / "age.key").decrypt_file(made.key_path)

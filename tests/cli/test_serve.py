@@ -92,10 +92,12 @@ def test_a_missing_data_directory_gets_no_new_store(member: Path) -> None:
 
 def test_a_node_that_keeps_no_history_removes_what_it_has(home: Path) -> None:
     file = home / "swoosh.toml"
-    held = serve._open_or_remove_history(config.load_config(file))
-    assert held is not None and held.parts()
+    held = serve._open_history_or_delete_if_disabled(config.load_config(file))
+    assert held is not None and held.list_parts()
     file.write_text(file.read_text() + "\n[history]\nkeep_mib = 0\n")
-    assert serve._open_or_remove_history(config.load_config(file)) is None and not (home / "history").exists()
+    assert (
+        serve._open_history_or_delete_if_disabled(config.load_config(file)) is None and not (home / "history").exists()
+    )
 
 
 async def test_a_host_name_that_is_not_resolved_yet_lets_the_unit_try_again(monkeypatch: pytest.MonkeyPatch) -> None:

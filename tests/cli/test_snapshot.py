@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from click.testing import Result
 
-from cluster.storage.snapshot_server import SnapshotDonor
+from cluster.storage.snapshot_server import SnapshotServer
 from tests.cli.conftest import Operator, key_file
 from tests.helpers.desk import FakeShelf
 
@@ -15,7 +15,7 @@ from tests.helpers.desk import FakeShelf
 @pytest.fixture
 def keeper(operator: Operator, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Operator:
     """An admin in an empty directory, and a node with a snapshot."""
-    operator.desk.donor = SnapshotDonor("n1", FakeShelf(), operator.desk.clock)
+    operator.desk.donor = SnapshotServer("n1", FakeShelf(), operator.desk.clock)
     operator.key = key_file(tmp_path, "admin")
     (tmp_path / "here").mkdir()
     monkeypatch.chdir(tmp_path / "here")

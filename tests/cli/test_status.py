@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.cli.inspect import HealthReport, fetch_member_reports, merge_member_reports, survey_endpoints
+from cluster.cli.inspect import HealthReport, fetch_health_of_endpoints, fetch_member_reports, merge_member_reports
 from tests.helpers.desk import Desk
 from tests.helpers.terminal import listening, typed
 
@@ -14,7 +14,7 @@ async def test_one_node_tells_about_all_members() -> None:
     desk.raft.down = {"n3"}
     async with listening(desk) as endpoint:
         assert set((await fetch_member_reports([endpoint], 5.0))[0]) == {"n1", "n2", "n3"}
-        found = await survey_endpoints([endpoint], 5.0)
+        found = await fetch_health_of_endpoints([endpoint], 5.0)
     assert list(found.reports) == ["n1"] and found.unreachable_members == ["n3"]
 
 
@@ -48,7 +48,7 @@ async def test_a_removed_node_among_the_endpoints_is_named_and_not_believed() ->
     async with listening(member) as first, listening(removed) as second:
         alone = await typed("status", "--endpoint", second)
         members, _ = await fetch_member_reports([second], 5.0)
-        kept = (await survey_endpoints([first], 5.0)).exclude_removed_members()
+        kept = (await fetch_health_of_endpoints([first], 5.0)).exclude_removed_members()
     assert "n1 was removed from the cluster" in alone.stderr and "n2" not in alone.stdout
     assert (members, list(kept.reports), kept.removed) == ({}, ["n1"], ())
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.agents.home import Home, Membership
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome
 from swoosh.client import Key
 from swoosh.state import LineComment
 from tests.cli.conftest import Operator, key_file
@@ -118,8 +118,10 @@ def submit_in_repository(person, tmp_path, monkeypatch):
     person.desk.does("default", "TASKS_CONFIGURED", {"base": "main", "target": "swoosh/merged"})
     repository.git("switch", "--quiet", "--create", "work")
     person.agent_does("TASK_DONE", commit=repository.commit({"parser.py": "one\nthree\n"}))
-    home = Home(repository.path, repository.path / ".git" / "swoosh")
-    home.join(Membership((person.operator.url,), "default"), Key.load(person.operator.key))
+    home = RepositoryHome(repository.path, repository.path / ".git" / "swoosh")
+    home.store_cluster_membership(
+        ClusterMembershipFile((person.operator.url,), "default"), Key.load(person.operator.key)
+    )
     monkeypatch.chdir(repository.path)
 
 

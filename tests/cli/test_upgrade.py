@@ -10,7 +10,7 @@ from click.testing import Result
 
 from chaos.workload.solo import next_build, next_chart, the_chart
 from cluster.cli import propose, upgrade
-from cluster.cli.inspect import ClusterSurvey
+from cluster.cli.inspect import ClusterHealthSurvey
 from cluster.http.health import VERSION
 from swoosh.client import Key
 from tests.helpers.terminal import swoosh
@@ -40,10 +40,10 @@ def told(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
     """What the nodes report, to the command of a version that has the new chart."""
     reports: list[dict[str, Any]] = []
 
-    async def survey(connection: Any) -> ClusterSurvey:
-        return ClusterSurvey({each["node"]: each for each in reports}, {})
+    async def survey(connection: Any) -> ClusterHealthSurvey:
+        return ClusterHealthSurvey({each["node"]: each for each in reports}, {})
 
-    monkeypatch.setattr(upgrade, "survey_cluster", survey)
+    monkeypatch.setattr(upgrade, "fetch_health_of_members", survey)
     monkeypatch.setattr(upgrade, "packaged_chart", next_build)
     return reports
 
@@ -103,7 +103,7 @@ def test_an_activation_can_wait_until_every_node_has_the_chart(
 
     monkeypatch.setattr(upgrade, "SystemClock", Clock)
     monkeypatch.setattr(propose, "submit_proposal", submit)
-    monkeypatch.setattr(propose, "report_outcome", lambda connection, outcome: None)
+    monkeypatch.setattr(propose, "print_outcome_and_exit_on_failure", lambda connection, outcome: None)
     admin = tmp_path / "admin.pem"
     admin.write_bytes(Key.generate().pem())
     done = swoosh("upgrade", "activate", "--wait", "--key", admin)
@@ -120,7 +120,7 @@ def test_a_node_that_is_being_added_counts_among_all_nodes(told: list[dict[str, 
 
 def test_status_names_an_older_statechart_once_all_nodes_have_a_newer_one() -> None:
     def warns(*reports: dict[str, Any]) -> bool:
-        warnings = ClusterSurvey({each["node"]: each for each in reports}, {}).iter_warnings()
+        warnings = ClusterHealthSurvey({each["node"]: each for each in reports}, {}).iter_warnings()
         return any("swoosh upgrade activate" in each for each in warnings)
 
     assert warns(upgraded("n1"), upgraded("n2"))

@@ -16,9 +16,9 @@ from swoosh.client.additions import (
     AmendedRequest,
     OriginalRequest,
     Place,
-    amend_request,
+    add_missing_request_fields,
     derive_idempotency_key,
-    locate_added_fields,
+    get_place_for_added_fields,
 )
 from swoosh.hlc import HLC
 from swoosh.proposal import FIELD_HEADERS, decode_proposal, normalize_proposal, validate_idem_key
@@ -44,7 +44,7 @@ def own(member: str) -> str:
 
 def amended(path: str, body: Any, headers: Mapping[str, str] | None = None) -> AmendedRequest:
     sent = body if isinstance(body, bytes) else json.dumps(body).encode()
-    return amend_request(OriginalRequest(path, {**JSON, **(headers or {})}, sent), own)
+    return add_missing_request_fields(OriginalRequest(path, {**JSON, **(headers or {})}, sent), own)
 
 
 def document(body: bytes) -> dict[str, Any]:
@@ -69,7 +69,7 @@ def document(body: bytes) -> dict[str, Any]:
     ],
 )
 def test_each_route_gets_added_values_in_one_place(path: str, place: Place) -> None:
-    assert locate_added_fields(path) is place
+    assert get_place_for_added_fields(path) is place
     found = amended(path, {"agent_id": "ada"})
     assert bool(found.headers) is (place is Place.HEADERS)
     assert (found.body != b'{"agent_id": "ada"}') is (path == "/transition")
@@ -176,7 +176,7 @@ def test_a_proposal_decided_on_genesis_is_another_one_with_each_call() -> None:
     body = json.dumps([{**PROPOSAL, "current_state_hash": "genesis"}] * 2).encode()
 
     def keys(call: str) -> list[str]:
-        found = amend_request(OriginalRequest("/transitions", JSON, body), lambda _: call).body
+        found = add_missing_request_fields(OriginalRequest("/transitions", JSON, body), lambda _: call).body
         return [each["idem_key"] for each in json.loads(found)]
 
     assert keys("one") == keys("one")
@@ -194,7 +194,7 @@ def test_a_project_that_is_created_again_is_the_same_one() -> None:
 def test_each_proposal_of_a_batch_of_lines_is_completed_separately() -> None:
     body = b"".join(json.dumps({**PROPOSAL, "project": name}).encode() + b"\n" for name in ("a", "b"))
     headers = {"Content-Type": "application/x-ndjson; charset=utf-8", "Idempotency-Key": "of none of them"}
-    found = amend_request(OriginalRequest("/transitions", headers, body), own)
+    found = add_missing_request_fields(OriginalRequest("/transitions", headers, body), own)
     lines = [document(line) for line in found.body.splitlines()]
     assert [(line["project"], line["hlc"]) for line in lines] == [("a", OWN["hlc"]), ("b", OWN["hlc"])]
     assert lines[0]["idem_key"] != lines[1]["idem_key"]

@@ -174,7 +174,7 @@ async def test_a_read_fetches_and_examines_only_what_has_changed(monkeypatch):
     examined.clear()
     before, seen = seen, await board.read()
     assert get_task_index(seen.tasks).list_changed_since(get_task_index(before.tasks)) == ["t7"]
-    assert len(scheduler.list_claimable_tasks(seen)) == 99 and not scheduler.only_a_person_can_help(seen)
+    assert len(scheduler.list_claimable_tasks(seen)) == 99 and not scheduler.is_automatic_work_exhausted(seen)
     assert examined == {"t7"}
 
 

@@ -59,7 +59,7 @@ async def test_a_proposal_is_complete_and_signed_over_what_was_sent() -> None:
     assert HLC.parse(sent["hlc"]) > HLC.parse(HLC_LAST), "the clock of the cluster was ahead of ours"
     public = principal.parse_public_key(KEY.principal)
     assert public is not None
-    assert signing.verify(public, signing.proposal_preimage(sent, CLUSTER_ID), sent["signature"])
+    assert signing.is_signature_valid(public, signing.proposal_preimage(sent, CLUSTER_ID), sent["signature"])
 
 
 async def test_each_proposal_is_stamped_after_the_one_before() -> None:
@@ -132,7 +132,7 @@ async def test_a_client_signs_for_the_cluster_that_was_restored(doubtful: tuple[
     assert isinstance(await caller.propose("T", idem_key="k"), Accepted)
     last, public = script.posts[-1].document, principal.parse_public_key(KEY.principal)
     assert public is not None and last["idem_key"] == "k"
-    assert signing.verify(public, signing.proposal_preimage(last, script.cluster_id), last["signature"])
+    assert signing.is_signature_valid(public, signing.proposal_preimage(last, script.cluster_id), last["signature"])
 
 
 async def test_a_batch_and_a_fact_follow_a_restored_cluster_too() -> None:
@@ -335,7 +335,9 @@ async def test_a_batch_is_one_signature_and_a_chain() -> None:
     assert all("signature" not in each for each in sent["proposals"])
     public = principal.parse_public_key(sent["signer"])
     assert public is not None
-    assert signing.verify(public, signing.build_batch_preimage(sent["proposals"], CLUSTER_ID), sent["signature"])
+    assert signing.is_signature_valid(
+        public, signing.build_batch_bytes_to_sign(sent["proposals"], CLUSTER_ID), sent["signature"]
+    )
 
 
 async def test_an_undecided_batch_is_repeated_unchanged() -> None:
@@ -399,7 +401,7 @@ async def test_a_fact_is_stamped_and_signed() -> None:
     assert sent["expires_at"] - sent["observed_at"] == 5_000
     public = principal.parse_public_key(sent["provider"])
     assert public is not None
-    assert signing.verify(public, signing.build_fact_preimage(sent, CLUSTER_ID), sent["signature"])
+    assert signing.is_signature_valid(public, signing.build_fact_bytes_to_sign(sent, CLUSTER_ID), sent["signature"])
 
 
 async def test_a_fact_with_an_unknown_outcome_is_reported_again_as_a_new_observation() -> None:

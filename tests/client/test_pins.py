@@ -8,7 +8,7 @@ import pytest
 from aiohttp import web
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from cluster.agents.local.pinned_key import apply_known_pin
+from cluster.agents.local.pinned_key import add_known_tls_pin_to_addresses
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, Invalid, Policy, Unavailable, pins
 from swoosh.client.transport import HttpTransport, ProxyUpstream, RequestNotSent
@@ -94,8 +94,11 @@ async def test_a_typed_address_keeps_the_pin_unless_it_is_the_url_of_a_proxy(tmp
     async with server(ours) as (url, _), server(proxy) as (other, _):
         typed = [url, url.replace("https", "http"), other, "tunnel:1", pins.add_pin(other, ANOTHER)]
         kept = (*[pins.add_pin(url, pin)] * 2, other, f"https://{pin}@tunnel:1", typed[-1])
-        assert await apply_known_pin(typed, known, SystemClock()) == kept
-        assert await apply_known_pin([url, "a:1"], ["http://old:8101"], SystemClock()) == (url, "http://a:1")
+        assert await add_known_tls_pin_to_addresses(typed, known, SystemClock()) == kept
+        assert await add_known_tls_pin_to_addresses([url, "a:1"], ["http://old:8101"], SystemClock()) == (
+            url,
+            "http://a:1",
+        )
 
 
 @needs("openssl")

@@ -55,7 +55,7 @@ async def test_a_closed_port_means_not_sent(transport: HttpTransport, unused_tcp
 async def test_a_certificate_that_is_not_trusted_is_called_that(is_trusted, days, name, said):
     now = datetime.now(UTC)
     since = now - timedelta(days=2)
-    authority = certificates.create_authority("c", not_before=since, not_after=now + timedelta(days=1))
+    authority = certificates.create_certificate_authority("c", not_before=since, not_after=now + timedelta(days=1))
     own = certificates.issue_node_certificate(
         authority, PeerName("n", "c"), not_before=since, not_after=now + timedelta(days=days)
     )

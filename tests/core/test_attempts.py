@@ -8,7 +8,7 @@ from chaos.workload.solo import the_chart
 from swoosh import limits
 from swoosh.outcome import Accepted, Code
 from swoosh.regions.board.attempts import REASON_CHARS_KEPT
-from swoosh.regions.board.dependencies import depends_on
+from swoosh.regions.board.dependencies import is_or_depends_on_task
 from swoosh.regions.board.returns import FREE_LOST_LEASES_MAX
 from tests.helpers.charts import released_chart
 from tests.helpers.story import Story
@@ -174,6 +174,6 @@ def test_the_guarantees_hold_in_a_random_history(seed):
         if signer != "op" or transition != "TASK_REOPENED":
             keeps_crashing = signer == "n1" and lost_in_a_row[name] > FREE_LOST_LEASES_MAX
             assert after.failures - before.failures == (is_fault or keeps_crashing), (transition, inputs)
-        assert not any(depends_on(story.tasks, other, name) for other in after.after)
+        assert not any(is_or_depends_on_task(story.tasks, other, name) for other in after.after)
     assert story.solo.source.project("default") == story.solo.machine.project("default"), "it is not stored as it is"
     assert all(wrote.values()), "the history is too tame"

@@ -94,14 +94,14 @@ PIECES = st.sampled_from(
 
 @given(VALUES.map(canonical.encode) | st.lists(PIECES, max_size=12).map(lambda found: "".join(found).encode()))
 def test_the_quick_parser_agrees_with_the_strict_one(data: bytes) -> None:
-    quick = canonical._parse_compact_json(data)
+    quick = canonical._try_parse_compact_json(data)
     if quick is not None:
         assert quick == canonical._parse_strictly(data, "body")
 
 
 def test_the_quick_parser_leaves_duplicate_fields_to_the_strict_one() -> None:
-    assert canonical._parse_compact_json(b'{"a":1,"b":2}') == {"a": 1, "b": 2}
-    assert canonical._parse_compact_json(b'{"a":1,"a":1}') is None
+    assert canonical._try_parse_compact_json(b'{"a":1,"b":2}') == {"a": 1, "b": 2}
+    assert canonical._try_parse_compact_json(b'{"a":1,"a":1}') is None
 
 
 @pytest.mark.parametrize("value", [1.5, b"bytes", {1: "a"}, {"a": {2}}, object()])

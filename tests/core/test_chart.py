@@ -12,7 +12,7 @@ import yaml
 from chaos.workload.solo import CHART, the_chart
 from cluster.config import packaged_chart
 from swoosh import catalog
-from swoosh.catalog import check_chart_bindings
+from swoosh.catalog import check_chart_names_registered
 from swoosh.chart import Statechart, Transition, find_removed_phases, load_chart, normalize_name
 from swoosh.errors import ChartError
 
@@ -243,7 +243,7 @@ def test_a_chart_of_this_build_names_every_function(kind: str) -> None:
 def test_a_name_without_code_is_refused(table: dict[str, Any], name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delitem(table, name)
     with pytest.raises(ChartError, match=f"names .* {name}, which no code defines"):
-        check_chart_bindings(the_chart())
+        check_chart_names_registered(the_chart())
 
 
 def test_a_name_cannot_be_registered_twice() -> None:

@@ -83,7 +83,7 @@ def test_a_denied_license_stays_denied_until_the_authority_says_otherwise(chart:
     for number in range(10 * LEAF_ENTRIES_MAX):
         solo.fact("capacity", f"new-{number}", {"units_free": 1})
     for subject in subjects:
-        is_known = solo.machine.registry.fact("license", subject) is not None
+        is_known = solo.machine.registry.get_newest_fact("license", subject) is not None
         assert is_known is (int(chart.version) >= 4)
 
 

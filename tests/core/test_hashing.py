@@ -58,4 +58,4 @@ def test_text_that_is_not_a_hash_is_refused(text: str) -> None:
     ],
 )
 def test_the_first_digits_name_a_commit_and_no_other_result(named: str, result: str, is_meant: bool) -> None:
-    assert hashing.refers_to_result(named, result) is is_meant
+    assert hashing.refers_to_commit_or_evidence(named, result) is is_meant

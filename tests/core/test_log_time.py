@@ -17,8 +17,8 @@ def first_chart() -> Chart:
 def accepted(chart: Chart) -> Solo:
     """A log that is a minute ahead of the clocks, after an admin accepted them."""
     solo = Solo(chart, start_ms=WALL_MS + AHEAD_MS)
-    transition, inputs = log_time.build_clock_acceptance(chart, WALL_MS, AHEAD_MS)
-    assert log_time.is_clock_acceptance(chart, "@cluster", transition, inputs)
+    transition, inputs = log_time.build_clock_acceptance_step(chart, WALL_MS, AHEAD_MS)
+    assert log_time.is_clock_acceptance_proposal(chart, "@cluster", transition, inputs)
     solo.propose(transition, inputs)
     return solo
 
@@ -37,7 +37,7 @@ def test_later_charts_keep_the_clocks_and_the_bypass_apart() -> None:
 
     bypassed = Solo(the_chart(), start_ms=WALL_MS)
     order = {"name": "bypass", "value": "on", "expires_ms": WALL_MS + AHEAD_MS}
-    assert not log_time.is_clock_acceptance(the_chart(), "@cluster", "FLAG_SET", order)
+    assert not log_time.is_clock_acceptance_proposal(the_chart(), "@cluster", "FLAG_SET", order)
     bypassed.propose("FLAG_SET", order)
     assert not log_time.is_clock_acceptance_active(bypassed.machine, WALL_MS * 1000)
 
@@ -45,6 +45,6 @@ def test_later_charts_keep_the_clocks_and_the_bypass_apart() -> None:
 def test_an_order_for_wrong_clocks_does_not_count_once_they_are_right() -> None:
     """Otherwise the log's time would stand still, and nothing would say so."""
     solo = Solo(the_chart(), start_ms=WALL_MS + AHEAD_MS)
-    solo.propose(*log_time.build_clock_acceptance(the_chart(), WALL_MS + AHEAD_MS, 0))
+    solo.propose(*log_time.build_clock_acceptance_step(the_chart(), WALL_MS + AHEAD_MS, 0))
     assert log_time.is_clock_acceptance_active(solo.machine, (WALL_MS + AHEAD_MS) * 1000)
     assert not log_time.is_clock_acceptance_active(solo.machine, WALL_MS * 1000)

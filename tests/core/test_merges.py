@@ -10,7 +10,7 @@ from cluster.shhh.policy import BUILT_IN
 from cluster.shhh.scanner import Scanner
 from swoosh import canonical, diff, invariants, limits, state, statements
 from swoosh.errors import InvariantBroken
-from swoosh.hashing import compute_hex_digest, digest, hash_entries
+from swoosh.hashing import compute_hex_digest, digest, hash_collection_entries
 from swoosh.outcome import Accepted, Code
 from tests.helpers.charts import released_chart
 from tests.helpers.story import Story
@@ -131,7 +131,9 @@ def test_the_largest_steps_fit_into_a_request_and_look_like_no_secret():
     does(story, "TASK_RULES_CHANGED", setup=text)
     sent = []
     for name, commit in batch.items():
-        signature = statements.sign(key_of("alice"), statements.build_submission_statement("default", name, commit))
+        signature = statements.sign_statement_as_hex(
+            key_of("alice"), statements.build_submission_statement("default", name, commit)
+        )
         sent.append({"task": name, "commit": commit, "signature": signature})
         story.does("alice", "TASK_CLAIMED", task=name, agent="ada", lease_ms=60_000)
         story.does("alice", "TASK_DONE", **sent[-1])
@@ -217,9 +219,9 @@ def test_only_the_latest_checks_and_commits_are_kept(story):
 
 
 def test_tasks_that_fail_together_are_named_although_the_other_one_has_changed(story):
-    seen = {name: hash_entries({name: task}) for name, task in story.tasks.items()}
+    seen = {name: hash_collection_entries({name: task}) for name, task in story.tasks.items()}
     does(story, "TASK_MERGED", task="lexer")
-    merged = hash_entries({"lexer": story.tasks["lexer"]})
+    merged = hash_collection_entries({"lexer": story.tasks["lexer"]})
     inputs = {**PARSER, "reason": "why", "failed": True, "fails_with": "lexer"}
     assert isinstance(story.solo.propose("TASK_REOPENED", inputs, head=seen["parser"]), Accepted)
     assert (story.tasks["parser"].fails_with, story.tasks["lexer"].fails_with) == (("lexer",), ("parser",))

@@ -39,7 +39,7 @@ def edited(start: MerkleMap[int], edits: Edits) -> tuple[MerkleMap[int], dict[st
         if value is not None:
             held, plain[key] = held.set(key, value), value
         elif key in plain:
-            held = held.without(key)
+            held = held.without_key(key)
             del plain[key]
     return held, plain
 
@@ -53,7 +53,7 @@ def test_an_edited_map_behaves_as_a_dict_and_knows_what_has_changed(contents: di
     assert newer.root == naive_root(plain)
     assert (newer == older) is (newer.root == older.root) is (plain == contents)
     wanted = {key: plain.get(key) for key in contents.keys() | plain.keys() if contents.get(key) != plain.get(key)}
-    assert dict(newer.changes_since(older)) == wanted
+    assert dict(newer.iter_changes_since(older)) == wanted
 
 
 def is_odd(value: int) -> bool:
@@ -98,4 +98,4 @@ def test_a_missing_key_raises_or_gives_none() -> None:
     with pytest.raises(KeyError):
         held["b"]
     with pytest.raises(KeyError):
-        held.without("b")
+        held.without_key("b")

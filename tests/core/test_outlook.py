@@ -9,14 +9,14 @@ from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from swoosh import state
 from swoosh.outcome import Accepted, Refused
-from swoosh.outlook import GuardPreview, NextStep, iter_next_steps
+from swoosh.outlook import GuardPreview, PossibleTransition, iter_possible_transitions
 from swoosh.proposal import CLUSTER
 
 
-def outlook(solo: Solo, project: str = "") -> dict[str, NextStep]:
+def outlook(solo: Solo, project: str = "") -> dict[str, PossibleTransition]:
     """The next steps of a project by name."""
-    held = solo.machine.project(project or solo.project) or state.build_absent_project(solo.project)
-    steps = iter_next_steps(solo.chart, held, solo.machine.registry, solo.now_ms * 1000)
+    held = solo.machine.project(project or solo.project) or state.build_uncreated_project_state(solo.project)
+    steps = iter_possible_transitions(solo.chart, held, solo.machine.registry, solo.now_ms * 1000)
     return {step.transition.name: step for step in steps}
 
 

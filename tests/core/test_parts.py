@@ -13,10 +13,10 @@ from chaos.workload.solo import Solo, the_chart
 from chaos.workload.steer import drive
 from cluster.config import packaged_chart
 from swoosh import canonical, state, wal
-from swoosh.catalog import check_chart_bindings
+from swoosh.catalog import check_chart_names_registered
 from swoosh.client import State
 from swoosh.errors import ChartError
-from swoosh.hashing import GENESIS_STATE_HASH, HASH_PREFIX, hash_entries
+from swoosh.hashing import GENESIS_STATE_HASH, HASH_PREFIX, hash_collection_entries
 from swoosh.hlc import HLC
 from swoosh.outcome import Accepted, Code, Refused
 from swoosh.state import ProjectRegions
@@ -38,7 +38,7 @@ def last_record(solo: Solo) -> wal.WalRecord:
 
 
 def task_hash(solo: Solo, name: str) -> str:
-    return hash_entries({name: solo.regions().execution.tasks[name]})
+    return hash_collection_entries({name: solo.regions().execution.tasks[name]})
 
 
 def claim(solo: Solo, task: str, agent: str, **how: Any) -> Accepted | Refused:
@@ -63,7 +63,7 @@ def looked_at(regions: ProjectRegions, transition: str, inputs: dict[str, Any]) 
     if "task" in inputs:
         name = inputs["task"]
         seen = regions.execution.tasks.get(name)
-        return seen, hash_entries({name: seen})
+        return seen, hash_collection_entries({name: seen})
     region = "pause" if transition.startswith("CONTROL") else "execution"
     return getattr(regions, region), ""
 
@@ -131,7 +131,7 @@ def test_a_verdict_needs_a_look_at_the_work() -> None:
     named = ["t2", "t3"]
     verdict = {"verdict": "approve", "tasks": named}
     blind = solo.propose("EXECUTION_APPROVAL_RECORDED", verdict, signer=reviewer, head=GENESIS_STATE_HASH)
-    assert isinstance(blind, Refused) and blind.part_hash == hash_entries(
+    assert isinstance(blind, Refused) and blind.part_hash == hash_collection_entries(
         {name: solo.regions().execution.tasks[name] for name in named}
     )
     solo.propose("EXECUTION_APPROVAL_RECORDED", {"verdict": "approve", "tasks": ["t1"]}, signer=owners["t2"])
@@ -164,7 +164,7 @@ def test_a_chart_that_names_an_unknown_entry_is_refused() -> None:
     row = chart.project.transitions["EXECUTION_TASK_CLAIMED"]._replace(entry=("jobs", "job"))
     project = chart.project._replace(transitions={row.name: row})
     with pytest.raises(ChartError, match=r"Execution has no jobs; .*TaskName has no job"):
-        check_chart_bindings(chart._replace(project=project))
+        check_chart_names_registered(chart._replace(project=project))
 
 
 def test_the_sdk_names_the_same_parts() -> None:

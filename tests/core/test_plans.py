@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from chaos.workload.solo import the_chart
 from swoosh import limits
 from swoosh.outcome import Accepted
-from swoosh.regions.board.dependencies import find_blocked_by_cycles
+from swoosh.regions.board.dependencies import find_tasks_blocked_by_cycles
 from swoosh.regions.retired import board_until_4
 from tests.helpers.charts import released_chart
 from tests.helpers.story import Story
@@ -17,7 +17,7 @@ NAMES = st.sampled_from("abcdefg")
 
 @given(st.dictionaries(NAMES, st.lists(NAMES, unique=True, max_size=3).map(tuple)))
 def test_circles_are_found_as_the_released_rule_finds_them(after):
-    assert find_blocked_by_cycles(after) == board_until_4._circle(after)
+    assert find_tasks_blocked_by_cycles(after) == board_until_4._circle(after)
 
 
 def test_a_circle_through_tasks_that_are_not_revised_is_refused():

@@ -19,8 +19,8 @@ MEMBERS = [("lead", "ada", "key-a"), ("dev", "bo", "key-b")]
 
 
 def signed(vote: str, *, election: int = 3, members: str = SET, project: str = PROJECT) -> dict[str, Any]:
-    covered = signing.vote_preimage(CLUSTER_ID, project, election, members, vote)
-    return {"voter": VOTER, "vote": vote, "signature": signing.sign(KEY, covered)}
+    covered = signing.build_vote_bytes_to_sign(CLUSTER_ID, project, election, members, vote)
+    return {"voter": VOTER, "vote": vote, "signature": signing.sign_to_base64url(KEY, covered)}
 
 
 def good(transition: str, inputs: dict[str, Any], project: str = PROJECT) -> list[str]:
@@ -28,7 +28,7 @@ def good(transition: str, inputs: dict[str, Any], project: str = PROJECT) -> lis
     return [
         vote.voter
         for vote in quorum.extract_votes(transition, inputs, CLUSTER_ID, project)
-        if signing.verify(parse_public_key(vote.voter) or b"", vote.preimage, vote.signature)
+        if signing.is_signature_valid(parse_public_key(vote.voter) or b"", vote.preimage, vote.signature)
     ]
 
 

@@ -168,7 +168,7 @@ def test_redaction_replaces_texts_and_keeps_the_proof(path: str) -> None:
     ("key", "op_class"), [("goal:7:elect:1", "elect"), ("goal:7:elect:1:2", "elect"), ("a:b:c", ""), ("key", "")]
 )
 def test_the_op_class_is_the_third_part_of_a_key_of_four(key: str, op_class: str) -> None:
-    assert decision.extract_op_class(key) == op_class
+    assert decision.extract_operation_class(key) == op_class
 
 
 # --- rows -------------------------------------------------------------------------------------------------------------

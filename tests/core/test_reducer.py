@@ -62,7 +62,7 @@ def test_any_bytes_give_an_outcome_and_change_nothing(data: bytes) -> None:
 def test_any_inputs_of_any_transition_give_an_outcome(data: st.DataObject) -> None:
     """Inputs have any shape, some of them close to the right one. Refused inputs change nothing."""
     solo = at_work().fork()
-    row = data.draw(st.sampled_from(list(the_chart().transitions())))
+    row = data.draw(st.sampled_from(list(the_chart().iter_transitions())))
     inputs = data.draw(st.dictionaries(st.text("abc_", min_size=1, max_size=5), JSON, max_size=3) | plausible())
     before = solo.machine.cluster_hash
     applied = solo.apply(solo.item(solo.document(row.name, inputs)))
@@ -234,11 +234,13 @@ def test_a_leader_drops_pending_results_when_another_entry_is_committed() -> Non
         solo.item(solo.document(name, {"reason": "one of two"}))
         for name in ("CONTROL_PAUSED", "EXECUTION_PLAN_CHANGED")
     )
-    layer, place = pending.open_overlay(), Place(index, TERM, stamp)
+    layer, place = pending.create_top_overlay(), Place(index, TERM, stamp)
     judged = layer.evaluate_item(place, pause)
-    pending.push(place, entry.encode(LogEntry(solo.chart.hash, "n1", TERM, stamp, (pause,))), layer, judged)
+    pending.add_pending_entry(
+        place, entry.encode(LogEntry(solo.chart.hash, "n1", TERM, stamp, (pause,))), layer, judged
+    )
     data = entry.encode(LogEntry(solo.chart.hash, "n2", TERM + 1, stamp + 1, (other, pause)))
     applied = solo.feed(index, TERM + 1, data)
     assert [type(outcome) for outcome in (*judged, *applied.outcomes)] == [Accepted, Accepted, Refused]
     assert follower.feed(index, TERM + 1, data) == applied
-    assert pending.open_overlay().project("default") is solo.machine.project("default")
+    assert pending.create_top_overlay().project("default") is solo.machine.project("default")

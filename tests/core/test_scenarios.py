@@ -55,7 +55,7 @@ def test_story(path: Path) -> None:
 
 def test_every_transition_is_accepted_in_a_story() -> None:
     accepted = {outcome.transition for outcome in outcomes() if isinstance(outcome, Accepted)}
-    demand({row.name for row in the_chart().transitions()} - accepted, "transitions no story sees accepted")
+    demand({row.name for row in the_chart().iter_transitions()} - accepted, "transitions no story sees accepted")
 
 
 def test_every_transition_is_refused_in_a_wrong_phase() -> None:

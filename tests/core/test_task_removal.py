@@ -8,7 +8,7 @@ import pytest
 from chaos.workload.solo import the_chart
 from swoosh import canonical, limits, removed_tasks
 from swoosh.catalog import INPUTS
-from swoosh.hashing import hash_entries
+from swoosh.hashing import hash_collection_entries
 from swoosh.outcome import Accepted, Code, Refused
 from swoosh.principal import WHOOSH_CALLER_PREFIX
 from swoosh.regions.board.removal import iter_removable_tasks
@@ -75,14 +75,14 @@ def left(story):
 def test_no_text_stays_and_the_record_has_the_hash_of_what_has_left(story):
     before = {name: story.tasks[name] for name in ENDED}
     expire(story.solo)
-    outcome = story.solo.propose("TASKS_REMOVED", {"tasks": ENDED}, head=hash_entries(before))
+    outcome = story.solo.propose("TASKS_REMOVED", {"tasks": ENDED}, head=hash_collection_entries(before))
     assert isinstance(outcome, Accepted) and not left(story)
     after = {name: story.tasks[name] for name in ENDED}
     assert TEXT.encode() in canonical.encode(before) and TEXT.encode() not in canonical.encode(after)
     assert [removed_tasks.outcome(task) for task in after.values()] == ENDED
     assert all((task.number, task.since_ms) == (before[n].number, before[n].since_ms) for n, task in after.items())
-    assert all(task.is_finished and removed_tasks.build_removed_task(task) == task for task in after.values())
-    assert hash_entries(before).encode() in story.solo.source.records["default"][-1]
+    assert all(task.is_finished and removed_tasks.strip_task_after_retention(task) == task for task in after.values())
+    assert hash_collection_entries(before).encode() in story.solo.source.records["default"][-1]
 
 
 def test_only_known_members_of_a_task_stay():
@@ -90,7 +90,9 @@ def test_only_known_members_of_a_task_stay():
     texts = dict.fromkeys(BoardTask.__struct_fields__, TEXT)
     full = BoardTask(**texts | {"attempts": (), "origin": PlanOrigin("f"), "goal": Goal(), "removed": msgspec.UNSET})
     kept = {
-        name for name, value in msgspec.structs.asdict(removed_tasks.build_removed_task(full)).items() if value == TEXT
+        name
+        for name, value in msgspec.structs.asdict(removed_tasks.strip_task_after_retention(full)).items()
+        if value == TEXT
     }
     assert kept == {
         *("number", "state", "since_ms", "after", "part_of", "outside", "added_by"),

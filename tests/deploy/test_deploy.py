@@ -26,7 +26,7 @@ from cluster import config
 from cluster.cli import main
 from cluster.http import responses
 from cluster.runtime.exits import ExitCode
-from swoosh.outcome import Code, Refused, Unavailable, build_unknown_outcome
+from swoosh.outcome import Code, Refused, Unavailable, build_unknown_outcome_response
 from tests.helpers.needs import needs
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -76,7 +76,9 @@ def test_haproxy_accepts_its_configuration(path: Path, variables: dict[str, str]
     [
         (
             "outcome-unknown",
-            build_unknown_outcome("the load balancer has no node's answer; a node may have been sent the request"),
+            build_unknown_outcome_response(
+                "the load balancer has no node's answer; a node may have been sent the request"
+            ),
         ),
         ("malformed", Refused(Code.MALFORMED, ("the load balancer cannot read this as HTTP",))),
         ("too-slow", Refused(Code.TOO_SLOW, ("head and body did not arrive within 15 s",))),

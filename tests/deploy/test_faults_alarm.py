@@ -67,10 +67,10 @@ def assert_alerts(hosts: Iterable[NodeHost], folder: Path, *wanted: str) -> None
 class DeadSink:
     """An outside system that nobody reaches."""
 
-    async def request(self, call: OutboundCall) -> Reply:
+    async def send_request(self, call: OutboundCall) -> Reply:
         raise UnreachableError("connection refused")
 
-    def permit(self, system: str, url: str, project: str | None = None) -> None:
+    def raise_if_blocked(self, system: str, url: str, project: str | None = None) -> None:
         raise AssertionError("an outbox asks by sending")
 
 
@@ -87,7 +87,7 @@ def test_neglect_alarms(tmp_path: Path) -> None:
     with Group(1, providers=providers) as group:
         leader = group.leading()
         accepted(group.propose(leader.name, group.create("atlas")))
-        group.run_until(lambda: leader.node.machine.registry.fact("policy", "policy") is not None)
+        group.run_until(lambda: leader.node.machine.registry.get_newest_fact("policy", "policy") is not None)
         group.converge()
         for host in group.live():
             host.latest.freeze()
@@ -109,7 +109,7 @@ def append(leader: NodeHost, entries: int) -> None:
     stamp_us = leader.node.machine.position.stamp_us + 1
     data = log_entry.encode(LogEntry(leader.node.chart.hash, leader.name, leader.raft.term, stamp_us, ()))
     for _ in range(entries):
-        leader.run(lambda: leader.raft._core.append(data, lambda result, reason: None))
+        leader.run(lambda: leader.raft._core.append_entry(data, lambda result, reason: None))
     leader.raft.request_tick()
 
 
@@ -126,6 +126,6 @@ def test_nodes_that_differ_lag_and_wait_for_their_disks_alarm(tmp_path: Path) ->
         group.run_until(lambda: all(host.node.store.halt is not None for host in group.live()))
         slow.sync_seconds = lambda: 5.0
         append(leader, 1)
-        group.run_until(lambda: (slow.raft.stalled_s or 0.0) > 0.5)
+        group.run_until(lambda: (slow.raft.disk_stall_seconds or 0.0) > 0.5)
         append(leader, 10_001)
         assert_alerts(group.live(), tmp_path, "NodesDisagree", "NodeBehind", "DiskSlow", "NodeNotReady", "LicenseEnds")

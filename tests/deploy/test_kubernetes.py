@@ -126,7 +126,7 @@ def test_only_the_lost_node_gets_a_new_store_and_only_once(folder: Path, objects
         assert said[:3] == ["serve", "--config", str(home / "swoosh.toml")] and said[3:] in ([], ["--rejoin"])
         if said[3:]:
             found = config.load_config(home / "swoosh.toml", {})
-            serve.replace_store(found, found.load_genesis(), config.packaged_chart(), confirmed=False)
+            serve.replace_store_for_rejoin(found, found.load_genesis(), config.packaged_chart(), confirmed=False)
             assert store_files.diagnose_store(found).rejoining
         return bool(said[3:])
 

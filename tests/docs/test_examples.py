@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from cluster.config import list_config_tables
-from cluster.providers.whoosh_settings import WhooshTable
+from cluster.providers.whoosh_settings import WhooshConfigTable
 from cluster.security import bearer_tokens
 from cluster.shhh import policy
 from tests.docs.pages import DOCS, blocks
@@ -42,7 +42,7 @@ def test_the_examples_of_configuration_have_no_unknown_key(page: str) -> None:
 
 def test_the_examples_for_callers_of_whoosh_fit_together() -> None:
     written = [tomllib.loads(each).get("whoosh", {}) for each in blocks("whoosh.md", "toml")]
-    section = msgspec.convert({key: value for each in written for key, value in each.items()}, WhooshTable)
+    section = msgspec.convert({key: value for each in written for key, value in each.items()}, WhooshConfigTable)
     assert list(section.faults()) == [] and section.tokens and section.jwks
 
 

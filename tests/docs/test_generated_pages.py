@@ -30,7 +30,7 @@ def test_the_drawing_shows_every_phase() -> None:
 
 def test_every_transition_has_its_place_on_the_page() -> None:
     headings = re.findall(r"^#### `(\w+)`$", PAGES["statechart.md"], re.MULTILINE)
-    assert sorted(headings) == sorted(transition.name for transition in packaged_chart().transitions())
+    assert sorted(headings) == sorted(transition.name for transition in packaged_chart().iter_transitions())
 
 
 def test_without_graphviz_nothing_is_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

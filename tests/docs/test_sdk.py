@@ -20,7 +20,7 @@ PROGRAMS = list(zip(blocks("sdk.md", "python"), blocks("sdk.md", "text"), strict
 def directory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """Where the programs start: `my-cluster` is a running cluster of one node."""
     home = tmp_path_factory.mktemp("sdk")
-    cluster = LiveCluster.create(home / "my-cluster", nodes=1)
+    cluster = LiveCluster.create_on_free_ports(home / "my-cluster", nodes=1)
     (home / "statechart.yaml").symlink_to(ROOT / "statechart.yaml")
     try:
         cluster.start()

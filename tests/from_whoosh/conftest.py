@@ -10,11 +10,11 @@ import msgspec
 import pytest
 
 from cluster.from_whoosh.comparison import ShadowComparison
-from cluster.from_whoosh.copies import MirroredRequest, translate_request
+from cluster.from_whoosh.copies import MirroredRequest, translate_request_to_event
 from cluster.from_whoosh.fields import FieldDifference
 from cluster.from_whoosh.legacy import parse_whoosh_response
 from cluster.from_whoosh.plugin import Plugin
-from cluster.from_whoosh.record import ComparisonRecord
+from cluster.from_whoosh.record import WhooshComparisonResults
 from cluster.from_whoosh.simulated import EVENT_KIND_BY_PATH, SimulatedWhoosh, WhooshFaultSettings
 from cluster.from_whoosh.simulated_records import WhooshDatabase, WhooshWriteRequest
 from cluster.http.members import MemberReportCollector
@@ -52,14 +52,14 @@ class Pair:
         self.whoosh = SimulatedWhoosh(
             WhooshDatabase(":memory:", ("lead",)), WhooshFaultSettings(late_seconds=60.0), self.clock
         )
-        self.comparison = ShadowComparison(CHART, ComparisonRecord(), self.clock)
+        self.comparison = ShadowComparison(CHART, WhooshComparisonResults(), self.clock)
 
     def begin_anew(self) -> None:
         """As a new leader does."""
         self.comparison = ShadowComparison(CHART, self.record, self.clock)
 
     @property
-    def record(self) -> ComparisonRecord:
+    def record(self) -> WhooshComparisonResults:
         return self.comparison.record
 
     @property
@@ -68,7 +68,7 @@ class Pair:
 
     def post(self, path: str, said: Mapping[str, Any], *, copied: bool = True, seconds: float = 1.0) -> int:
         """Post a body. The next request comes `seconds` later: after one second their order is clear."""
-        status = self.whoosh.apply_with_next_fault(self._event(path, said)).status
+        status = self.whoosh.apply_request_with_next_fault(self._event(path, said)).status
         if copied:
             self.copy(path, said)
         self.clock.advance(seconds)
@@ -76,10 +76,10 @@ class Pair:
 
     def copy(self, path: str, said: Mapping[str, Any], *, late_ms: int = 0) -> None:
         """Send only the copy of a request, which was made ``late_ms`` ago."""
-        event = translate_request(
+        event = translate_request_to_event(
             MirroredRequest(self.now_ms - late_ms, "POST", path, msgspec.json.encode(said)), DISABLED_WHOOSH_SETTINGS
         )
-        self.comparison.add_events([event] if event else [])
+        self.comparison.enqueue_events([event] if event else [])
 
     def _event(self, path: str, said: Mapping[str, Any]) -> WhooshWriteRequest:
         parts = path.split("/")
@@ -111,7 +111,7 @@ class Pair:
         """Compare once a second, and return all differences found so far."""
         for _ in range(count):
             self.clock.advance(1)
-            await self.comparison.run_round(self.read, self.now_ms)
+            await self.comparison.run_comparison_round(self.read, self.now_ms)
         return list(self.record.examples)
 
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from cluster.from_whoosh.comparison import WhooshListing
+from cluster.from_whoosh.comparison import WhooshProjectsAndTasks
 from cluster.from_whoosh.event import MirroredEvent
 from cluster.from_whoosh.fields import FieldDifference
 from cluster.from_whoosh.legacy import WhooshReadError
@@ -49,7 +49,9 @@ async def test_a_project_from_its_council_to_its_submission_has_no_difference(pa
 
 
 def test_a_task_may_be_of_a_project_without_a_repository() -> None:
-    listed = WhooshListing([{"id": "borea"}, {"id": "atlas", "repository": "r"}], [{"id": "7", "repository": "r"}])
+    listed = WhooshProjectsAndTasks(
+        [{"id": "borea"}, {"id": "atlas", "repository": "r"}], [{"id": "7", "repository": "r"}]
+    )
     assert listed.list_project_tasks("atlas") == [{"id": "7", "repository": "r"}]
 
 
@@ -212,7 +214,7 @@ async def test_an_issue_that_a_node_of_an_earlier_release_reports_is_no_differen
     pair.post(PROJECTS, ATLAS)
     pair.post(INGEST, {"project_id": "atlas", "issue": issue(1)}, copied=False)
     inputs = {"sources": [issue(1)["html_url"]]}
-    pair.comparison.add_events(
+    pair.comparison.enqueue_events(
         [MirroredEvent("INGESTION_SOURCES_RESOLVED", inputs, project="atlas", at_ms=pair.now_ms)]
     )
     assert await pair.rounds() == []
@@ -243,7 +245,7 @@ async def test_a_whoosh_that_cannot_be_read_leaves_a_gap_after_a_while(pair: Pai
     for seconds in (10, 10):
         assert not pair.record.summary["council"].incomplete, "a moment is no gap"
         pair.clock.advance(seconds)
-        await pair.comparison.run_round(silent, pair.now_ms)
+        await pair.comparison.run_comparison_round(silent, pair.now_ms)
     council = pair.record.summary["council"]
     assert council.incomplete and council.clean_since_ms == 0 and pair.record.gap == "no answer"
     await pair.rounds(1)
@@ -262,8 +264,8 @@ async def test_events_are_not_kept_while_whoosh_cannot_be_read(pair: Pair) -> No
     for _ in range(10):
         pair.post(PROJECTS, ATLAS)
         pair.clock.advance(10)
-        await pair.comparison.run_round(refused, pair.now_ms)
-    assert pair.comparison.is_settled
+        await pair.comparison.run_comparison_round(refused, pair.now_ms)
+    assert pair.comparison.has_nothing_left_to_compare
 
 
 async def test_a_project_is_found_under_the_id_that_whoosh_gave_it(pair: Pair) -> None:

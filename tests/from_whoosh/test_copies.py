@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from cluster.from_whoosh.copies import MirroredRequest, translate_request
+from cluster.from_whoosh.copies import MirroredRequest, translate_request_to_event
 from cluster.providers.role_profiles import RoleProfile
 from cluster.providers.whoosh_settings import WhooshSettings
 from swoosh.errors import Malformed
@@ -37,13 +37,13 @@ def copy(path: str, said: Any, method: str = "POST") -> MirroredRequest:
 def test_a_copy_becomes_the_transition_of_its_route(
     path: str, said: dict[str, Any], part: str, transition: str, project: str
 ) -> None:
-    event = translate_request(copy(path, said), WHOOSH)
+    event = translate_request_to_event(copy(path, said), WHOOSH)
     assert event is not None
     assert (event.part, event.transition, event.project) == (part, transition, project)
 
 
 def test_an_issue_that_changes_nothing_here_is_no_event() -> None:
-    assert translate_request(copy("/webhooks/gitea", issue("question", "Why?")), WHOOSH) is None
+    assert translate_request_to_event(copy("/webhooks/gitea", issue("question", "Why?")), WHOOSH) is None
 
 
 @pytest.mark.parametrize(
@@ -57,4 +57,4 @@ def test_an_issue_that_changes_nothing_here_is_no_event() -> None:
 )
 def test_a_copy_without_a_transition_says_why(sent: MirroredRequest, reason: str) -> None:
     with pytest.raises(Malformed, match=reason):
-        translate_request(sent, WHOOSH)
+        translate_request_to_event(sent, WHOOSH)

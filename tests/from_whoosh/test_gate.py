@@ -9,12 +9,12 @@ import pytest
 
 from chaos.workload.solo import START_MS, Solo, the_chart
 from cluster.from_whoosh import gate
-from cluster.from_whoosh.record import PartComparison, build_empty_summary
+from cluster.from_whoosh.record import ApiPartComparisonSummary, build_empty_summary
 
 DAY_MS = 24 * 3600 * 1000
 PLAN = {"number": 1, "clean_seconds": 7 * 24 * 3600, "events": 100, "period_seconds": 300, "stop": {}}
 NOW_MS = START_MS + 8 * DAY_MS
-GOOD = PartComparison(compared=100, clean_since_ms=START_MS, last_event_ms=NOW_MS)
+GOOD = ApiPartComparisonSummary(compared=100, clean_since_ms=START_MS, last_event_ms=NOW_MS)
 
 
 def planned(**changes: Any) -> Solo:
@@ -23,9 +23,9 @@ def planned(**changes: Any) -> Solo:
     return solo
 
 
-def lacks(part: PartComparison, solo: Solo | None = None, now_ms: int = NOW_MS) -> str:
+def lacks(part: ApiPartComparisonSummary, solo: Solo | None = None, now_ms: int = NOW_MS) -> str:
     held = (solo or planned()).machine.registry.cluster.rollout
-    return "; ".join(gate.list_switch_obstacles(held, part, now_ms))
+    return "; ".join(gate.list_obstacles_to_switching_part(held, part, now_ms))
 
 
 def test_it_opens_after_seven_days_without_a_difference() -> None:
@@ -65,7 +65,7 @@ def test_only_a_switch_to_swoosh_meets_the_gate() -> None:
     def objected(inputs: dict[str, Any], *, batch: bool = False) -> bool:
         sent = solo.document("FLAG_SET", inputs)
         item = solo.batch([sent], "root") if batch else solo.item(sent)
-        found = gate.find_switch_objection(item, solo.machine, build_empty_summary(), NOW_MS)
+        found = gate.find_objection_to_premature_switch(item, solo.machine, build_empty_summary(), NOW_MS)
         return (
             found is not None
             and found.guard == gate.SWITCH_GUARD_NAME

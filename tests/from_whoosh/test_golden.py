@@ -56,9 +56,9 @@ async def test_a_changed_byte_is_found_and_a_masked_one_is_not() -> None:
         golden.format_exchanges(await golden.capture_responses(ask, [HttpExchange("/a"), HttpExchange("/b")]))
     )
     answers |= {"/a": '{"id":"a","at":2,"is":"\u2028\x85"}', "/b": '{"id": "b","at":2}'}
-    [change] = await golden.compare_responses(captured, ask, {"at": ["at"]})
+    [change] = await golden.resend_and_compare_responses(captured, ask, {"at": ["at"]})
     assert change.request == "GET /b" and change.captured != change.now
-    assert len(await golden.compare_responses(captured, ask, {})) == 2
+    assert len(await golden.resend_and_compare_responses(captured, ask, {})) == 2
 
 
 async def test_each_entry_of_a_list_is_captured() -> None:

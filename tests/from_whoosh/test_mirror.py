@@ -10,8 +10,8 @@ import pytest
 
 from cluster.from_whoosh import legacy, mirror
 from cluster.from_whoosh.legacy import WhooshReadError
-from cluster.from_whoosh.mirror import MirroredBatch, RequestMirror
-from cluster.from_whoosh.record import ComparisonRecord, PartComparison, build_empty_summary
+from cluster.from_whoosh.mirror import MirroredRequestBatch, RequestMirror
+from cluster.from_whoosh.record import ApiPartComparisonSummary, WhooshComparisonResults, build_empty_summary
 from cluster.providers.whoosh_settings import WhooshSettings
 from tests.helpers.desk import Desk
 from tests.http.conftest import Serve
@@ -30,9 +30,9 @@ def desk() -> Desk:
 
 
 async def test_the_summary_is_served_by_part(desk: Desk, serve: Serve) -> None:
-    part = PartComparison(compared=3, differences=1, clean_since_ms=5, last_event_ms=7, incomplete=True)
+    part = ApiPartComparisonSummary(compared=3, differences=1, clean_since_ms=5, last_event_ms=7, incomplete=True)
     ask = await serve(desk)
-    desk.plugins[0].mirror.record = ComparisonRecord(build_empty_summary() | {"council": part})
+    desk.plugins[0].mirror.record = WhooshComparisonResults(build_empty_summary() | {"council": part})
     body = (await ask.get("/shadow")).body
     assert body["council"] == {
         "compared": 3,
@@ -58,7 +58,7 @@ async def test_a_copy_is_compared_by_the_leader(desk: Desk, serve: Serve, monkey
     assert (await ask.post("/shadow/mirror/api/v1/councils/atlas/claims", CLAIM)).status == 204
     assert (await ask.post("/shadow/mirror/api/v1/agents/register", CLAIM)).status == 204, "it changes no project"
     assert (await ask.post("/shadow/mirror/api/v1/scaling", {})).status == 204
-    await made.run_round()
+    await made.compare_or_forward_to_leader()
     report = (await ask.get("/shadow/report")).body
     assert (await ask.get("/shadow")).body == report["summary"]
     assert report["summary"]["council"]["compared"] == 1 and report["examples"] == []
@@ -72,7 +72,7 @@ async def test_a_full_queue_drops_copies_and_says_so(desk: Desk, serve: Serve, m
     made = desk.plugins[0].mirror
     for _ in range(5):
         assert (await ask.post("/shadow/mirror/api/v1/councils/atlas/claims", CLAIM)).status == 204
-    made.add_batch(await made.drain_queue())
+    made.add_batch_to_comparison(await made.drain_queue_into_batch())
     assert made.record.gap == "3 requests came faster than they could be taken"
     assert made.summary["council"].incomplete
 
@@ -93,7 +93,9 @@ class Leader:
 
     async def send(self, peer: str, path: str, body: AsyncIterator[bytes]) -> tuple[int, bytes]:
         assert (peer, path) == ("n2", "/peer/shadow")
-        self.mirror.add_batch(msgspec.msgpack.decode(b"".join([part async for part in body]), type=MirroredBatch))
+        self.mirror.add_batch_to_comparison(
+            msgspec.msgpack.decode(b"".join([part async for part in body]), type=MirroredRequestBatch)
+        )
         return 200, msgspec.msgpack.encode(self.mirror.record)
 
 
@@ -102,14 +104,14 @@ async def test_a_follower_passes_copies_on_and_keeps_the_record_for_the_next_lea
     first, restarted = (RequestMirror(leading, silent) for _ in "ab")  # type: ignore[arg-type]
     way = Leader(first)
     follower = RequestMirror(desk, silent, way)  # type: ignore[arg-type]
-    follower.enqueue_copy("POST", "/api/v1/councils/atlas/claims", msgspec.json.encode(CLAIM))
-    first.record = first.record.with_compared_events(["council"] * 5)
+    follower.enqueue_request_copy("POST", "/api/v1/councils/atlas/claims", msgspec.json.encode(CLAIM))
+    first.record = first.record.with_compared_events_counted(["council"] * 5)
     for desk.raft.leader in ("", "n2"):  # copies wait until there is a leader
-        await follower.run_round()
+        await follower.compare_or_forward_to_leader()
     assert follower.record == first.record and follower.summary["council"].last_event_ms > 0
     way.mirror = restarted
     for _ in range(2):
-        await follower.run_round()
-    assert restarted.record.compared_count == follower.record.compared_count == 5, (
+        await follower.compare_or_forward_to_leader()
+    assert restarted.record.compared_event_count == follower.record.compared_event_count == 5, (
         "a leader without a record gets it back"
     )

@@ -49,7 +49,7 @@ class Legacy:
             for at, each in enumerate(titles, 1)
         ]
         for event in (WhooshWriteRequest("project", name, said), *issues):
-            assert self.whoosh.apply_with_next_fault(event).status < 300
+            assert self.whoosh.apply_request_with_next_fault(event).status < 300
 
     @property
     def projects(self) -> list[str]:
@@ -72,7 +72,7 @@ async def served(*middlewares: Any) -> AsyncIterator[Legacy]:
 @pytest.fixture
 async def legacy() -> AsyncIterator[Legacy]:
     async with served() as made:
-        made.whoosh.apply_with_next_fault(WhooshWriteRequest("project", "atlas", {}))
+        made.whoosh.apply_request_with_next_fault(WhooshWriteRequest("project", "atlas", {}))
         yield made
 
 
@@ -82,7 +82,7 @@ async def test_a_capture_shows_what_changed_since(legacy: Legacy, tmp_path: Path
     nowhere = await legacy.run("golden", "capture", legacy.url, tmp_path / "new" / "whoosh.jsonl")
     assert nowhere.exit_code == 2 and "make it first" in nowhere.stderr, "it says so before it asks"
     assert (await legacy.run("golden", "compare", file, legacy.url)).exit_code == 0
-    legacy.whoosh.apply_with_next_fault(CLAIM)
+    legacy.whoosh.apply_request_with_next_fault(CLAIM)
     changed = await legacy.run("golden", "compare", file, legacy.url)
     assert changed.exit_code == 1 and "/api/v1/councils/atlas" in changed.stdout
     mask.write_text('{"*agent_id": ["core_roles.agent_id"], "status": ["status"]}')
@@ -91,7 +91,7 @@ async def test_a_capture_shows_what_changed_since(legacy: Legacy, tmp_path: Path
 
 
 async def test_a_file_of_requests_is_compared_without_a_cluster(legacy: Legacy, tmp_path: Path) -> None:
-    legacy.whoosh.apply_with_next_fault(CLAIM)
+    legacy.whoosh.apply_request_with_next_fault(CLAIM)
     requests = [
         {"method": "POST", "path": "/api/v1/projects", "body": json.dumps({"id": "atlas", "core_roles": ["lead"]})},
         {"method": "POST", "path": "/api/v1/councils/atlas/claims", "body": json.dumps(CLAIM.said)},
@@ -118,7 +118,14 @@ async def test_what_whoosh_holds_is_imported_once_and_handed_back(legacy: Legacy
         WhooshWriteRequest("complete", "atlas.2", {"agent_id": "ada", "artifacts": ["ucxl://a:b@c:d/*^/"]}),
         WhooshWriteRequest("register", "", {"agent_id": "bo"}),
     )
-    assert [legacy.whoosh.apply_with_next_fault(change).status for change in changes] == [201, 200, 200, 200, 200, 201]
+    assert [legacy.whoosh.apply_request_with_next_fault(change).status for change in changes] == [
+        201,
+        200,
+        200,
+        200,
+        200,
+        201,
+    ]
     async with served() as other:
         command = ("whoosh", "import", legacy.url, "--endpoint", other.url, "--briefs", tmp_path, "-o", "json")
         shown = json.loads((await legacy.run(*command, "--dry-run")).stdout)
@@ -164,7 +171,7 @@ async def test_any_name_and_text_is_moved_there_and_back_whole(legacy: Legacy, t
     folder = tmp_path / "briefs"
     for name in NAMES:
         legacy.create(name, "Close <!-- the comment", "Read\nit", project_brief="界" * 60_000, repository="https://r")
-        assert legacy.whoosh.apply_with_next_fault(CLAIM._replace(subject=name)).status == 201
+        assert legacy.whoosh.apply_request_with_next_fault(CLAIM._replace(subject=name)).status == 201
     async with served(as_small_as_a_node_takes) as cluster:
         command = ("whoosh", "import", legacy.url, "--endpoint", cluster.url, "--briefs", folder, "-o", "json")
         done = await legacy.run(*command)
@@ -179,10 +186,10 @@ async def test_any_name_and_text_is_moved_there_and_back_whole(legacy: Legacy, t
             assert council["members"] == [{"role_name": "lead", "agent_id": "ada"}]
             plan = parse_brief_plan((folder / f"{each}.md").read_text()).tasks
             assert plan == {"1": "Close &lt;!-- the comment", "2": "Read it"}
-            cluster.whoosh.apply_with_next_fault(
+            cluster.whoosh.apply_request_with_next_fault(
                 WhooshWriteRequest("ingest", each, {"issue": {"number": 1, "title": "Close"}})
             )
-            cluster.whoosh.apply_with_next_fault(WhooshWriteRequest("claim", f"{each}.1", {"agent_id": "ada"}))
+            cluster.whoosh.apply_request_with_next_fault(WhooshWriteRequest("claim", f"{each}.1", {"agent_id": "ada"}))
         again = json.loads((await legacy.run(*command)).stdout)
         assert {row["what"].rpartition(".")[2] for row in again} == {"2"}, "only the task without a plan is left"
 
@@ -195,12 +202,12 @@ async def test_any_name_and_text_is_moved_there_and_back_whole(legacy: Legacy, t
 
 
 async def test_a_task_is_found_under_the_name_that_the_plan_gave_it(legacy: Legacy) -> None:
-    legacy.whoosh.apply_with_next_fault(
+    legacy.whoosh.apply_request_with_next_fault(
         WhooshWriteRequest("ingest", "atlas", {"issue": {"number": "Draw {a} Map", "title": "Draw"}})
     )
     async with served() as cluster:
         cluster.create("atlas")
-        cluster.whoosh.apply_with_next_fault(
+        cluster.whoosh.apply_request_with_next_fault(
             WhooshWriteRequest("ingest", "atlas", {"issue": {"number": "draw-a-map", "title": "Draw"}})
         )
         for command in ("import", "hand-back"):
@@ -256,11 +263,11 @@ async def listed(session: aiohttp.ClientSession) -> Any:
 @pytest.mark.system
 async def test_300_issues_are_imported_and_handed_back_whole(legacy: Legacy, tmp_path: Path) -> None:
     for number in range(300):
-        legacy.whoosh.apply_with_next_fault(WhooshWriteRequest("ingest", "atlas", {"issue": issue(number)}))
+        legacy.whoosh.apply_request_with_next_fault(WhooshWriteRequest("ingest", "atlas", {"issue": issue(number)}))
     for number in range(0, 300, 30):
-        legacy.whoosh.apply_with_next_fault(WhooshWriteRequest("claim", f"atlas.{number}", {"agent_id": "ada"}))
+        legacy.whoosh.apply_request_with_next_fault(WhooshWriteRequest("claim", f"atlas.{number}", {"agent_id": "ada"}))
     for number in range(0, 300, 60):
-        legacy.whoosh.apply_with_next_fault(
+        legacy.whoosh.apply_request_with_next_fault(
             WhooshWriteRequest("complete", f"atlas.{number}", {"agent_id": "ada", "result": f"Did {number}."})
         )
     async with node_with_atlas() as (url, _, session), served() as empty:
@@ -288,7 +295,7 @@ async def test_300_issues_are_imported_and_handed_back_whole(legacy: Legacy, tmp
 async def test_tasks_that_share_a_number_or_a_title_are_each_imported_once(legacy: Legacy) -> None:
     issues = [issue(7), {"url": "https://git.example/other/issues/7"}, {}, {}]
     for number, each in zip("abcd", issues, strict=True):
-        legacy.whoosh.apply_with_next_fault(
+        legacy.whoosh.apply_request_with_next_fault(
             WhooshWriteRequest("ingest", "atlas", {"issue": each | {"number": number, "title": "Update"}})
         )
     legacy.whoosh.records.database.execute("UPDATE tasks SET status = 'completed' WHERE id = 'atlas.d'")
@@ -300,9 +307,9 @@ async def test_tasks_that_share_a_number_or_a_title_are_each_imported_once(legac
 
 
 async def test_a_removed_task_is_not_imported_again_and_a_hand_back_warns_of_it(legacy: Legacy) -> None:
-    legacy.whoosh.apply_with_next_fault(WhooshWriteRequest("ingest", "atlas", {"issue": issue(1)}))
+    legacy.whoosh.apply_request_with_next_fault(WhooshWriteRequest("ingest", "atlas", {"issue": issue(1)}))
     for step in ("claim", "complete"):
-        legacy.whoosh.apply_with_next_fault(WhooshWriteRequest(step, "atlas.1", {"agent_id": "ada"}))
+        legacy.whoosh.apply_request_with_next_fault(WhooshWriteRequest(step, "atlas.1", {"agent_id": "ada"}))
     async with node_with_atlas() as (url, desk, session):
         command = ("whoosh", "import", legacy.url, "--endpoint", url)
         await legacy.run(*command)
@@ -316,7 +323,7 @@ async def test_issues_that_an_earlier_release_stored_as_sources_become_tasks_onc
     only_source, with_task, dropped, at_whoosh = (issue(number)["html_url"] for number in (1, 2, 3, 4))
     foreign = "https://git.example/api-2/issues/1"
     no_issues = [ATLAS["repository"], "https://git.example/api-2", "https://docs.example/guide"]
-    legacy.whoosh.apply_with_next_fault(WhooshWriteRequest("ingest", "atlas", {"issue": issue(4)}))
+    legacy.whoosh.apply_request_with_next_fault(WhooshWriteRequest("ingest", "atlas", {"issue": issue(4)}))
     async with node_with_atlas() as (url, desk, session):
         sources = [only_source, with_task, dropped, at_whoosh, foreign, *no_issues]
         for said in ({"sources": sources}, {"issue": issue(2)}, {"issue": issue(3)}):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.from_whoosh.fields import FieldDifference
-from cluster.from_whoosh.record import ComparisonRecord
+from cluster.from_whoosh.record import WhooshComparisonResults
 from cluster.from_whoosh.report import format_comparison_verdict, render_html_report
 
 HOUR = 3_600_000
@@ -11,27 +11,27 @@ BAD = "<script>alert(1)</script>"
 
 
 def test_the_verdict_follows_the_record() -> None:
-    record = ComparisonRecord()
+    record = WhooshComparisonResults()
     assert format_comparison_verdict(record, HOUR) == "Nothing can be said yet: nothing was compared."
     assert (
-        format_comparison_verdict(record.with_completed_round(HOUR), HOUR)
+        format_comparison_verdict(record.with_completed_round_recorded(HOUR), HOUR)
         == "Nothing can be said yet: no request was compared."
     )
-    record = record.with_compared_events(["council", "execution"]).with_completed_round(HOUR)
+    record = record.with_compared_events_counted(["council", "execution"]).with_completed_round_recorded(HOUR)
     assert (
         format_comparison_verdict(record, 3 * HOUR) == "SWOOSH and WHOOSH have agreed for 2 h. 2 events were compared."
     )
-    gap = record.with_gap(3 * HOUR, "no answer").with_completed_round(3 * HOUR + 1)
+    gap = record.with_comparison_gap_recorded(3 * HOUR, "no answer").with_completed_round_recorded(3 * HOUR + 1)
     assert format_comparison_verdict(gap, 3 * HOUR) == "The comparison is incomplete: no answer."
 
 
 def test_the_page_shows_each_difference_and_escapes_every_text() -> None:
     found = FieldDifference("atlas", "council", "Council.Claims.Agent", BAD, "other_value", BAD, "bob", BAD, at_ms=HOUR)
     record = (
-        ComparisonRecord()
-        .with_differences([found])
-        .with_unmapped_request(f"POST /{BAD}", HOUR, BAD)
-        .with_gap(HOUR, BAD)
+        WhooshComparisonResults()
+        .with_differences_added([found])
+        .with_untranslatable_request_added(f"POST /{BAD}", HOUR, BAD)
+        .with_comparison_gap_recorded(HOUR, BAD)
     )
     shown = render_html_report(record, HOUR)
     assert "another value" in shown and "bob" in shown and "&lt;script&gt;" in shown

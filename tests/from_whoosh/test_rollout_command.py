@@ -28,9 +28,9 @@ def sent(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, dict[str, Any]]]:
     async def in_force(client: Any) -> Any:
         return the_chart()
 
-    monkeypatch.setattr(rollout, "propose_cluster_step", command)
+    monkeypatch.setattr(rollout, "propose_cluster_wide_transition", command)
     monkeypatch.setattr(rollout, "fetch_active_chart", in_force)
-    monkeypatch.setattr(rollout, "report_outcome", lambda connection, outcome: None)
+    monkeypatch.setattr(rollout, "print_outcome_and_exit_on_failure", lambda connection, outcome: None)
     return found
 
 

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 from chaos.workload.solo import TERM, Solo, the_chart
 from cluster.from_whoosh.calls import WhooshCallStats
 from cluster.from_whoosh.legacy import WhooshReadError
-from cluster.from_whoosh.record import ComparisonRecord
-from cluster.from_whoosh.stop_signs import StopSignMonitor
-from cluster.providers.provider import Leadership
+from cluster.from_whoosh.record import WhooshComparisonResults
+from cluster.from_whoosh.stop_signs import RolloutLimitMonitor
+from cluster.providers.provider import LeaderTermContext
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.clock import ManualClock
 from cluster.security.node_key import NodeKey
@@ -40,10 +40,10 @@ class Bench:
     def __init__(self) -> None:
         self.solo = Solo(the_chart())
         self.clock = ManualClock(self.solo.now_ms * 1000)
-        self.calls, self.record, self.compares = WhooshCallStats(start="n1"), ComparisonRecord(), True
+        self.calls, self.record, self.compares = WhooshCallStats(start="n1"), WhooshComparisonResults(), True
         self.others: dict[str, WhooshCallStats] = {}
         self.each: Callable[[WhooshCallStats], WhooshCallStats] = lambda calls: calls.with_call_added(3, failed=False)
-        self.signs = StopSignMonitor(lambda: self.record.summary, self._calls)
+        self.signs = RolloutLimitMonitor(lambda: self.record.summary, self._calls)
         self.plan(1)
 
     def plan(self, number: int, **changes: Any) -> Accepted | Refused:
@@ -53,14 +53,14 @@ class Bench:
     def lead(self) -> Any:
         """Lead anew, as another node would: it knows only what is in the log."""
         key = NodeKey.from_private_key(self.solo.keys["n1"])
-        self.leadership = Leadership(TERM, self.solo.machine, self.clock, key, self._submit)
+        self.leadership = LeaderTermContext(TERM, self.solo.machine, self.clock, key, self._submit)
         return running(self.signs.run(self.leadership))
 
     async def seconds(self, count: int) -> RolloutRegion:
         for _ in range(count):
             self.calls = self.each(self.calls)
             if self.compares:
-                self.record = self.record.with_completed_round(self.now_ms)
+                self.record = self.record.with_completed_round_recorded(self.now_ms)
             self.clock.advance(1.0)
             self.solo.now_ms = self.now_ms
             await turns(8)
@@ -183,7 +183,7 @@ async def test_quiet_projects_do_not_halt_but_a_whoosh_that_does_not_answer_does
 
     async def sign_after(seconds: int) -> str:
         for _ in range(seconds):
-            await pair.comparison.run_round(read, pair.now_ms)
+            await pair.comparison.run_comparison_round(read, pair.now_ms)
             bench.record = pair.record
             await bench.seconds(1)
         return bench.held.sign

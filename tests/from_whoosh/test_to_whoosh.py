@@ -19,7 +19,7 @@ from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import BearerAccessConfig
 from swoosh.machine import Position
-from swoosh.outcome import Code, build_not_admitted, build_unknown_outcome
+from swoosh.outcome import Code, build_not_admitted_response, build_unknown_outcome_response
 from tests.from_whoosh.conftest import issue
 from tests.helpers.desk import Desk
 from tests.helpers.issues import SECRET_KEYS, Issue, delivery
@@ -96,7 +96,7 @@ def replacing(url: str, **routes: str) -> Desk:
 
 async def copies(desk: Desk) -> list[MirroredEvent]:
     """What was offered to the comparison since it was asked last."""
-    return list((await desk.plugins[0].mirror.drain_queue()).events)
+    return list((await desk.plugins[0].mirror.drain_queue_into_batch()).events)
 
 
 async def created(ask: Caller) -> str:
@@ -154,7 +154,7 @@ async def test_whoosh_is_told_of_an_event_once_it_is_decided(
     desk = replacing(legacy.url)
     desk.config.issues = IssueSettings(**SECRET_KEYS)
     desk.begins("atlas", repository="https://gitea.example/chorus/atlas.git")
-    desk.unreadable = build_not_admitted(Code.NO_LEADER, "no leader is known")
+    desk.unreadable = build_not_admitted_response(Code.NO_LEADER, "no leader is known")
     body, headers = delivery("gitea", Issue("gitea", "mona", "swoosh").opened())
     reply = await (await serve(desk)).post("/webhooks/gitea", body, headers=headers)
     assert (reply.status, legacy.heard) == (202, [])
@@ -165,7 +165,7 @@ async def test_whoosh_is_told_of_an_event_once_it_is_decided(
 
 async def test_a_change_that_nobody_knows_of_counts_as_untold(legacy: Legacy, serve: Serve) -> None:
     desk = replacing(legacy.url)
-    desk.instead = lambda items: [build_unknown_outcome("leadership was lost")] * len(items)
+    desk.instead = lambda items: [build_unknown_outcome_response("leadership was lost")] * len(items)
     ask = await serve(desk)
     reply = await ask.post("/api/v1/projects", PROJECT, checked=False)
     assert (reply.body["code"], legacy.heard) == ("OUTCOME_UNKNOWN", [])

@@ -32,13 +32,13 @@ class Gate:
         self.closed: str | None = None
         self.asked = 0
 
-    def permit(self, system: str, url: str, project: str | None = None) -> None:
+    def raise_if_blocked(self, system: str, url: str, project: str | None = None) -> None:
         assert (system, url) == ("backbeat", URL)
         self.asked += 1
         if self.closed is not None:
             raise OutboundBlocked(self.closed)
 
-    async def request(self, call: OutboundCall) -> Reply:
+    async def send_request(self, call: OutboundCall) -> Reply:
         raise AssertionError("BACKBEAT is no HTTP service")
 
 
@@ -103,7 +103,7 @@ class Band(Leading):
         self.broker.say(subject, message if isinstance(message, bytes) else json.dumps(message).encode())
 
     def held(self, kind: str = "beat") -> dict[str, Any] | None:
-        known = self.solo.machine.registry.fact(kind, BEAT_FACT_SUBJECT)
+        known = self.solo.machine.registry.get_newest_fact(kind, BEAT_FACT_SUBJECT)
         return None if known is None else known.body
 
     def recorded(self, kind: str = "beat") -> list[Any]:

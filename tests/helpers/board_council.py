@@ -3,12 +3,12 @@
 from chaos.workload.solo import ELECTORS, Solo, the_chart
 from chaos.workload.steer import drive
 from cluster.agents.councils.policy.cycle import Propose, RunSetupTrial, decide_cycle_step
-from cluster.agents.policy.scheduling.routing import PresentWorkers, build_own_worker_pool
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools, build_local_worker_pool
 from cluster.agents.policy.scheduling.scheduler import AvailableWork
 from cluster.agents.policy.views.slices import run_without_pauses
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.node.boards import IndexedBoardCache
-from swoosh.council_description import describe_council
+from swoosh.council_description import build_board_council
 from swoosh.hashing import compute_hex_digest
 from swoosh.outcome import Accepted
 from swoosh.project_status import compute_project_status
@@ -47,11 +47,13 @@ class BoardCouncilStory:
 
     @property
     def council(self):
-        return describe_council(self.regions, self.solo.machine.registry, self.solo.now_ms)
+        return build_board_council(self.regions, self.solo.machine.registry, self.solo.now_ms)
 
     @property
     def snapshot(self):
-        return run_without_pauses(IndexedBoardCache().build_snapshot(self.solo.machine.project("atlas"), self.council))
+        return run_without_pauses(
+            IndexedBoardCache().build_snapshot_in_steps(self.solo.machine.project("atlas"), self.council)
+        )
 
     @property
     def board(self):
@@ -59,12 +61,12 @@ class BoardCouncilStory:
 
     @property
     def source(self):
-        return BoardViewSource("atlas", self.snapshot, self.solo.now_ms)
+        return BoardViewInputs("atlas", self.snapshot, self.solo.now_ms)
 
     @property
     def offers(self):
         snapshot = self.snapshot
-        return AvailableWork(snapshot.board, PresentWorkers.from_announced_pools(snapshot.pools, self.solo.now_ms))
+        return AvailableWork(snapshot.board, PresentWorkerPools.from_announced_pools(snapshot.pools, self.solo.now_ms))
 
     @property
     def waits(self):
@@ -72,7 +74,7 @@ class BoardCouncilStory:
         return compute_project_status(solo.chart, "atlas", self.regions, solo.machine.registry, solo.now_ms).waiting_for
 
     def claimable_by(self, name):
-        return list(self.offers.iter_tasks_for_pool(build_own_worker_pool(()), principal=self.solo.principals[name]))
+        return list(self.offers.iter_tasks_for_pool(build_local_worker_pool(()), principal=self.solo.principals[name]))
 
     def reviewable_by(self, name):
         return self.offers.list_reviewable_tasks(self.solo.principals[name])

@@ -83,7 +83,7 @@ class CouncilDesk(Desk):
         signed = self.signer.sign_proposal_document(
             project, transition, inputs, key=f"{transition}:{project.seq}", window_id=window, behalf=f"whoosh:{agent}"
         )
-        [outcome] = self._judge(self.admission.check_proposal(signed, signed_here=True), False)
+        [outcome] = self._judge(self.admission.admit_or_refuse_proposal(signed, signed_here=True), False)
         assert isinstance(outcome, Accepted), outcome
 
     def lock(self, *tasks):

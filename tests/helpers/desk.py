@@ -23,8 +23,8 @@ from cluster.node.disk_space import DiskSpaceForecaster
 from cluster.node.election_log import ElectionLog
 from cluster.node.refusal_log import RefusalLog
 from cluster.proposals.admission import AdmissionChecker
-from cluster.proposals.batch_limit import BatchLimit
-from cluster.proposals.secret_check import SecretCheck
+from cluster.proposals.batch_limit import ConcurrentBatchLimiter
+from cluster.proposals.secret_check import RequestSecretChecker
 from cluster.providers.archive import ArchiveSettings
 from cluster.providers.hmmm_votes import TallyResult, VoteCollector
 from cluster.providers.issue_settings import DEFAULT_ISSUE_SETTINGS, IssueSettings
@@ -46,7 +46,7 @@ from swoosh import genesis, hlc, principal, proposal, signing
 from swoosh.chart import load_chart
 from swoosh.entry import FactItem, Item, LogEntry, ProposalItem, list_item_signers
 from swoosh.genesis import Genesis, GenesisIdentity
-from swoosh.hashing import digest_file
+from swoosh.hashing import compute_file_digest
 from swoosh.machine import Applied, Machine, Position
 from swoosh.outcome import Accepted, Answer, Refused, Unavailable
 from swoosh.quorum import SubmittedVote
@@ -76,7 +76,7 @@ class Key:
         self.principal = principal.format_principal(self.private.public_key().public_bytes_raw())
 
     def sign(self, preimage: bytes) -> str:
-        return signing.sign(self.private, preimage)
+        return signing.sign_to_base64url(self.private, preimage)
 
 
 KEYS = {name: Key(name) for name in (*ROLES, "stranger")}
@@ -117,7 +117,7 @@ class Desk:
         self.cluster_id = genesis.cluster_id(self.genesis)
         self.chart = CHART
         self.submitter = self.reader = self.health = self
-        self.batch_limit = BatchLimit(self.clock)
+        self.batch_limit = ConcurrentBatchLimiter(self.clock)
         rates = {name: getattr(self, name) for name in ("rate_per_signer", "rate_per_project", "rate_per_ip")}
         self.config = SimpleNamespace(
             node_id="n1",
@@ -138,7 +138,7 @@ class Desk:
         self.providers: tuple[Any, ...] = (self.votes,)
         self.admission = AdmissionChecker(self.machine, insecure=self.insecure)
         self.signer = NodeSigner(self.machine, self.clock, NodeKey(KEYS["node"].private, KEYS["node"].principal))
-        self.secret_check = SecretCheck(Scanner(self.policy), self.signer, self.read, self.submit)
+        self.secret_check = RequestSecretChecker(Scanner(self.policy), self.signer, self.read, self.submit)
         self.on_applied: list[Callable[[Applied], None]] = []
         self.on_leader: list[Callable[[], None]] = []
         self.snapshots = FakeSnapshots()
@@ -183,10 +183,10 @@ class Desk:
     async def read(self, consistency: str, deadline: float, *, min_index: int = 0) -> Unavailable | None:
         return self.unreadable
 
-    def check_overload(self, caller: str) -> Unavailable | None:
+    def find_overload_refusal(self, caller: str) -> Unavailable | None:
         return self.crowded
 
-    def set_unread_requests(self, requests: int) -> None:
+    def set_unread_request_count(self, requests: int) -> None:
         """Each item is an entry of its own here."""
 
     async def submit(
@@ -204,15 +204,15 @@ class Desk:
             return [self.crowded] * len(items)
         return [answer for item in items for answer in self._judge(item, dry_run)]
 
-    async def submit_forwarded(
+    async def recheck_and_submit_forwarded(
         self, items: Sequence[Item], deadline: float, *, dry_run: bool = False, in_turn: bool = False
     ) -> list[Answer]:
         return await self.submit(items, deadline, dry_run=dry_run, in_turn=in_turn)
 
-    async def tally_votes(self, project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
-        return self.unreadable or self.votes.tally(project, vote)
+    async def send_vote_and_get_tally(self, project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
+        return self.unreadable or self.votes.add_vote_and_get_tally(project, vote)
 
-    tally_votes_as_leader = tally_votes
+    tally_votes_as_leader = send_vote_and_get_tally
 
     def spawn(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
         self.background.append(asyncio.ensure_future(work))
@@ -221,7 +221,7 @@ class Desk:
     def _judge(self, item: Item, dry_run: bool) -> Sequence[Answer]:
         position = self.machine.position
         index, stamp = position.index + 1, max(self.clock.wall_us(), position.stamp_us + 1)
-        layer = self.machine.pending.open_overlay()
+        layer = self.machine.pending.create_top_overlay()
         outcomes = layer.evaluate_item(Place(index, 1, stamp), item)
         changes = any(not isinstance(o, Refused) and not getattr(o, "duplicate", False) for o in outcomes)
         for outcome, signer in zip(outcomes, list_item_signers(item), strict=True):
@@ -230,7 +230,7 @@ class Desk:
         if dry_run or not changes:
             return layer.attach_field_changes(outcomes) if dry_run else outcomes
         applied = self.machine.apply(index, 1, log_entry.encode(LogEntry(CHART.hash, "n1", 1, stamp, (item,))))
-        self.store.commit(applied)
+        self.store.commit_applied_entry(applied)
         for listener in self.on_applied:
             listener(applied)
         return applied.outcomes
@@ -290,7 +290,7 @@ class Desk:
         later, key = hlc.compute_next_hlc(self.clock.wall_us() // 1000, last), f"{transition}:{held.seq if held else 0}"
         more = {"project": project, "inputs": inputs, "hlc": str(later), "window_id": window_id}
         sent = self.signed(self.draft(transition, key, by, **more))
-        admitted = self.admission.check_proposal(sent)
+        admitted = self.admission.admit_or_refuse_proposal(sent)
         assert isinstance(admitted, ProposalItem), admitted
         (outcome,) = self._judge(admitted, False)
         assert isinstance(outcome, Accepted), outcome
@@ -303,7 +303,7 @@ class Desk:
 
     def states(self, kind: str, subject: str, body: dict[str, Any]) -> None:
         """Let a provider report a fact."""
-        item = self.admission.check_fact(self.fact(kind, subject, body))
+        item = self.admission.admit_or_refuse_fact(self.fact(kind, subject, body))
         assert isinstance(item, FactItem), item
         self._judge(item, False)
 
@@ -340,25 +340,28 @@ class Desk:
             "body": body,
             "provider": KEYS[by].principal,
         }
-        return {**unsigned, "signature": KEYS[by].sign(signing.build_fact_preimage(unsigned, self.cluster_id))}
+        return {**unsigned, "signature": KEYS[by].sign(signing.build_fact_bytes_to_sign(unsigned, self.cluster_id))}
 
     def order(self, name: str, by: str = "admin", **members: Any) -> dict[str, Any]:
         """A signed order to this node."""
         unsigned = {"order": name, "node": "n1", "hlc": self.now_hlc(), "signer": KEYS[by].principal, **members}
-        return {**unsigned, "signature": KEYS[by].sign(signing.build_order_preimage(unsigned, self.cluster_id))}
+        return {
+            **unsigned,
+            "signature": KEYS[by].sign(signing.build_admin_order_bytes_to_sign(unsigned, self.cluster_id)),
+        }
 
 
 class FakeSnapshots:
     """Makes no snapshots, and counts the orders for one."""
 
-    check_running_s = 0.0
+    check_elapsed_seconds = 0.0
 
     newest = None
 
     def __init__(self) -> None:
         self.asked = 0
 
-    def force(self) -> None:
+    def request_urgent_snapshot(self) -> None:
         self.asked += 1
 
     def manifests(self) -> list[SnapshotManifest]:
@@ -370,11 +373,11 @@ class FakeShelf:
 
     content = bytes(range(97)) * 20
 
-    def manifests(self) -> list[SnapshotManifest]:
+    def list_manifests(self) -> list[SnapshotManifest]:
         return FakeSnapshots().manifests()
 
-    async def files(self, index: int) -> tuple[SnapshotFile, ...]:
-        return (SnapshotFile("000001.sst", len(self.content), digest_file([self.content])),)
+    async def list_files(self, index: int) -> tuple[SnapshotFile, ...]:
+        return (SnapshotFile("000001.sst", len(self.content), compute_file_digest([self.content])),)
 
     async def read(self, index: int, name: str, offset: int, size: int) -> bytes:
         return self.content[offset : offset + min(size, 300)]

@@ -69,7 +69,7 @@ def cast(on: CouncilPoll, machine: Machine, voter: str, sign: Callable[[bytes], 
         **changed,
     }
     unsigned = SubmittedVote(**ballot, voter=voter, signature="")
-    return msgspec.structs.replace(unsigned, signature=sign(unsigned.preimage))
+    return msgspec.structs.replace(unsigned, signature=sign(unsigned.signed_bytes))
 
 
 def message(data: Any, **changed: Any) -> dict[str, Any]:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import AgentIdentity, SandboxMode
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
@@ -32,7 +32,7 @@ class Team(Story):
         self.git("config", "user.name", "Pat")
         self.git("config", "user.email", "pat@example.org")
         self.atlas.git("switch", "--quiet", "--detach")
-        self.forge, self.home = GitHubServer(self.clock, self.atlas.path), await find_home(self.mine)
+        self.forge, self.home = GitHubServer(self.clock, self.atlas.path), await find_repository_home(self.mine)
         self.workspaces = WorkspaceFactory(self.home, self.clock, SandboxMode.OFF)
         await self.rules(check, target=DEFAULT_TARGET_BRANCH)
         sure(await self.board("op").set_delivery(Delivery("github")))
@@ -58,11 +58,11 @@ class Team(Story):
         return Merger(self.board("pam"), repository, self.clock, self.say, forge=self.forge.client())
 
     async def help(self):
-        await self.helper().catch_up()
+        await self.helper().process_pending_work()
 
     async def attempt(self, name="parser"):
         connection = AgentConnection(self.board("alice").client, PROJECT, self.clock, 600)
-        attempt = await TaskAttempt.claim(
+        attempt = await TaskAttempt.claim_and_start(
             AgentIdentity("claude", "claude"), connection, GitRepository(self.workspaces), name
         )
         await attempt.open_workspace()
@@ -73,8 +73,8 @@ class Team(Story):
             (attempt.workspace.folder / file).write_text(text)
         saved = await attempt.save_work()
         submission = await attempt.run_submission_gate(saved, attempt.task.title)
-        await attempt.submit(submission, await attempt.publish(saved, submission), "I wrote it.")
-        await attempt.close_workspace()
+        await attempt.submit(submission, await attempt.publish_on_task_branch(saved, submission), "I wrote it.")
+        await attempt.delete_workspace_if_published()
         if approve:
             sure(await self.board("bob").judge(attempt.name, submission.commit, "approve", reason="Looks right"))
         return submission.commit

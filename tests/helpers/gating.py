@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import AgentIdentity, GateRefusal, SandboxMode, SavedWork, Submission
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.gate import run_submission_gate
@@ -39,7 +39,7 @@ class Story:
 
     async def workspaces(self):
         return WorkspaceFactory(
-            await find_home(self.atlas.path), SystemClock(), SandboxMode.OFF, root=self.folder / "spaces"
+            await find_repository_home(self.atlas.path), SystemClock(), SandboxMode.OFF, root=self.folder / "spaces"
         )
 
     async def gate(self, work, title="Write the parser", **rules):

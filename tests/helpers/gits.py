@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.config import copy_env_variables
+from cluster.config import select_environment_variables
 from cluster.runtime.clock import SystemClock
 from cluster.worker.repository import INHERITED_GIT_VARIABLES, GitRepositoryReader, RepositoryLimits
 
@@ -22,7 +22,7 @@ PERSON = ("-c", "user.name=Ada", "-c", "user.email=ada@example.org", "-c", "comm
 
 def git(bounds: RepositoryLimits | None = None) -> GitRepositoryReader:
     """Git, as a worker runs it."""
-    return GitRepositoryReader(SystemClock(), copy_env_variables(*INHERITED_GIT_VARIABLES), bounds)
+    return GitRepositoryReader(SystemClock(), select_environment_variables(*INHERITED_GIT_VARIABLES), bounds)
 
 
 class Repository:

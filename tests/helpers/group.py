@@ -27,12 +27,12 @@ from cluster.node.parts import DEFAULT_INTERVALS, NodeDependencies, NodeInterval
 from cluster.providers.provider import Provider
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.raft import install
-from cluster.raft.retention import DEFAULT_LOG_LIMITS, LogLimits
+from cluster.raft.retention import DEFAULT_LOG_LIMITS, LogRetentionLimits
 from cluster.runtime import exits
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security.node_key import NodeKey
 from cluster.storage.kv import KeyValue
-from cluster.storage.purge import MemoryPurger
+from cluster.storage.purge import MemoryErasurePurger
 from cluster.storage.store import INITIAL_POSITION
 from cluster.storage.store import Store as StateStore
 from swoosh import genesis, principal, state
@@ -75,7 +75,7 @@ class NodeHost(OurHost):
         )
 
     def examine(self, store: KeyValue, manifest: SnapshotManifest) -> str | None:
-        report = verify.verify_checkpoint(store, self.chart or self.cluster.people.chart, manifest)
+        report = verify.verify_checkpoint_against_manifest(store, self.chart or self.cluster.people.chart, manifest)
         return str(report.findings) if report.findings else None
 
 
@@ -106,7 +106,7 @@ class NodeProcess(RaftProcess):
             syncer=self.syncer,
             shelf=host.shelf,
             place=host.place,
-            purger=MemoryPurger(host.kv),
+            purger=MemoryErasurePurger(host.kv),
             transport=self.transport,
             peers=Neighbours(host),
             send=nothing_sent,
@@ -166,7 +166,7 @@ class Group(Hosts[NodeHost]):
         nodes: int = 3,
         pace: NodeIntervals = DEFAULT_INTERVALS,
         scrub_period: float = 86_400.0,
-        keep: LogLimits = DEFAULT_LOG_LIMITS,
+        keep: LogRetentionLimits = DEFAULT_LOG_LIMITS,
         bytes_per_second: int = install.DEFAULT_DOWNLOAD_BYTES_PER_SECOND,
         projects_per_signer: int = 0,
         providers: Callable[[NodeHost, OutboundRules, StateStore], Iterable[Provider]] = lambda host, rules, store: (),

@@ -6,7 +6,7 @@ import os
 from dataclasses import replace
 
 from cluster.agents.interfaces import AgentIdentity, AgentJob, PreparedCommand
-from cluster.agents.transcripts.files import get_entries_path
+from cluster.agents.transcripts.files import get_entries_file_path
 from swoosh.state import AttemptRole
 
 
@@ -33,7 +33,7 @@ class Folder:
 
 def entries(execution):
     """The readable transcript of a run."""
-    return [json.loads(line) for line in get_entries_path(execution.transcript).read_text().splitlines()]
+    return [json.loads(line) for line in get_entries_file_path(execution.transcript).read_text().splitlines()]
 
 
 async def until(holds, running):

@@ -10,7 +10,7 @@ from typing import Any
 
 from chaos.workload import steer
 from chaos.workload.solo import TERM, Solo, the_chart
-from cluster.providers.provider import Leadership
+from cluster.providers.provider import LeaderTermContext
 from cluster.runtime.clock import ManualClock
 from cluster.security.node_key import NodeKey
 from swoosh import facts
@@ -47,7 +47,9 @@ class Leading:
     def lead(self, term: int = TERM) -> None:
         """A new term begins for this node."""
         key = NodeKey.from_private_key(self.solo.keys[self.signer])
-        self.leadership = Leadership(term, self.solo.machine, self.clock, key, self.submit, enqueue_note=self.take_note)
+        self.leadership = LeaderTermContext(
+            term, self.solo.machine, self.clock, key, self.submit, enqueue_note=self.take_note
+        )
 
     def commit(self, applied: Applied) -> None:
         self._kept(applied)

@@ -25,7 +25,7 @@ def pretend(set_attribute=setattr, delete_attribute=delattr, full_sync=os.fsync)
             delete_attribute(module, name)
     set_attribute(system, "IS_LINUX", False)
     set_attribute(system, "_PROC", Path(os.devnull))
-    set_attribute(system, "_prctl", None)
+    set_attribute(system, "_call_prctl", None)
     set_attribute(fcntl, "F_FULLFSYNC", F_FULLFSYNC)
     set_attribute(fcntl, "fcntl", lambda file, *more: full_sync(file) if more == (F_FULLFSYNC,) else real(file, *more))
 

@@ -9,8 +9,8 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 from chaos.workload import steer
-from cluster.agents.compatibility.merger_board import MergerBoard
-from cluster.agents.home import find_home
+from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
@@ -32,7 +32,7 @@ class Later(SystemClock):
         return super().monotonic() + self.ahead
 
 
-class Told(MergerBoard):
+class Told(MergerBoardWithMemoryFallback):
     """A board whose news come from the test."""
 
     def __init__(self, client: Client) -> None:
@@ -89,7 +89,7 @@ class Story:
         sure(await self.board("bob").judge(name, commit, "approve"))
 
     async def merger(self, where: Path | None = None, sandbox: SandboxMode = SandboxMode.OFF) -> Merger:
-        home = await find_home(where or self.atlas.path)
+        home = await find_repository_home(where or self.atlas.path)
         return Merger(self.board("pam"), GitMergeRepository(home, self.clock, sandbox), self.clock, self.say)
 
     def clone(self, name: str, how: str = "--bare") -> Path:
@@ -100,7 +100,7 @@ class Story:
         return place
 
     async def merge(self) -> None:
-        await (await self.merger()).catch_up()
+        await (await self.merger()).process_pending_work()
 
     async def tasks(self) -> dict[str, BoardTask]:
         return (await self.board("alice").read()).tasks

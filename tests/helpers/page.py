@@ -13,7 +13,7 @@ import aiohttp
 import pytest
 
 from chaos.live import BackgroundProgram, find_free_port, swoosh
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.page.address import build_page_url, load_or_create_token, read_stored_port
 from cluster.chaos.programs import SWOOSH_COMMAND
 from swoosh.client import Accepted, Board
@@ -37,7 +37,7 @@ class Up:
     def __init__(self, folder, files=None):
         self.folder, self.repository, self.bin = folder, Repository(folder / self.project), folder / "bin"
         self.top = self.repository.path
-        self.home = Home(self.top, self.top / ".git" / "swoosh")
+        self.home = RepositoryHome(self.top, self.top / ".git" / "swoosh")
         self.repository.commit(files or {"README.md": "# Atlas\n"})
         scripted_claude.install(self.bin)
         (folder / "home").mkdir()
@@ -76,7 +76,7 @@ class Up:
     @property
     def node_url(self):
         """The address of the read-only page."""
-        return f"{self.home.membership().endpoints[0]}/"
+        return f"{self.home.read_membership().endpoints[0]}/"
 
     @property
     def token(self):
@@ -87,8 +87,8 @@ class Up:
     @asynccontextmanager
     async def board(self, agent=None):
         """The board, signing as the user or as an agent of this name."""
-        membership = self.home.membership()
-        async with membership.open_client(self.home.key()) as client:
+        membership = self.home.read_membership()
+        async with membership.open_client(self.home.load_signing_key()) as client:
             if agent is None:
                 yield Board(client, self.project)
                 return

@@ -12,10 +12,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Self
 
-from cluster.network.peer_port import PeerPort, ProtocolFactory
+from cluster.network.peer_port import PeerPortListener, ProtocolFactory
 from cluster.raft import wire
 from cluster.raft.transport import PeerTransport
-from cluster.raft.wire import Hello, RaftMessage
+from cluster.raft.wire import PeerHello, RaftMessage
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security import certificates, tls
@@ -32,7 +32,7 @@ class Papers:
 
     def __init__(self, directory: Path, cluster_id: str = CLUSTER) -> None:
         self.cluster_id = cluster_id
-        self.authority = certificates.create_authority(cluster_id, **VALIDITY)
+        self.authority = certificates.create_certificate_authority(cluster_id, **VALIDITY)
         self.nodes = {node: self.issue(directory / node, PeerName(node, cluster_id)) for node in NODES}
 
     def issue(self, directory: Path, name: PeerName) -> NodeTlsCredentials:
@@ -41,7 +41,7 @@ class Papers:
         return certificates.write_node_certificates(directory, self.authority.certificate, pair)
 
 
-def hello(node: str, **changes: object) -> Hello:
+def hello(node: str, **changes: object) -> PeerHello:
     facts: dict[str, object] = {
         "cluster_id": CLUSTER,
         "genesis_hash": "5c" * 32,
@@ -59,7 +59,7 @@ def hello(node: str, **changes: object) -> Hello:
         "chart_hash": "cd" * 32,
         "reducer_version": "1",
     }
-    return Hello(**(facts | changes))  # type: ignore[arg-type]
+    return PeerHello(**(facts | changes))  # type: ignore[arg-type]
 
 
 class Notes:
@@ -77,15 +77,15 @@ class Notes:
         self.seen.append(what)
         self._changed.set()
 
-    def build_local_hello(self) -> Hello:
+    def build_local_hello(self) -> PeerHello:
         return hello(self.node)
 
-    def on_hello(self, peer_id: str, hello: Hello) -> str | None:
+    def on_hello(self, peer_id: str, hello: PeerHello) -> str | None:
         if self.refuse is not None:
             self._note("refused", peer_id)
         return self.refuse
 
-    def on_connected(self, peer_id: str, hello: Hello) -> None:
+    def on_connected(self, peer_id: str, hello: PeerHello) -> None:
         self._note("connected", peer_id)
 
     def on_disconnected(self, peer_id: str) -> None:
@@ -95,7 +95,7 @@ class Notes:
         self.on_each(message)
         self._note("message", peer_id, message)
 
-    def after_messages(self) -> None:
+    def on_message_batch_end(self) -> None:
         self._note("read")
 
     def filter_outbound(self, peer_id: str, message: RaftMessage) -> RaftMessage | None:
@@ -121,7 +121,7 @@ class Member:
     """A node's peer port and links, with notes in place of the driver."""
 
     transport: PeerTransport
-    port: PeerPort
+    port: PeerPortListener
     notes: Notes
 
     @classmethod
@@ -144,11 +144,11 @@ class Member:
             entropy=SeededEntropy(node),
         )
         transport.receiver = transport.guard = notes
-        port = PeerPort(
+        port = PeerPortListener(
             context=tls.create_server_context(papers.nodes[node]),
             cluster_id=papers.cluster_id,
             members=NODES,
-            protocols={tls.RAFT_ALPN_PROTOCOL: transport.accept, **(protocols or {})},
+            protocols={tls.RAFT_ALPN_PROTOCOL: transport.create_incoming_protocol, **(protocols or {})},
         )
         await port.start("127.0.0.1", bind)
         return cls(transport, port, notes)
@@ -176,7 +176,7 @@ class Impostor:
             return cls(*await asyncio.open_connection("127.0.0.1", port, ssl=context, server_hostname=name))
 
     @classmethod
-    async def greeting(cls, port: int, credentials: NodeTlsCredentials, claims: Hello) -> Self:
+    async def greeting(cls, port: int, credentials: NodeTlsCredentials, claims: PeerHello) -> Self:
         """Connect with a member's certificate, and send hello and welcome."""
         impostor = await cls.dial(port, tls.create_client_context(credentials, tls.RAFT_ALPN_PROTOCOL))
         impostor.say(wire.encode_hello(claims), wire.encode_message_frame({"type": "welcome"}))

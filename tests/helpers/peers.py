@@ -10,7 +10,7 @@ from aiohttp import web
 
 from cluster.http.peer_app import build_peer_app
 from cluster.network.outbound import PeerHttpClient
-from cluster.network.peer_port import PeerPort
+from cluster.network.peer_port import PeerPortListener
 from cluster.security import tls
 from tests.helpers.peer_members import CLUSTER, NODES, Papers
 
@@ -23,7 +23,7 @@ async def reached(
     runner = web.AppRunner(build_peer_app(node), access_log=None)
     await runner.setup()
     assert runner.server is not None
-    port = PeerPort(
+    port = PeerPortListener(
         context=tls.create_server_context(papers.nodes["n2"]),
         cluster_id=CLUSTER,
         members=NODES,

@@ -3,15 +3,15 @@
 import pytest
 
 from chaos.workload.solo import the_chart
-from cluster.agents.policy.plans.model import ItemState, Plan, PlanFormat, PlanItem
-from cluster.agents.policy.plans.sync import SyncedPlanCheckout, decide_plan_sync
+from cluster.agents.policy.plans.model import Plan, PlanFormat, PlanItem, PlanItemState
+from cluster.agents.policy.plans.sync import PlanSourceCheckout, decide_plan_sync
 from cluster.agents.policy.plans.sync_steps import SyncStepKind
 from swoosh.outcome import Accepted
 from swoosh.task_ids import derive_task_id
 from tests.helpers.story import Story
 
 COMMIT = "c" * 40
-DONE = ItemState.DONE
+DONE = PlanItemState.DONE
 
 
 def item(title, *after, **more):
@@ -38,7 +38,7 @@ class Desk:
 
     def decide(self, *items, file="PLAN.md", unconfirmed=()):
         return decide_plan_sync(
-            [plan_of(items, file)], self.tasks, SyncedPlanCheckout(self.name, self.before, unconfirmed)
+            [plan_of(items, file)], self.tasks, PlanSourceCheckout(self.name, self.before, unconfirmed)
         )
 
     def take(self, step):

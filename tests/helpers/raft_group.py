@@ -77,10 +77,10 @@ class Recorder:
         raw = self.kv.get(ColumnFamily.META, APPLIED)
         self.applied = int.from_bytes(raw) if raw else 0
 
-    def has_pending(self) -> bool:
+    def has_pending_items(self) -> bool:
         return bool(self.queue)
 
-    def next_entry(self, term: int, stamp: int) -> tuple[bytes, Callable[[CommitResult, object], None]] | None:
+    def build_next_entry(self, term: int, stamp: int) -> tuple[bytes, Callable[[CommitResult, object], None]] | None:
         if not self.queue:
             return None
         body, done = self.queue.popleft()
@@ -108,20 +108,20 @@ class Recorder:
         stamp: int = STAMP.unpack_from(payload)[0]
         return stamp
 
-    def newest(self) -> int:
+    def get_last_applied_stamp_us(self) -> int:
         newest = next(self.kv.iterate(ColumnFamily.HEAD, reverse=True), None)
         return self.read_payload_stamp_us(newest[1]) if newest else 0
 
-    def now(self) -> int:
-        return max(self.newest(), self.clock.wall_us())
+    def compute_current_stamp_us(self) -> int:
+        return max(self.get_last_applied_stamp_us(), self.clock.wall_us())
 
-    def is_accepted(self) -> bool:
+    def has_admin_accepted_clocks(self) -> bool:
         return False
 
-    def has_clock_acceptance(self) -> bool:
+    def has_accept_clocks_command(self) -> bool:
         return False
 
-    def on_role(self, role: Role, term: int, leader: str | None) -> None:
+    def on_role_changed(self, role: Role, term: int, leader: str | None) -> None:
         self.roles.append((role, term, leader))
 
 
@@ -229,9 +229,9 @@ class OurHost(simulated.Host[Process]):
 
     def check_durable(self, message: Message) -> None:
         """Called with every message that leaves: what it promises must be on the disk of this machine."""
-        disk = self.kv.durable
+        disk = self.kv.durable_tables
         if message["type"] == "next_node_idx" and message["success"]:
-            on_disk = int.from_bytes(disk.last_key(ColumnFamily.LOG) or b"\1")
+            on_disk = int.from_bytes(disk.get_last_key(ColumnFamily.LOG) or b"\1")
             assert message["next_node_idx"] - 1 <= on_disk, "an acknowledgement left before its entry was durable"
         if message["type"] in ("request_vote", "response_vote"):
             meta = decode_journal_meta(disk.get(ColumnFamily.META, b"raft"))
@@ -264,7 +264,7 @@ class OurHost(simulated.Host[Process]):
 
         if at_once:
             stamped = STAMP.pack(self.clock.wall_us()) + body
-            self.run(lambda: self.raft._core.append(stamped, self.raft._register_proposal(done)))
+            self.run(lambda: self.raft._core.append_entry(stamped, self.raft._register_result_callback(done)))
         else:
             self.machine.queue.append((body, done))
         self.raft.request_tick()
@@ -279,7 +279,7 @@ class OurHost(simulated.Host[Process]):
         return [payload[STAMP.size :] for _, payload in self.kv.iterate(ColumnFamily.HEAD)]
 
     def log(self) -> list[tuple[bytes, int, int]]:
-        return [self.journal.entry(index) for index in range(self.journal.first_index, self.journal.last_index + 1)]
+        return [self.journal.get_entry(index) for index in range(self.journal.first_index, self.journal.last_index + 1)]
 
 
 H = TypeVar("H", bound=OurHost)

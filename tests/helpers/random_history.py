@@ -15,7 +15,7 @@ from chaos.simulation.agents.expectations import Expectations, Line, Tip
 from chaos.simulation.agents.truth import Guarantee
 from chaos.workload.merges import take
 from cluster.agents.following.driver import NOT_FOLLOWED_WARNINGS
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.problems import MergerProblem
@@ -144,7 +144,7 @@ class RandomHistory:
 
     async def _restart(self) -> None:
         story = self.story
-        self._repository = _Mortal(GitMergeRepository(await find_home(story.atlas.path), story.clock))
+        self._repository = _Mortal(GitMergeRepository(await find_repository_home(story.atlas.path), story.clock))
         self._merger = Merger(story.board("pam"), self._repository, story.clock, lambda text: print("    ", text))
 
     async def _kill(self) -> None:
@@ -159,7 +159,7 @@ class RandomHistory:
             if self._git("branch", "--list", DEFAULT_TARGET_BRANCH)
             else self._expected.base
         )
-        await self._merger.catch_up()
+        await self._merger.process_pending_work()
         after = self._tip(DEFAULT_TARGET_BRANCH)
         if back := self._expected.returned(before, after) & self._left:
             raise Violated(Guarantee.STAYS_REMOVED, f"the target has got back the removed commits {back}")

@@ -14,7 +14,7 @@ from urllib.parse import unquote, urlsplit
 
 from chaos.simulation.outside_systems import Assets, Ledger
 from cluster.network.outbound import OutboundCall, OutboundRules, Reply, UnreachableError
-from cluster.runtime.clock import Clock, wait_until_deadline
+from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from cluster.worker.receiver import EffectReceiver, ReceiverResponse
 
 URL = "http://receiver:9300"
@@ -28,7 +28,7 @@ class Ground(Assets):
         super().__init__()
         self.faults: dict[tuple[str, str], tuple[Literal["amber", "red"], str]] = {}
 
-    def fault(self, project: str, asset: str) -> tuple[Literal["amber", "red"], str] | None:
+    def find_asset_problem(self, project: str, asset: str) -> tuple[Literal["amber", "red"], str] | None:
         return self.faults.get((project, asset))
 
 
@@ -92,17 +92,17 @@ class Way:
         """Seconds that a call takes to arrive, and its answer to return."""
         self.open = True
 
-    def permit(self, system: str, url: str, project: str | None = None) -> None:
-        self._rules.permit(system, url, project)
+    def raise_if_blocked(self, system: str, url: str, project: str | None = None) -> None:
+        self._rules.raise_if_blocked(system, url, project)
 
-    async def request(self, call: OutboundCall) -> Reply:
-        self.permit(call.system, call.url, call.project)
+    async def send_request(self, call: OutboundCall) -> Reply:
+        self.raise_if_blocked(call.system, call.url, call.project)
         breaker = self._rules.get_breaker(call.system, call.url)
         reply: asyncio.Future[Reply] = asyncio.get_running_loop().create_future()
         delay = self.delay(call)
         if self.open:
             self._later(delay, lambda: self._arrive(call, delay, reply))
-        if not await wait_until_deadline(self._clock, self._clock.monotonic() + call.timeout, reply):
+        if not await wait_for_future_or_deadline(self._clock, self._clock.monotonic() + call.timeout, reply):
             breaker.record_failure()
             raise UnreachableError(f"{call.system} at {ADDRESS}: no answer within {call.timeout:g} s")
         breaker.record_success()

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.agents.following.rebuild_request import request_rebuild
-from cluster.agents.home import find_home
+from cluster.agents.following.rebuild_request import request_target_rebuild
+from cluster.agents.home import find_repository_home
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.problems import HEADINGS_BY_PROBLEM, format_full_warning
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
@@ -58,12 +58,14 @@ class Rewriting(Story):
 
     async def untaken(self) -> list[str]:
         board, queue = await self.board().read_with_queue()
-        return [each.task for each in await list_untaken_work(await find_home(self.atlas.path), board, queue)]
+        return [
+            each.task for each in await list_untaken_work(await find_repository_home(self.atlas.path), board, queue)
+        ]
 
     async def answer(self, choice: str | None, *names: str) -> list[str]:
         """Do as `swoosh target rebuild` does. Returns the tasks that it was about."""
-        repository = GitMergeRepository(await find_home(self.atlas.path), self.clock)
-        requested = await request_rebuild(self.board(), repository, choice and RebuildChoice(choice), names)
+        repository = GitMergeRepository(await find_repository_home(self.atlas.path), self.clock)
+        requested = await request_target_rebuild(self.board(), repository, choice and RebuildChoice(choice), names)
         return [each.task for each in requested.answered]
 
 

@@ -197,7 +197,7 @@ class Scenario:
         claimed = {name: inputs[name] for name in ("election", "member_set_hash") if name in inputs}
         ballots = self._solo.ballots([name for name in options.get("votes", "").split(",") if name], motion, **claimed)
         for name in [name for name in options.get("forged", "").split(",") if name]:
-            signature = signing.sign(self._solo.keys["dave"], b"something else")
+            signature = signing.sign_to_base64url(self._solo.keys["dave"], b"something else")
             ballots["votes"].append({"voter": self._solo.principals[name], "vote": motion, "signature": signature})
         needs_threshold = motion == quorum.APPROVE_MOTION
         return ballots | ({"threshold": self._solo.regions().council.threshold} if needs_threshold else {})
@@ -249,7 +249,7 @@ class Scenario:
                 case Accepted() if len(outcomes) > 1:
                     printed.append(f"accepted {outcome.transition}  seq {outcome.seq}")
                 case Accepted():
-                    before = projects.get(outcome.project) or state.build_absent_project(outcome.project)
+                    before = projects.get(outcome.project) or state.build_uncreated_project_state(outcome.project)
                     after = self._solo.machine.project(outcome.project) or before
                     printed.append(f"accepted {outcome.transition}  {self._moved(before.regions, after.regions)}")
                 case Refused():

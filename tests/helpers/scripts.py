@@ -9,10 +9,10 @@ from cluster.agents import names
 from cluster.agents.adapters.plain import PlainCommandAdapter
 from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.examiner import SubmissionExaminer
-from cluster.agents.git.branches import Branches
-from cluster.agents.home import find_home
+from cluster.agents.git.branches import SharedBranches
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import AgentIdentity, SandboxMode
-from cluster.agents.runner.launcher import ProcessLauncher
+from cluster.agents.runner.launcher import AgentProcessLauncher
 from cluster.agents.runner.pool import LocalAgentPool, PoolOptions
 from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.runner.worker import Worker
@@ -43,7 +43,7 @@ class Story(merging.Story):
 
     def __init__(self, folder):
         super().__init__(folder)
-        self.branches, self.where, self.cache = Branches(self.atlas.path), self.atlas.path, folder / "cache"
+        self.branches, self.where, self.cache = SharedBranches(self.atlas.path), self.atlas.path, folder / "cache"
         self.statuses = []
 
     async def add(self, *tasks, check="", approvals=1, tries=3):
@@ -53,17 +53,17 @@ class Story(merging.Story):
     @asynccontextmanager
     async def agent(self, signer, script, *more, kind=Worker, seconds=60, **options):
         """``script`` is for the shell, or else it is a launcher."""
-        home, clock, launcher = await find_home(self.where), _BoardsDate(self.world), script
+        home, clock, launcher = await find_repository_home(self.where), _BoardsDate(self.world), script
         if isinstance(script, str):
             adapter = PlainCommandAdapter(("sh", "-c", script, "sh", *more))
-            launcher = ProcessLauncher(adapter, home.folder / "logs", SystemClock(), seconds=seconds)
+            launcher = AgentProcessLauncher(adapter, home.folder / "logs", SystemClock(), seconds=seconds)
         workspaces, chosen = WorkspaceFactory(home, SystemClock(), SandboxMode.OFF), PoolOptions(**options)
         examiner = SubmissionExaminer(GitEvidenceChecker(workspaces, chosen.check_seconds), chosen.evidence)
         reports = (self.said.append, self.statuses.append)
         pool = LocalAgentPool(
             launcher, GitRepository(workspaces), chosen, clock, SystemEntropy(), *reports, examiner=examiner
         )
-        name = names.reserve_name(home.folder / "agents", signer)
+        name = names.reserve_agent_name(home.folder / "agents", signer)
         client = sdk(self.world, signer, SystemEntropy())
         client.watch = self._watch
         listening = asyncio.ensure_future(pool.shared.relay_board_changes(client, PROJECT, clock))

@@ -15,11 +15,18 @@ import msgspec
 from chaos.workload.solo import Solo, next_chart, the_chart
 from chaos.workload.steer import drive
 from cluster.raft.journal import Journal
-from cluster.raft.store_identities import KnownStore, PeerStores
+from cluster.raft.store_identities import KnownStore, PeerStoreTracker
 from cluster.storage import layout
-from cluster.storage.kv import ColumnFamily, Delete, DeleteRange, KeyValue, KeyValueBatch, Put
+from cluster.storage.kv import (
+    ColumnFamily,
+    DeleteOperation,
+    DeleteRangeOperation,
+    KeyValue,
+    KeyValueBatch,
+    PutOperation,
+)
 from cluster.storage.store import INITIAL_POSITION, Store, _put_with_checksum, verify_and_strip_checksum
-from cluster.storage.sync_marker import MemoryWitness, Witness
+from cluster.storage.sync_marker import MemorySyncMarker, Witness
 from swoosh import canonical, genesis
 from swoosh.chart import Chart
 from swoosh.genesis import Genesis
@@ -108,7 +115,7 @@ def recorded(kv: KeyValue, upto: int | None = None) -> Store:
 def advance(store: Store, upto: int | None = None) -> Store:
     """Apply the history up to an entry."""
     for applied in history().applied[store.position().index : upto]:
-        store.commit(applied)
+        store.commit_applied_entry(applied)
     return store
 
 
@@ -116,10 +123,12 @@ def write_log(
     kv: KeyValue, entries: list[tuple[int, int, bytes | None]], witness: Witness | None = None, node: str = NODE
 ) -> None:
     """The Raft log of a new store."""
-    witness = witness or MemoryWitness()
+    witness = witness or MemorySyncMarker()
     Journal.create(kv, witness, cluster_id=history().cluster_id, node=node, incarnation=node.encode().rjust(16))
     journal = Journal.open(kv, witness, cluster_id=history().cluster_id, node=node)
-    journal.register_document(layout.MEMBERS_KEY, PeerStores(("n2", "n3"), {"n2": KnownStore("02" * 16, 7)}).encode)
+    journal.store_document_with_every_sync(
+        layout.MEMBERS_KEY, PeerStoreTracker(("n2", "n3"), {"n2": KnownStore("02" * 16, 7)}).encode
+    )
     log(journal, entries)
 
 
@@ -127,7 +136,7 @@ def log(journal: Journal, entries: list[tuple[int, int, bytes | None]]) -> None:
     """Add entries to a log."""
     for index, term, data in entries:
         journal.add(NO_OP if data is None else REGULAR + data, index, term)
-    journal.barrier()
+    journal.sync_changes_blocking()
 
 
 def dump(kv: KeyValue) -> dict[tuple[ColumnFamily, bytes], bytes]:
@@ -137,7 +146,7 @@ def dump(kv: KeyValue) -> dict[tuple[ColumnFamily, bytes], bytes]:
     return {(family, key): value for (family, key), value in rows.items() if key not in layout.JOURNAL_META_KEYS}
 
 
-def overwrite(kv: KeyValue, *operations: Put | Delete | DeleteRange) -> None:
+def overwrite(kv: KeyValue, *operations: PutOperation | DeleteOperation | DeleteRangeOperation) -> None:
     """Change rows directly, without the store."""
     batch = KeyValueBatch()
     batch.operations = list(operations)

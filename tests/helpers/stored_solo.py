@@ -24,11 +24,11 @@ class StoredSolo(Solo):
         rows, meta = genesis.build_initial_rows(self.genesis, self.chart), {"genesis": genesis.encode(self.genesis)}
         self.store = Store.create(self.kv, rows, INITIAL_POSITION, meta)
         self.stored = Machine(self.chart, self.machine.cluster_id, self.store)
-        self.store.commit(self.stored.apply(1, 0, None))
+        self.store.commit_applied_entry(self.stored.apply(1, 0, None))
 
     def feed(self, index, term, data):
         applied, again = super().feed(index, term, data), self.stored.apply(index, term, data)
-        self.store.commit(again)
+        self.store.commit_applied_entry(again)
         assert again.outcomes == applied.outcomes
         assert self.stored.cluster_hash == self.machine.cluster_hash
         return applied

@@ -18,5 +18,5 @@ def sides(user, ours, theirs, before="true"):
 
 async def merge(user, *commits):
     repository = await repository_of(user)
-    async with repository.reserve():
+    async with repository.try_hold_merger_lock():
         return await repository.merge(*commits, RULES)

@@ -16,10 +16,10 @@ from chaos.simulation.virtual_time import NodeClock, VirtualLoop
 from chaos.workload import steer
 from chaos.workload.solo import Solo
 from cluster.agents.checks.result import CheckResult, CheckStatus
-from cluster.agents.compatibility.merger_board import MergerBoard
+from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.forges.address import derive_forge_address
 from cluster.agents.forges.registry import create_forge_client
-from cluster.agents.git.branches import rework_branch, task_branch
+from cluster.agents.git.branches import format_rework_branch_name, format_task_branch_name
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.merger import Merger
 from cluster.agents.policy.commits.delivery_trailer import parse_delivery_trailer
@@ -135,7 +135,7 @@ class Helper:
             derive_forge_address(server.kind, server.remote, server.api), token, team.clock, send
         )
         plain = _Board(team.world, "pam", self._call)
-        board = MergerBoard(plain.client, PROJECT, team.clock)
+        board = MergerBoardWithMemoryFallback(plain.client, PROJECT, team.clock)
         board.changes, repository = plain.changes, FakeMergeRepository(clone, self._call, check)
         how = {"forge": forge, "delivery": delivery} if has_token else {}
         self.merger = Merger(board, repository, team.clock, self.said.append, **how)
@@ -201,7 +201,11 @@ class VirtualTeam:
         return [each.code for each in self.queue.warnings or () if each.code != MergerProblem.KEYS_UNCERTIFIED]
 
     def requests(self, name):
-        return [each for each in self.forge.pulls() if each.branch == task_branch(name) and not each.is_from_fork]
+        return [
+            each
+            for each in self.forge.pulls()
+            if each.branch == format_task_branch_name(name) and not each.is_from_fork
+        ]
 
     def taken(self, transition):
         return [inputs for name, inputs in self.world.steps if name == transition]
@@ -226,13 +230,13 @@ class VirtualTeam:
         task, base = board.tasks[name], base or self.branches["main"]
         self.prompts.append(prompts.build_worker_prompt(name, board, None, ShellAccess.ANY).text)
         is_rework = task.pull_request and task.pull_request.state != "merged"
-        head = self.branches.get(task_branch(name), base) if is_rework else base
+        head = self.branches.get(format_task_branch_name(name), base) if is_rework else base
         commits = [objects.commits[each] for each in objects.history(head) - objects.history(base)]
         pushed = any(each.author == PERSON and not parse_delivery_trailer(each.message) for each in commits)
         below = {**objects.files(head), **objects.files(base)} if pushed else objects.files(base)
         files = {**below, **(files or {name: f"attempt {task.claims}\n"})}
         commit = objects.commit(files, [head, base] if pushed else [base], "claude", name, dated=True)
-        branch = rework_branch(name) if is_rework else task_branch(name)
+        branch = format_rework_branch_name(name) if is_rework else format_task_branch_name(name)
         self.branches[branch] = commit
         is_old = self.world.solo.chart.version == "4"
         report = None if is_old else Report(task.claims, base, messages=task.messages_sent)

@@ -26,7 +26,7 @@ from cluster.worker.common import StepDecider, WorkerDone, run_worker_loop
 from swoosh import state
 from swoosh.client import Client, Key, State
 from swoosh.client.transport import ClientEntropy, HttpReply
-from swoosh.council_description import describe_council
+from swoosh.council_description import build_board_council
 from swoosh.entry import ProposalItem
 from swoosh.outcome import Code, Refused
 
@@ -139,11 +139,11 @@ class World(SystemClock):
     def _board(self, path: str, query: dict[str, str]) -> tuple[int, dict[str, Any]]:
         project = self.solo.machine.project(query["project"])
         assert project is not None
-        council = describe_council(state.as_project(project.regions), self.solo.machine.registry, self.solo.now_ms)
+        council = build_board_council(state.as_project(project.regions), self.solo.machine.registry, self.solo.now_ms)
         if path == "/board":
             pieces = board.encode_board_changes(self.versions, project, council, query.get("since", ""), {})
         else:
-            snapshot = run_without_pauses(self._indexed.build_snapshot(project, council))
+            snapshot = run_without_pauses(self._indexed.build_snapshot_in_steps(project, council))
             pieces = board.encode_board_excerpt(
                 snapshot, project, query.get("tasks", "").split(","), int(query["each"]), {}
             )
@@ -223,5 +223,5 @@ class _Even:
     def random(self) -> float:
         return 0.5
 
-    def uuid(self) -> str:
+    def generate_uuid(self) -> str:
         return "00000000-0000-4000-8000-000000000000"

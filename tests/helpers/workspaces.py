@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.home import Home, find_home
+from cluster.agents.home import RepositoryHome, find_repository_home
 from cluster.agents.interfaces import AgentIdentity, SandboxMode, SavedWork
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
@@ -42,8 +42,8 @@ class User:
         """What a script prints that the user runs in their checkout."""
         return _checked(_run(("sh", "-ec", script), folder or self.top, None))
 
-    async def home(self) -> Home:
-        return await find_home(self.top)
+    async def home(self) -> RepositoryHome:
+        return await find_repository_home(self.top)
 
     async def workspaces(self, sandbox: SandboxMode = SandboxMode.OFF, root: Path | None = None) -> WorkspaceFactory:
         return WorkspaceFactory(await self.home(), SystemClock(), sandbox, root=root)
@@ -68,8 +68,8 @@ class User:
         """Run a script in a new workspace, then save, publish and remove that."""
         workspace = await self.open(setup=setup)
         inside(workspace, script)
-        saved = await workspace.save()
-        await (await self.repository()).publish("parser", saved, None, owner=owner)
+        saved = await workspace.save_work()
+        await (await self.repository()).publish_work_on_branch("parser", saved, None, owner=owner)
         await workspace.remove()
         return saved
 
@@ -110,13 +110,13 @@ def _checked(ended: subprocess.CompletedProcess[str]) -> str:
 def user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     """A user. The workspaces that a test leaves give their ports back."""
     made: list[GitWorkspace] = []
-    create = GitWorkspace.create
+    create = GitWorkspace.create_on_disk
 
     async def noted(workspace, *arguments):
         made.append(workspace)
         await create(workspace, *arguments)
 
-    monkeypatch.setattr(GitWorkspace, "create", noted)
+    monkeypatch.setattr(GitWorkspace, "create_on_disk", noted)
     yield User(tmp_path, monkeypatch)
     for workspace in made:
         workspace.held.close()

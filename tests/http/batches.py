@@ -7,5 +7,5 @@ from tests.helpers.desk import KEYS, Desk
 
 
 def signed_batch(desk: Desk, proposals: list[Any], by: str = "proposer") -> dict[str, Any]:
-    signature = KEYS[by].sign(signing.build_batch_preimage(proposals, desk.cluster_id))
+    signature = KEYS[by].sign(signing.build_batch_bytes_to_sign(proposals, desk.cluster_id))
     return {"proposals": proposals, "signer": KEYS[by].principal, "signature": signature}

@@ -28,7 +28,7 @@ CI, ADMIN, SEVEN = "ci-0123456789abcdef0123", "admin-0123456789abcdef01", "seven
 SHARED = "a secret that both sides know, long enough"
 ACCESS = BearerAccessConfig(
     bearer_tokens.parse_service_tokens(f"ci service {CI}\nroot admin {ADMIN}\nchorus-7 agent {SEVEN} agent=chorus-7"),
-    provider=JwtProvider((bearer_tokens.build_shared_secret_key(SHARED),)),
+    provider=JwtProvider((bearer_tokens.build_jwt_key_from_shared_secret(SHARED),)),
 )
 OPEN = ACCESS._replace(anonymous=frozenset({"agent"}))
 BOARD = "https://board.example"

@@ -17,7 +17,7 @@ import pytest
 from cluster.raft.driver import Role
 from cluster.storage.history import History
 from cluster.storage.snapshot_install import SnapshotFile
-from cluster.storage.snapshot_server import SnapshotDonor
+from cluster.storage.snapshot_server import SnapshotServer
 from swoosh.snapshot import SnapshotManifest
 from tests.helpers.desk import KEYS, Desk, FakeShelf
 from tests.http.conftest import Caller
@@ -66,7 +66,7 @@ async def test_an_admin_may_ask_for_a_snapshot(desk: Desk, ask: Caller) -> None:
 
 
 class Empty(FakeShelf):
-    def manifests(self) -> list[SnapshotManifest]:
+    def list_manifests(self) -> list[SnapshotManifest]:
         return []
 
 
@@ -76,7 +76,7 @@ class Vanishing(FakeShelf):
 
 
 class Unreadable(FakeShelf):
-    async def files(self, index: int) -> tuple[SnapshotFile, ...]:
+    async def list_files(self, index: int) -> tuple[SnapshotFile, ...]:
         raise OSError("the disk fails")
 
 
@@ -90,7 +90,7 @@ class Large(FakeShelf):
 
 
 async def test_an_admin_gets_the_newest_snapshot_as_an_archive(desk: Desk, ask: Caller) -> None:
-    desk.donor = SnapshotDonor("n1", FakeShelf(), desk.clock)
+    desk.donor = SnapshotServer("n1", FakeShelf(), desk.clock)
     for _ in range(2):
         reply = await ask.post("/admin/backup", desk.order("backup"))
         with tarfile.open(fileobj=io.BytesIO(reply.text.encode())) as archive:
@@ -104,7 +104,7 @@ async def test_a_backup_ends_with_the_history(desk: Desk, ask: Caller, tmp_path:
     (tmp_path / "0-0").mkdir()
     (tmp_path / "0-0" / "state.gz").write_text("every project")
     desk.donor, desk.look_back = (
-        SnapshotDonor("n1", FakeShelf(), desk.clock),
+        SnapshotServer("n1", FakeShelf(), desk.clock),
         SimpleNamespace(history=History(tmp_path)),
     )
     reply = await ask.post("/admin/backup", desk.order("backup"))
@@ -115,7 +115,7 @@ async def test_a_backup_ends_with_the_history(desk: Desk, ask: Caller, tmp_path:
 
 async def test_a_backup_does_not_wait_while_old_history_is_removed(desk: Desk, ask: Caller, tmp_path: Path) -> None:
     desk.donor, desk.look_back = (
-        SnapshotDonor("n1", FakeShelf(), desk.clock),
+        SnapshotServer("n1", FakeShelf(), desk.clock),
         SimpleNamespace(history=History(tmp_path)),
     )
     remover = os.open(tmp_path, os.O_RDONLY)
@@ -127,34 +127,34 @@ async def test_a_backup_does_not_wait_while_old_history_is_removed(desk: Desk, a
 
 
 async def test_a_snapshot_that_is_lent_or_missing_is_not_sent(desk: Desk, ask: Caller) -> None:
-    desk.donor = SnapshotDonor("n1", Empty(), desk.clock)
+    desk.donor = SnapshotServer("n1", Empty(), desk.clock)
     assert (await ask.post("/admin/backup", desk.order("backup"))).status == 404
-    desk.donor = SnapshotDonor("n1", FakeShelf(), desk.clock)
-    assert await desk.donor.offer("n2", 7)
+    desk.donor = SnapshotServer("n1", FakeShelf(), desk.clock)
+    assert await desk.donor.reserve_for_download("n2", 7)
     assert (await ask.post("/admin/backup", desk.order("backup"))).status == 503
 
 
 async def test_a_caller_notices_that_a_backup_is_cut(desk: Desk, ask: Caller) -> None:
-    desk.donor = SnapshotDonor("n1", Vanishing(), desk.clock)
+    desk.donor = SnapshotServer("n1", Vanishing(), desk.clock)
     with pytest.raises(aiohttp.ClientPayloadError):
         await ask.post("/admin/backup", desk.order("backup"))
 
 
 @pytest.mark.parametrize("shelf", [Vanishing, Unreadable])
 async def test_a_backup_that_failed_does_not_block_the_next(shelf: type[FakeShelf], desk: Desk, ask: Caller) -> None:
-    desk.donor = SnapshotDonor("n1", shelf(), desk.clock)
+    desk.donor = SnapshotServer("n1", shelf(), desk.clock)
     with suppress(aiohttp.ClientPayloadError):
         assert (await ask.post("/admin/backup", desk.order("backup"), checked=False)).status == 500
-    assert desk.donor.active_loan is None
+    assert desk.donor.active_download is None
 
 
 async def test_a_backup_whose_caller_left_does_not_block_the_next(desk: Desk, ask: Caller) -> None:
-    desk.donor = SnapshotDonor("n1", Large(), desk.clock)
+    desk.donor = SnapshotServer("n1", Large(), desk.clock)
     async with ask.session.post(f"{ask.base}/admin/backup", json=desk.order("backup")) as reply:
         await reply.content.readany()
         assert (await ask.post("/admin/backup", desk.order("backup"))).status == 503
     async with asyncio.timeout(10):
-        while desk.donor.active_loan is not None:
+        while desk.donor.active_download is not None:
             await asyncio.sleep(0.01)
 
 

@@ -18,7 +18,7 @@ from click.testing import CliRunner
 from cluster.cli import main
 from cluster.http import responses
 from swoosh import canonical, hlc, signing, windows
-from swoosh.outcome import CLUSTER_CONDITION_CODES, Code, build_not_admitted
+from swoosh.outcome import CLUSTER_CONDITION_CODES, Code, build_not_admitted_response
 from swoosh.proposal import RESERVED_KEYS
 from tests.helpers.desk import KEYS, Desk
 from tests.helpers.secrets import CANARY
@@ -195,7 +195,7 @@ async def fact_refused(desk: Desk, ask: Caller) -> tuple[Reply, Reply]:
     await ask.post("/admin/facts", desk.fact("capacity", "default", body, seq=5))
     old = {name: value for name, value in desk.fact("capacity", "default", body).items() if name != "signature"}
     old["observed_at"] -= 9_000
-    signature = KEYS["provider"].sign(signing.build_fact_preimage(old, desk.cluster_id))
+    signature = KEYS["provider"].sign(signing.build_fact_bytes_to_sign(old, desk.cluster_id))
     refused = await ask.post("/admin/facts", {**old, "signature": signature})
     return refused, await ask.post("/admin/facts", desk.fact("capacity", "default", body, seq=6))
 
@@ -306,7 +306,7 @@ async def test_who_follows_the_advice_gets_on(serve: Serve, code: Code) -> None:
 
 @pytest.mark.parametrize("code", sorted(CLUSTER_CONDITION_CODES))
 async def test_a_condition_of_the_cluster_passes(desk: Desk, ask: Caller, code: Code) -> None:
-    desk.instead = lambda items: [build_not_admitted(code, "for now")] * len(items)
+    desk.instead = lambda items: [build_not_admitted_response(code, "for now")] * len(items)
     proposal = desk.created("atlas")
     refused = await ask.post("/transition", proposal)
     assert (refused.status, refused.body["code"], refused.headers["Retry-After"]) == (503, code, "1")

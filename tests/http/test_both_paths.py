@@ -21,7 +21,7 @@ from cluster.runtime.clock import ManualClock
 from cluster.security.bearer_tokens import BearerAccessConfig
 from cluster.telemetry.metrics import Metrics
 from swoosh import canonical
-from swoosh.outcome import Code, build_not_admitted
+from swoosh.outcome import Code, build_not_admitted_response
 from tests.helpers.desk import Desk
 from tests.helpers.fast_path import record_fast_requests
 from tests.helpers.terminal import port_of
@@ -140,8 +140,8 @@ nodes = st.fixed_dictionaries(
         "rate_per_signer": st.sampled_from([0, 1]),
         "caught_up": rarely(st.just(False), True),
         "stopping": rarely(st.just(True), False),
-        "crowded": rarely(st.just(build_not_admitted(Code.OVERLOADED, "2,000 wait")), None),
-        "unreadable": rarely(st.just(build_not_admitted(Code.NO_QUORUM, "two of three are gone")), None),
+        "crowded": rarely(st.just(build_not_admitted_response(Code.OVERLOADED, "2,000 wait")), None),
+        "unreadable": rarely(st.just(build_not_admitted_response(Code.NO_QUORUM, "two of three are gone")), None),
     }
 )
 
@@ -156,7 +156,7 @@ async def run_what_is_ready(clock):
 async def exchange(port, desk, request):
     """The head and body of the response, and whether the node has closed the connection."""
     clock, received = desk.clock, bytearray()
-    protocol = port._create_guarded_connection()
+    protocol = port._create_time_limited_connection()
     connection = Connection(asyncio.get_running_loop().create_future())
     connection.receive = received.extend
     connection.set_protocol(protocol)
@@ -188,7 +188,7 @@ async def observe(node, sent, *, has_fast_path):
             "take_tokens_or_get_wait_seconds",
             lambda self, *charge: seen.append(charge) or take(self, *charge),
         )
-        patch.setattr(Metrics, "on_refusal", lambda _, code: seen.append(code))
+        patch.setattr(Metrics, "count_refusal", lambda _, code: seen.append(code))
         patch.setattr(
             listener, "LINGER_SECONDS", listener.DISABLED_TIMEOUT_SECONDS
         )  # aiohttp measures it on the real clock

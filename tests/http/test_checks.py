@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from swoosh.outcome import Code, Unavailable, build_not_admitted
+from swoosh.outcome import Code, Unavailable, build_not_admitted_response
 from tests.helpers.desk import KEYS, Desk
 from tests.http.batches import signed_batch
 from tests.http.conftest import Caller
@@ -54,7 +54,7 @@ async def test_an_unknown_signer_is_refused_after_one_read(desk: Desk, ask: Call
 
 
 async def test_a_node_that_cannot_catch_up_gives_no_final_refusal(desk: Desk, ask: Caller) -> None:
-    desk.unreadable = build_not_admitted(Code.NO_QUORUM, "no majority")
+    desk.unreadable = build_not_admitted_response(Code.NO_QUORUM, "no majority")
     reply = await ask.post("/transition", desk.created("apollo", by="stranger"))
     assert (reply.status, reply.body["code"], reply.body["admitted"]) == (503, "NO_QUORUM", False)
     assert (await ask.post("/transition", desk.created("apollo", current_state_hash="0" * 64))).status == 400

@@ -12,13 +12,13 @@ import pytest
 
 from cluster.http import listener, rate, state
 from cluster.http.fast_path import FAST_PATH_HEADERS_MAX, HEAD_BYTES_MAX, parse_request_head
-from cluster.http.listener import BODY_WAIT_SECONDS, GuardedConnection
+from cluster.http.listener import BODY_WAIT_SECONDS, TimeLimitedConnection
 from cluster.http.request import ListenerLimits
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.eager import run_eagerly
 from cluster.telemetry.metrics import Metrics
 from swoosh import limits
-from swoosh.outcome import Code, build_not_admitted
+from swoosh.outcome import Code, build_not_admitted_response
 from tests.helpers.desk import Desk
 from tests.helpers.fast_path import record_fast_requests, use_the_sdk
 from tests.http.conftest import Caller, Serve
@@ -108,7 +108,7 @@ async def test_an_overloaded_node_refuses_without_reading(
 ) -> None:
     """Late, so that callers who repeat it at once do not take its time from others."""
     monkeypatch.setattr(rate, "OVERLOAD_PAUSE_SECONDS", 0.05)
-    desk.crowded = build_not_admitted(Code.OVERLOADED, "2,000 wait")
+    desk.crowded = build_not_admitted_response(Code.OVERLOADED, "2,000 wait")
     async with Line(ask, monkeypatch) as line:
         unreadable, readable = {"neither": "signed", "nor": "a proposal"}, desk.created("apollo")
         began = time.monotonic()
@@ -138,7 +138,7 @@ async def test_a_bug_is_answered_as_by_the_application(
     created = desk.created("apollo")
     async with Line(ask, monkeypatch) as line:
         await line.ask(request(created))
-        monkeypatch.setattr(Metrics, "on_answer", broken)
+        monkeypatch.setattr(Metrics, "record_proposal_outcome", broken)
         headers, body = await both_paths(line, request(created), request(created, SLOW))
         assert headers["status"].startswith("HTTP/1.1 500") and json.loads(body)["admitted"] is True
         assert b"OUTCOME_UNKNOWN" in body and b"secret detail" not in body
@@ -161,14 +161,14 @@ async def test_a_request_that_comes_between_two_others_is_answered_after_them(
     desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The first two come together, and the third when the first was answered and the second has not begun."""
-    last, answered = [READ.replace(b"apollo", b"default") + b"\r\n"], GuardedConnection.on_request_finished
+    last, answered = [READ.replace(b"apollo", b"default") + b"\r\n"], TimeLimitedConnection.on_request_finished
 
-    def and_another(connection: GuardedConnection) -> None:
+    def and_another(connection: TimeLimitedConnection) -> None:
         answered(connection)
         if last:
             connection.data_received(last.pop())
 
-    monkeypatch.setattr(GuardedConnection, "on_request_finished", and_another)
+    monkeypatch.setattr(TimeLimitedConnection, "on_request_finished", and_another)
     async with Line(ask, monkeypatch) as line:
         line.writer.write(b"GET /health/live HTTP/1.1\r\nHost: x\r\n\r\nGET /nothing HTTP/1.1\r\nHost: x\r\n\r\n")
         statuses = [(await line.answer())[0]["status"] for _ in range(3)]

@@ -10,7 +10,7 @@ from cluster.http.request import POST_WAIT_SECONDS_MIN, ListenerLimits
 from cluster.http.short_waits import SHORT_WAITS_MAX
 from cluster.proposals import batch_limit
 from cluster.runtime.clock import ManualClock
-from swoosh.outcome import Code, build_not_admitted
+from swoosh.outcome import Code, build_not_admitted_response
 from tests.helpers.desk import Desk
 from tests.helpers.running import turns
 
@@ -73,7 +73,7 @@ async def test_only_a_few_steps_at_a_time_get_the_short_wait_that_they_ask_for(d
 
 
 async def test_no_wait_does_not_shorten_the_delay_of_a_refusal(desk, ask, monkeypatch):
-    desk.crowded, delays, sleep = build_not_admitted(Code.OVERLOADED, "many wait"), [], desk.clock.sleep
+    desk.crowded, delays, sleep = build_not_admitted_response(Code.OVERLOADED, "many wait"), [], desk.clock.sleep
     monkeypatch.setattr(desk.clock, "sleep", lambda seconds: delays.append(seconds) or sleep(0))
     reply = await ask.post("/transition", desk.created("apollo"), headers=NO_WAIT)
     assert (reply.status, reply.body["code"], reply.body["admitted"]) == (503, "OVERLOADED", False)

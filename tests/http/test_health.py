@@ -145,7 +145,7 @@ async def test_refusals_are_counted_by_code_and_found_by_key(desk: Desk, ask: Ca
 
 
 async def test_the_metrics_show_how_long_a_snapshot_check_has_run(desk, ask):
-    desk.snapshots.check_elapsed_seconds = 1_900.0
+    desk.snapshots.seconds_in_current_check = 1_900.0
     assert "swoosh_snapshot_check_running_seconds 1900.0" in (await ask.get("/metrics")).text
 
 
@@ -162,7 +162,7 @@ async def test_health_and_metrics_show_what_takes_the_disk(desk: Desk, ask: Call
     space.usage = DiskUsage({DiskCategory.RECORDS: 700, DiskCategory.LOG: 30}, live_bytes=500)
     for free in range(7_200, 5_999, -60):
         clock.advance(60)
-        space.add_sample(free)
+        space.record_free_space(free)
     disk = (await ask.get("/health")).body["disk"]
     assert (disk["used_bytes"], disk["live_bytes"]) == ({"records": 700, "log": 30}, 500)
     assert (disk["trend"], disk["bytes_per_day"], disk["full_in_s"]) == ("growing", 86_400, 6_000)

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from cluster.providers.hmmm_votes import PROPOSAL_MESSAGE_TYPE
-from swoosh.outcome import build_unknown_outcome
+from swoosh.outcome import build_unknown_outcome_response
 from swoosh.quorum import SubmittedVote
 from tests.helpers.desk import KEYS, Desk
 from tests.helpers.electors import asked, cast, message
@@ -85,7 +85,7 @@ async def test_messages_between_agents_are_answered_as_ignored(
 async def test_without_a_leader_nothing_is_final(desk: Desk, ask: Caller) -> None:
     desk.elect()
     carried = message(vote(desk, "ed"))
-    desk.unreadable = build_unknown_outcome("n2, the leader, did not answer in time")
+    desk.unreadable = build_unknown_outcome_response("n2, the leader, did not answer in time")
     replies = [await ask.post("/hmmm/messages", carried), await ask.get("/council/votes")]
     assert [reply.status for reply in replies] == [503, 503]
     assert replies[0].headers["Retry-After"]

@@ -71,7 +71,7 @@ async def test_no_route_shows_another_project(ask, grace):
 
 def test_the_routes_of_one_project_take_its_name():
     for path in key_readers._SINGLE_PROJECT_PATHS:
-        assert "project" in parameters._load_query_parameters()[path], path
+        assert "project" in parameters._load_parameter_names_by_path()[path], path
 
 
 async def test_a_revoked_key_reads_no_more_and_its_stream_ends(ask, desk, grace):

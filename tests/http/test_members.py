@@ -61,8 +61,10 @@ async def test_members_report_lag_state_and_certificate(desk: Desk) -> None:
 
 async def test_members_that_do_not_answer_are_missing(desk: Desk) -> None:
     here = MemberReport("follower", 1, 0, 0)
-    assert await MemberReportCollector(desk, Answering(n3=here)).ask_other_members(members.MEMBER_REPORT_CALL) == [here]  # type: ignore[arg-type]
-    assert await MemberReportCollector(desk).ask_other_members(members.MEMBER_REPORT_CALL) == []  # type: ignore[arg-type]
+    assert await MemberReportCollector(desk, Answering(n3=here)).broadcast_peer_call(members.MEMBER_REPORT_CALL) == [
+        here
+    ]  # type: ignore[arg-type]
+    assert await MemberReportCollector(desk).broadcast_peer_call(members.MEMBER_REPORT_CALL) == []  # type: ignore[arg-type]
 
 
 async def test_peers_are_asked_once_however_many_callers_there_are() -> None:

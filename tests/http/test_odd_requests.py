@@ -117,7 +117,7 @@ async def test_any_body(ask: Caller) -> None:
 @pytest.mark.extended
 async def test_any_address(ask: Caller) -> None:
     asked = [path.replace("{}", odd, 1).replace("{}", "a") for path in routes("GET") if "{}" in path for odd in ODD]
-    for path, names in parameters._load_query_parameters().items():
+    for path, names in parameters._load_parameter_names_by_path().items():
         plain = re.sub(r"\{\w+\}", "a", path)
         asked += [f"{plain}?{name}={odd}" for name in names for odd in ODD if (path, name) != ("/watch", "project")]
     assert not await misread(ask, [("GET", path, b"", ()) for path in asked])

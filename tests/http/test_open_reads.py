@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from cluster.cli.inspect import ClusterSurvey, print_cluster_status
+from cluster.cli.inspect import ClusterHealthSurvey, print_cluster_status
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import BearerAccessConfig, BearerCaller
 from tests.helpers.desk import Desk
@@ -26,7 +26,7 @@ ANONYMOUS = TOKENS._replace(anonymous=frozenset({"agent"}))
 async def test_status_warns_of_reads_that_are_half_closed(serve, capsys, access, read_tokens, statuses, advice):
     ask = await serve(Desk(whoosh=WhooshSettings(access=access), read_tokens=read_tokens))
     assert [(await ask.get(path)).status for path in ("/api/v1/tasks", "/state")] == statuses
-    found = ClusterSurvey({"n1": (await ask.get("/health")).body}, {})
+    found = ClusterHealthSurvey({"n1": (await ask.get("/health")).body}, {})
     capsys.readouterr()
     print_cluster_status(found, as_json=True)
     warnings = json.loads(capsys.readouterr().out)["warnings"]

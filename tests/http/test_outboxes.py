@@ -24,7 +24,7 @@ from tests.http.conftest import Caller
 class NoSink:
     location = "http://sink.test/records"
 
-    async def deliver(self, records: Sequence[OutgoingRecord]) -> DeliveryResult:
+    async def deliver_records(self, records: Sequence[OutgoingRecord]) -> DeliveryResult:
         return DeliveryResult()
 
 
@@ -32,7 +32,7 @@ class NoSink:
 def outbox(desk: Desk) -> Outbox:
     store = Store.create(MemoryKeyValue(), genesis.build_initial_rows(desk.genesis, CHART), INITIAL_POSITION, {})
     note = OutboxSkippedItem("bubble", "apollo", 7, "root", "422 too long")
-    store.commit(Applied(Position(1, 1, 1), notes=(note,)))
+    store.commit_applied_entry(Applied(Position(1, 1, 1), notes=(note,)))
     made = Outbox(DecisionRecordSource(store, nothing_redacted), NoSink(), store)
     desk.providers = (made,)
     return made
@@ -82,9 +82,9 @@ async def test_a_retry_does_not_wait_for_the_end_of_a_pause_that_the_sink_asked_
     desk.outbound_rules.closed = lambda project: None
     outbound, call = OutboundClient(desk.outbound_rules, send), OutboundCall("bubble", "POST", NoSink.location)
     with pytest.raises(RemoteSystemBusy):
-        await outbound.request(call)
+        await outbound.send_request(call)
     await ask.post("/admin/outbox-retry", desk.order("outbox-retry", to="bubble"))
-    assert (await outbound.request(call)).status == 200
+    assert (await outbound.send_request(call)).status == 200
 
 
 @pytest.mark.parametrize(

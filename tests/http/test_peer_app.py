@@ -16,7 +16,7 @@ from cluster.network.peer_calls import PeerCall
 from cluster.node.forwarder import SUBMIT_CALL, TALLY_VOTES_CALL
 from cluster.raft.install import NEWEST_SNAPSHOT_CALL, SNAPSHOT_CHUNK_CALL, SNAPSHOT_OFFER_CALL
 from cluster.runtime.clock import ManualClock
-from cluster.storage.snapshot_server import SnapshotDonor
+from cluster.storage.snapshot_server import SnapshotServer
 from tests.helpers.desk import Desk, FakeShelf
 from tests.helpers.peer_members import Papers
 from tests.helpers.peers import reached
@@ -73,8 +73,8 @@ async def test_a_stopping_member_closes_each_connection_with_its_answer(desk: De
 
 async def test_a_member_can_borrow_and_read_a_snapshot(papers: Papers) -> None:
     lender, shelf = Desk(), FakeShelf()
-    lender.donor = SnapshotDonor("n2", shelf, ManualClock())
-    [manifest] = shelf.manifests()
+    lender.donor = SnapshotServer("n2", shelf, ManualClock())
+    [manifest] = shelf.list_manifests()
     async with reached(lender, papers) as way:
         assert await NEWEST_SNAPSHOT_CALL.send_to_peer(way, "n2", None) == manifest
         assert await SNAPSHOT_CHUNK_CALL.send_to_peer(way, "n2", (7, "000001.sst", 0, 10)) is None

@@ -12,11 +12,11 @@ from aiohttp.test_utils import make_mocked_request
 from multidict import CIMultiDict
 
 from cluster.http import rate
-from cluster.http.rate import RefusalDelay, TokenBuckets, derive_rate_limit_key, get_client_address
+from cluster.http.rate import RefusalDelayCalculator, TokenBuckets, derive_rate_limit_key, get_client_address
 from cluster.http.request import NODE_APP_KEY
 from cluster.runtime.clock import ManualClock
 from swoosh import canonical
-from swoosh.outcome import Code, Unavailable, build_not_admitted
+from swoosh.outcome import Code, Unavailable, build_not_admitted_response
 from tests.helpers.desk import Desk
 from tests.http.batches import signed_batch
 from tests.http.conftest import Caller, Reply, Serve
@@ -69,7 +69,7 @@ LIMITED = Unavailable(Code.RATE_LIMITED, admitted=False, reason="too many")
 
 
 def test_a_few_refusals_go_at_once_and_a_flood_waits_for_its(clock: ManualClock) -> None:
-    refusal_delay, due = RefusalDelay(clock), clock.monotonic() + 10
+    refusal_delay, due = RefusalDelayCalculator(clock), clock.monotonic() + 10
     pauses = [refusal_delay.compute_delay_seconds([LIMITED], due) for _ in range(1_000)]
     assert pauses[:50] == pytest.approx([0.0] * 50, abs=1e-6)
     assert (pauses[99], pauses[299], pauses[-1]) == pytest.approx((1.0, 5.0, 10.0))
@@ -82,14 +82,14 @@ def test_a_few_refusals_go_at_once_and_a_flood_waits_for_its(clock: ManualClock)
 
 def test_only_requests_that_are_turned_away_as_a_whole_are_held_back(clock: ManualClock) -> None:
     refusal_delay, due, overloaded = (
-        RefusalDelay(clock),
+        RefusalDelayCalculator(clock),
         clock.monotonic() + 10,
-        build_not_admitted(Code.OVERLOADED, "2,000 wait"),
+        build_not_admitted_response(Code.OVERLOADED, "2,000 wait"),
     )
     assert refusal_delay.compute_delay_seconds([overloaded, LIMITED], due) == pytest.approx(1.0)
     assert refusal_delay.compute_delay_seconds([overloaded], clock.monotonic() + 0.25) == pytest.approx(0.25)
     assert (
-        refusal_delay.compute_delay_seconds([overloaded, build_not_admitted(Code.NO_LEADER, "none")], due)
+        refusal_delay.compute_delay_seconds([overloaded, build_not_admitted_response(Code.NO_LEADER, "none")], due)
         == refusal_delay.compute_delay_seconds([], due)
         == 0.0
     )
@@ -184,7 +184,9 @@ async def test_a_signer_over_its_limit_can_go_on_after_the_announced_wait(clock:
         assert (await ask.post("/transition", desk.created(name))).status == 200
     index, one_more = desk.machine.position.index, desk.created("c3")
     check_throttled(await ask.post("/transition", one_more), 1)
-    assert desk.machine.position.index == index and not [*desk.store.rejections(None, None)], "nothing may be stored"
+    assert desk.machine.position.index == index and not [*desk.store.search_refusals(None, None)], (
+        "nothing may be stored"
+    )
     clock.advance(0.5)
     assert (await ask.post("/transition", one_more)).status == 200
 
@@ -243,13 +245,13 @@ async def test_the_limit_of_a_project_costs_neither_other_projects_nor_the_signe
 async def test_a_flood_waits_for_its_refusals(
     clock: ManualClock, serve: Serve, monkeypatch: pytest.MonkeyPatch, limit: str, path: str
 ) -> None:
-    pauses, pause = [], RefusalDelay.compute_delay_seconds
+    pauses, pause = [], RefusalDelayCalculator.compute_delay_seconds
 
     def noted(*given: Any) -> float:
         pauses.append(pause(*given))
         return pauses[-1]
 
-    monkeypatch.setattr(RefusalDelay, "compute_delay_seconds", noted)
+    monkeypatch.setattr(RefusalDelayCalculator, "compute_delay_seconds", noted)
     monkeypatch.setattr(rate, "UNDELAYED_REFUSALS_PER_SECOND", 1)
     limits: dict[str, Any] = {limit: 1}
     desk = Desk(clock=clock, **limits)

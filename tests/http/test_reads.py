@@ -19,7 +19,7 @@ from cluster.storage.history import LogMark
 from swoosh import limits, state
 from swoosh.hashing import HASH_PREFIX
 from swoosh.merkle import MerkleMap
-from swoosh.outcome import Code, FieldChange, Refused, build_not_admitted
+from swoosh.outcome import Code, FieldChange, Refused, build_not_admitted_response
 from tests.helpers.desk import KEYS, Desk
 from tests.http.conftest import Caller, Serve
 from tests.http.read_stand_ins import Patient, Remembers
@@ -141,7 +141,7 @@ async def test_a_local_read_says_its_age_and_may_be_too_old(desk: Desk, ask: Cal
     "path", ["/state", "/projects", "/wal", "/decisions", "/decisions/" + "0" * 64, "/transitions/k", "/watch"]
 )
 async def test_a_read_that_cannot_be_linearizable_is_503(desk: Desk, ask: Caller, path: str) -> None:
-    desk.unreadable = build_not_admitted(Code.NO_LEADER, "election")
+    desk.unreadable = build_not_admitted_response(Code.NO_LEADER, "election")
     reply = await ask.get(path)
     assert (reply.status, reply.body["code"]) == (503, "NO_LEADER") and reply.headers["Retry-After"]
 
@@ -259,8 +259,10 @@ async def test_rejections_of_all_members_are_merged(desk: Desk, ask: Caller, mon
         assert (call, question) == (records.REJECTIONS_CALL, "limit=3&everywhere=true")
         return [[b'{"at":9,"project":"b"}', b'{"at":7,"project":"d"}'], []]
 
-    monkeypatch.setattr(MemberReportCollector, "ask_other_members", others)
-    monkeypatch.setattr(desk.store, "rejections", lambda *_: [[b'{"at":8,"project":"c"}', b'{"at":6,"project":"e"}']])
+    monkeypatch.setattr(MemberReportCollector, "broadcast_peer_call", others)
+    monkeypatch.setattr(
+        desk.store, "search_refusals", lambda *_: [[b'{"at":8,"project":"c"}', b'{"at":6,"project":"e"}']]
+    )
     found = (await ask.get("/rejections?limit=3&everywhere=true")).body["rejections"]
     assert [each["project"] for each in found] == ["b", "c", "d"]
     assert len((await ask.get("/rejections?limit=3")).body["rejections"]) == 2
@@ -270,7 +272,7 @@ async def test_a_long_search_in_the_rejections_does_not_block_other_requests(
     desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     turns, seen = 0, list[int]()
-    search = desk.store.rejections
+    search = desk.store.search_refusals
 
     async def others() -> None:
         nonlocal turns
@@ -284,7 +286,7 @@ async def test_a_long_search_in_the_rejections_does_not_block_other_requests(
             yield matching
 
     monkeypatch.setattr(store, "REFUSALS_PER_SEARCH_STEP", 1)
-    monkeypatch.setattr(desk.store, "rejections", slices)
+    monkeypatch.setattr(desk.store, "search_refusals", slices)
     for number in range(8):
         desk.store.record_refusal(Refused(Code.WRONG_PHASE, ("x",), f"p{number}"), number)
     beside = asyncio.ensure_future(others())

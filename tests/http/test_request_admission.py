@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from cluster.http.request_admission import TIME_SLICE_SECONDS, RequestAdmission, extract_claimed_caller
+from cluster.http.request_admission import TIME_SLICE_SECONDS, RequestStartScheduler, extract_claimed_caller
 from cluster.runtime.clock import ManualClock, TimerHandle
 
 
@@ -25,7 +25,7 @@ class Busy(ManualClock):
 
 def test_requests_that_come_at_once_are_read_by_turns_of_their_callers() -> None:
     clock, read = Busy(), list[str]()
-    admission = RequestAdmission(clock, lambda writes: None)
+    admission = RequestStartScheduler(clock, lambda writes: None)
 
     def come(name: str, signer: str) -> None:
         def reading() -> None:
@@ -48,7 +48,7 @@ def test_requests_that_come_at_once_are_read_by_turns_of_their_callers() -> None
 
 def test_the_number_of_waiting_writes_is_reported():
     clock, reported = Busy(), []
-    admission = RequestAdmission(clock, reported.append)
+    admission = RequestStartScheduler(clock, reported.append)
 
     def use_up_the_slice():
         clock.now += TIME_SLICE_SECONDS

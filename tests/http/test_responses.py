@@ -51,10 +51,12 @@ def test_the_guard_families_of_v1_are_guards_of_some_chart() -> None:
     ],
 )
 def test_a_refusing_guard_turns_its_family_false(guard: str, family: str) -> None:
-    booleans = responses.compute_v1_guard_flags((GuardOutcome("authorised", True), GuardOutcome(guard, False, ("no",))))
+    booleans = responses.compute_legacy_guard_flags(
+        (GuardOutcome("authorised", True), GuardOutcome(guard, False, ("no",)))
+    )
     assert [name for name, holds in booleans.items() if not holds] == [family]
 
 
 def test_a_closed_gate_turns_its_family_false() -> None:
-    assert responses.compute_v1_guard_flags((), Code.NOT_LICENSED)["LicenseOK"] is False
-    assert responses.compute_v1_guard_flags((), Code.QUARANTINED)["PolicyOK"] is False
+    assert responses.compute_legacy_guard_flags((), Code.NOT_LICENSED)["LicenseOK"] is False
+    assert responses.compute_legacy_guard_flags((), Code.QUARANTINED)["PolicyOK"] is False

@@ -11,7 +11,7 @@ from cluster.storage.kv import ColumnFamily
 from swoosh import signing
 from swoosh.entry import ProposalItem
 from swoosh.hashing import digest
-from swoosh.outcome import Code, Refused, build_not_admitted
+from swoosh.outcome import Code, Refused, build_not_admitted_response
 from tests.helpers.desk import KEYS, Desk
 from tests.helpers.secrets import A20, CANARY, OPENAI
 from tests.http.conftest import Caller, Serve
@@ -134,7 +134,7 @@ async def test_a_project_that_does_not_exist_is_not_created_with_a_secret(desk: 
 async def test_a_dry_run_reports_findings_and_does_not_quarantine(desk: Desk, ask: Caller) -> None:
     reply = await ask.post("/transition?dry_run=true", sources(desk, CANARY))
     assert reply.body["code"] == "QUARANTINED" and reply.body["findings"]
-    assert not held(desk) and not [*desk.store.rejections(None, None)] and is_clean(desk, ask)
+    assert not held(desk) and not [*desk.store.search_refusals(None, None)] and is_clean(desk, ask)
 
 
 # --- requests that never cause a quarantine ---------------------------------------------------------------------------
@@ -214,7 +214,7 @@ async def test_a_signed_batch_with_secrets_is_refused_and_quarantines_their_proj
         return desk.draft("INGESTION_SOURCES_RESOLVED", "k", project=project, inputs={"sources": [brief]})
 
     proposals = [member("apollo", CANARY), member("gemini", "fine"), member("mercury", f"api_key={A20}")]
-    signature = KEYS["proposer"].sign(signing.build_batch_preimage(proposals, desk.cluster_id))
+    signature = KEYS["proposer"].sign(signing.build_batch_bytes_to_sign(proposals, desk.cluster_id))
     batch = {"proposals": proposals, "signer": KEYS["proposer"].principal, "signature": signature}
     reply = await ask.post("/transitions", batch)
     assert (reply.status, reply.body["code"]) == (400, "QUARANTINED")
@@ -234,7 +234,7 @@ async def test_a_health_fact_with_a_secret_quarantines_its_project(desk: Desk, a
     ]
     reply = await ask.post("/admin/facts", facts)
     assert [each.get("code") for each in reply.body["outcomes"]] == ["QUARANTINED", "QUARANTINED", None]
-    assert held(desk) and not held(desk, "default") and desk.machine.registry.fact("tool", "git") is None
+    assert held(desk) and not held(desk, "default") and desk.machine.registry.get_newest_fact("tool", "git") is None
     assert is_clean(desk, ask)
 
 
@@ -259,7 +259,7 @@ async def test_a_request_with_a_finding_to_redact_is_accepted(serve: Serve) -> N
 
 @pytest.mark.usefixtures("apollo")
 async def test_a_request_is_refused_even_if_its_breach_cannot_be_recorded(desk: Desk, ask: Caller) -> None:
-    desk.instead = lambda items: [build_not_admitted(Code.NO_LEADER, "no leader is known")] * len(items)
+    desk.instead = lambda items: [build_not_admitted_response(Code.NO_LEADER, "no leader is known")] * len(items)
     reply = await ask.post("/transition", sources(desk, CANARY))
     assert (reply.status, reply.body["code"], reply.body["admitted"]) == (503, "NO_LEADER", False)
     desk.instead = None

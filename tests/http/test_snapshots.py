@@ -17,7 +17,7 @@ async def test_health_shows_the_log_and_the_snapshot_in_progress(desk: Desk, ask
     assert body["log"] == {"first_index": 1, "last_index": 1}
     assert body["installs"] == {"here": None, "lent": None, "waited_for": {}}
     desk.installer.progress = {"donor": "n2", "index": 40, "received": 1, "size": 2}
-    desk.donor.active_loan = SimpleNamespace(peer="n3", index=40)
+    desk.donor.active_download = SimpleNamespace(peer="n3", index=40)
     desk.raft.retention.list_active_leases = lambda: {"n3": 40}
     body = (await ask.get("/health")).body
     assert body["installs"]["here"]["donor"] == "n2"

@@ -163,18 +163,18 @@ def test_the_warning_comes_after_a_renewal_was_due(authority, days, quiet_for):
     authority.issue(begins=0, ends=days)
     clock = ManualClock(SystemClock().wall_us() + quiet_for * DAY_US)
     certificate = certificate_of(authority, clock)
-    assert certificate.describe_problem() is None
+    assert certificate.describe_certificate_problem() is None
     clock.set_wall_time_us(clock.wall_us() + DAY_US + 1_000_000)
-    assert "expires on" in certificate.describe_problem()
+    assert "expires on" in certificate.describe_certificate_problem()
     clock.set_wall_time_us(clock.wall_us() + 31 * DAY_US)
-    assert "expired on" in certificate_of(authority, clock).describe_problem(), "a node starts all the same"
+    assert "expired on" in certificate_of(authority, clock).describe_certificate_problem(), "a node starts all the same"
 
 
 def test_the_key_may_be_sealed(authority):
     identity, recipient = secret_files.generate_age_identity()
     secret_files.write_private_file(authority.file.with_name("age.key"), identity)
     authority.key.write_bytes(secret_files.encrypt_for_recipients(authority.key.read_bytes(), [recipient]))
-    assert certificate_of(authority).describe_problem() is None
+    assert certificate_of(authority).describe_certificate_problem() is None
 
 
 @pytest.mark.parametrize("keys", [{"tls_key": "k"}, {"tls_certificate": "c"}, {"plain_http": "nobody"}])

@@ -85,7 +85,7 @@ async def test_a_refused_proposal_that_another_node_gets_accepted_is_that_nodes_
     moved = desk.created("apollo")
     refused = await traced.post("/transition", desk.signed({**moved, "current_state_hash": "sha256-" + "0" * 64}))
     assert refused.body["code"] == "STALE_STATE"
-    item = desk.admission.check_proposal(moved)
+    item = desk.admission.admit_or_refuse_proposal(moved)
     assert isinstance(item, ProposalItem)
     await desk.submit([item], 0.0)
     assert spans.sent() == ()

@@ -14,7 +14,7 @@ from swoosh import state
 from swoosh.client.task_index import IndexedTasks
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.merkle import MerkleMap
-from swoosh.outcome import Code, build_not_admitted
+from swoosh.outcome import Code, build_not_admitted_response
 from tests.helpers.desk import Desk
 from tests.http.read_stand_ins import Patient, Remembers
 
@@ -125,7 +125,7 @@ async def test_faults_of_a_request_are_refused_like_those_of_other_reads(ask, pr
 
 
 async def test_views_need_a_token_and_a_leader_where_other_reads_do(serve):
-    desk = Desk(read_tokens=("sesame",), unreadable=build_not_admitted(Code.NO_LEADER, "election"))
+    desk = Desk(read_tokens=("sesame",), unreadable=build_not_admitted_response(Code.NO_LEADER, "election"))
     ask = await serve(desk)
     for path in ("/view/session", *VIEWS):
         assert (await ask.get(path)).status == 401
@@ -212,7 +212,7 @@ def test_the_index_is_right_whichever_versions_came_before(desk, monkeypatch):
     indexed, project = IndexedBoardCache(), desk.machine.project("default")
     for tasks in (first, second, first, {}, second):
         regions = replace(project.regions, tasks=state.Tasks(entries=MerkleMap(tasks)))
-        board = run_without_pauses(indexed.build_snapshot(replace(project, regions=regions))).board
+        board = run_without_pauses(indexed.build_snapshot_in_steps(replace(project, regions=regions))).board
         expected = BoardSnapshot(board.rules, IndexedTasks.from_tasks(tasks))
         assert (list(board.tasks), board.ready, board.totals.finished) == (
             list(tasks),

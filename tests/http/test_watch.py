@@ -77,7 +77,7 @@ async def test_a_sampling_watcher_is_served_at_intervals_and_never_falls_behind(
         ManualClock(),
         [watch.TransitionEvent("p", 1, seq, b"") for seq in range(watch.QUEUED_EVENTS_MAX * 2)],
     )
-    onlooker = watch.SamplingWatcher(watch.RecentEvents("p", events[:3]), 2)
+    onlooker = watch.SamplingWatcher(watch.RecentEventBuffer("p", events[:3]), 2)
     assert await onlooker.wait_for_events(clock, 0.0) == events[1:3]
     following = asyncio.ensure_future(onlooker.wait_for_events(clock, 0.0))
     await asyncio.sleep(0)
@@ -181,7 +181,7 @@ async def test_a_node_that_is_cut_off_ends_its_streams(serve: Serve) -> None:
 
 
 async def test_a_stream_ends_if_its_reader_falls_behind(desk: Desk) -> None:
-    watcher = watch.EventWatcher("default")
+    watcher = watch.ReaderEventQueue("default")
     event = watch.TransitionEvent("default", 1, 1, b"{}")
     watcher._events.extend([event] * (watch.QUEUED_EVENTS_MAX + 1))
     desk.on_applied.append(lambda applied: watcher.add_events([]))

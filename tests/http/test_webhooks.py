@@ -8,14 +8,14 @@ from base64 import b64encode
 
 import pytest
 
-from cluster.agents.forges.webhooks import GitHubWebhooks
+from cluster.agents.forges.webhooks import GitHubWebhookReader
 from cluster.http.whoosh import webhooks
 from cluster.network.repositories import normalize_repository_address
 from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.secret_files import SecretString
 from swoosh import limits
-from swoosh.outcome import Code, build_not_admitted
+from swoosh.outcome import Code, build_not_admitted_response
 from tests.helpers.desk import Desk
 from tests.helpers.issues import SECRET_KEYS, SECRETS, Issue, delivery, signed
 from tests.http.conftest import Serve
@@ -271,7 +271,7 @@ async def test_an_event_that_comes_without_a_leader_is_decided_later(
     monkeypatch.setattr(webhooks, "RETRY_INTERVAL_SECONDS", 0.01)
     monkeypatch.setattr(webhooks, "RESPONSE_TIMEOUT_SECONDS", 0.05)
     brief = Issue("gitea", "mona", "chorus-entrypoint", title="Design Brief: Survey").opened()
-    site.desk.unreadable = build_not_admitted(Code.NO_LEADER, "no leader is known")
+    site.desk.unreadable = build_not_admitted_response(Code.NO_LEADER, "no leader is known")
     reply = await site.hears("gitea", brief)
     assert (reply.status, "goes on with the event" in reply.body["reason"]) == (202, True)
     assert site.desk.machine.project("chorus.atlas-12") is None
@@ -288,7 +288,7 @@ async def test_the_events_of_an_issue_are_decided_in_the_order_in_which_they_cam
     monkeypatch.setattr(webhooks, "RETRY_INTERVAL_SECONDS", 0.1)
     monkeypatch.setattr(webhooks, "RESPONSE_TIMEOUT_SECONDS", 0.05)
     issue = Issue("github", "stranger")
-    site.desk.unreadable = build_not_admitted(Code.NO_LEADER, "no leader is known")
+    site.desk.unreadable = build_not_admitted_response(Code.NO_LEADER, "no leader is known")
     assert (await site.hears("github", issue.labelled("mona"))).status == 202
     site.desk.unreadable = None
     await site.hears("github", issue.closed("mona"))
@@ -375,7 +375,9 @@ async def test_a_brief_is_kept_whole_or_refused(site: Site) -> None:
 
 def test_github_gives_an_example_of_its_signature() -> None:
     digits = "757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17"
-    seal = GitHubWebhooks().make_verifier("It's a Secret to Everybody", {"X-Hub-Signature-256": f"sha256={digits}"})
+    seal = GitHubWebhookReader().create_signature_verifier(
+        "It's a Secret to Everybody", {"X-Hub-Signature-256": f"sha256={digits}"}
+    )
     for piece in (b"Hello, ", b"World!"):
         seal.add_body_chunk(piece)
     assert seal.is_valid()

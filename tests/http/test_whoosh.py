@@ -14,7 +14,7 @@ from cluster.http.whoosh import councils, results
 from cluster.http.whoosh.unserved import UNSERVED_ROUTES
 from cluster.node.automatic_proposals import AutomaticProposer
 from cluster.providers import lenient
-from cluster.providers.provider import Leadership
+from cluster.providers.provider import LeaderTermContext
 from cluster.runtime.clock import ManualClock, SystemClock
 from cluster.security.node_key import NodeKey
 from swoosh import limits
@@ -567,12 +567,10 @@ async def test_a_brief_is_kept_and_shown_whole(ask: Caller) -> None:
 
 def test_results_that_differ_only_at_their_end_are_told_apart() -> None:
     for said in ("result", "artifacts"):
-        assert results.choose_evidence_reference({said: LONG + "1"}) != results.choose_evidence_reference(
+        assert results.choose_result_reference({said: LONG + "1"}) != results.choose_result_reference(
             {said: LONG + "2"}
         )
-    assert results.choose_evidence_reference({"result": "42 maps", "artifacts": []}) == digest(
-        "legacy-result", "42 maps"
-    )
+    assert results.choose_result_reference({"result": "42 maps", "artifacts": []}) == digest("legacy-result", "42 maps")
 
 
 # --- what is not served -----------------------------------------------------------------------------------------------
@@ -622,7 +620,9 @@ async def test_an_issue_is_a_task_that_agents_without_keys_do(
         return reply.status, reply.body.get("status", "")
 
     assert await say("claim", "ada") == (200, "claimed")
-    leadership = Leadership(1, desk.machine, desk.clock, NodeKey.from_private_key(KEYS["node"].private), desk.submit)
+    leadership = LeaderTermContext(
+        1, desk.machine, desk.clock, NodeKey.from_private_key(KEYS["node"].private), desk.submit
+    )
     steward = AutomaticProposer(leadership, boots_default=False)
     assert await steward._collect_due_proposals([COUNCIL]) == [], (
         "the claim shows that she is there, though she never registered"

@@ -240,12 +240,12 @@ async def test_a_reader_that_hangs_up_leaves_the_index_whole(desk):
     desk.does("atlas", "TASKS_ADDED", {"tasks": [{"id": f"t-{number}", "title": "T"} for number in range(200)]})
     index = TaskStatusIndex(desk.machine, desk.clock)
     desk.on_applied.append(index.on_applied)
-    reader = asyncio.ensure_future(index.refresh())
+    reader = asyncio.ensure_future(index.reindex_changed_projects())
     await asyncio.sleep(0)
     reader.cancel()
     assert 0 < len(index.all) < 200
     desk.does("atlas", "TASK_DROPPED", {"task": "t-0", "reason": "so"})
-    await index.refresh()
+    await index.reindex_changed_projects()
     assert (len(index.all), len(index.by_status["open"])) == (200, 199)
 
 

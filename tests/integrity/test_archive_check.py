@@ -12,7 +12,7 @@ from cluster.integrity.stored import open_store_for_check
 from cluster.storage import archive
 from cluster.storage.archive import ArchivingCluster, DiskArchiveFolder
 from cluster.storage.oldest_records import iterate_oldest_steps
-from swoosh.hashing import hash_entries
+from swoosh.hashing import hash_collection_entries
 from tests.helpers.stored_solo import PERIOD_MS, StoredSolo
 
 
@@ -31,8 +31,8 @@ class Archived:
         solo.tick(PERIOD_MS)
         tasks = dict(solo.regions().tasks.entries)
         lines = [archive.encode_task_line(*each) for each in tasks.items()]
-        self.write(archive.build_tasks_file("default", solo.store.head("default").seq, lines))
-        solo.must("TASKS_REMOVED", {"tasks": ["a", "b"], "archived": True}, head=hash_entries(tasks))
+        self.write(archive.build_tasks_file("default", solo.store.read_project_head("default").seq, lines))
+        solo.must("TASKS_REMOVED", {"tasks": ["a", "b"], "archived": True}, head=hash_collection_entries(tasks))
         solo.toggle(8)
         for _ in range(3):
             self.remove(3)

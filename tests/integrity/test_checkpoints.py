@@ -70,7 +70,7 @@ def test_the_hash_of_a_majority_is_in_the_log_and_survives_a_restart() -> None:
         restarted = others(group, leader)[0]
         restarted.kill()
         restarted.start()
-        group.run_until(lambda: restarted.node.health.caught_up)
+        group.run_until(lambda: restarted.node.health.has_caught_up)
         held = restarted.node.store.checkpoint
         assert held is not None and held.at >= last.at
         document = restarted.node.checkpoints.build_status()
@@ -128,7 +128,7 @@ def test_a_restarted_node_without_a_report_continues() -> None:
         leader.node.checkpoints._wanted = True
         group.run_until(lambda: leader.node.store.checkpoint is not None)
         follower.start()
-        group.run_until(lambda: follower.node.health.caught_up)
+        group.run_until(lambda: follower.node.health.has_caught_up)
         assert follower.node.store.checkpoint == leader.node.store.checkpoint
 
 
@@ -192,7 +192,7 @@ def test_a_leader_that_differs_hands_over_and_stops_without_an_answer() -> None:
             assert len(asked) < 1_000, "it does not notice"
             if odd.alive and odd.raft.suspended is not None:
                 suspended_at = suspended_at or group.now
-                assert odd.node.health.unready_reason is not None and not odd.node.health.caught_up
+                assert odd.node.health.unready_reason is not None and not odd.node.health.has_caught_up
                 answers = [task.result()[0] for task in asked if task.done()]
                 assert not isinstance(answers[-1], Accepted)
         assert suspended_at is not None and group.now - suspended_at < 1.0, "handed over"
@@ -241,7 +241,7 @@ def without_successor(group: Group) -> NodeHost:
     odd = group.leading()
     lose_a_bit(odd)
     for peer in others(group, odd):
-        peer.raft.suspend("the test wants no successor")
+        peer.raft.suspend_applying_and_serving("the test wants no successor")
     index = odd.node.machine.position.index
     for host in group.live():
         host.node.checkpoints._own_hashes[index] = host.node.machine.cluster_hash

@@ -122,10 +122,10 @@ def test_a_node_that_fetched_a_snapshot_begins_anew_and_keeps_the_rest(where: Pa
     kv = MemoryKeyValue()
     store = recorded(kv, 50)
     batch = KeyValueBatch()
-    batch.delete_range(ColumnFamily.LOG, layout.encode_number(0), layout.encode_number(40))
+    batch.delete_range(ColumnFamily.LOG, layout.encode_number_key(0), layout.encode_number_key(40))
     kv.write(batch, sync=True)
     update_history(where, DEFAULT_HISTORY_LIMITS, kv, None)
-    assert [(part.begin.index, part.end.index) for part in History(where).parts()] == [(0, 20), (50, 50)]
+    assert [(part.begin.index, part.end_position.index) for part in History(where).list_parts()] == [(0, 20), (50, 50)]
     assert store.position().index == 50
     assert hash_in(ask(at(where, "apollo", 20), [], ledger)) == after(20)["apollo"]
     assert hash_in(ask(at(where, "apollo", 55), history().entries[50:], ledger)) == after(55)["apollo"]
@@ -137,8 +137,8 @@ def test_a_node_of_an_earlier_release_begins_with_its_last_snapshot(tmp_path: Pa
     recorded(base, 20)
     recorded(target, 50)
     update_history(tmp_path / "history", DEFAULT_HISTORY_LIMITS, target, base)
-    [part] = History(tmp_path / "history").parts()
-    assert (part.begin.index, part.end.index) == (20, 50)
+    [part] = History(tmp_path / "history").list_parts()
+    assert (part.begin.index, part.end_position.index) == (20, 50)
     assert hash_in(ask(at(tmp_path / "history", "apollo", 33), [], ledger)) == after(33)["apollo"]
     assert ask(at(tmp_path / "history", "apollo", 19), [], ledger) == StateNotKept("it is older than what is kept")
 
@@ -162,17 +162,17 @@ def test_the_oldest_part_goes_first_and_the_newest_stays(where: Path, monkeypatc
     monkeypatch.setattr(files, "PART_BYTES_MIN", 0)
     for index in range(10, LAST, 10):
         kept_upto(where, index)
-    parts = History(where).parts()
-    assert len(parts) > 3 and all(one.end == following.begin for one, following in pairwise(parts))
-    with History(where).prevent_removal():
-        History(where).prune(0, 0)
-        assert History(where).parts() == parts, "a backup reads them"
-    History(where).prune(sum(part.size for part in parts[-2:]), 0)
-    assert History(where).parts() == parts[-2:]
-    History(where).prune(1 << 30, parts[-1].begin.stamp_us + 1)
-    assert History(where).parts() == parts[-1:]
-    History(where).prune(0, 0)
-    assert History(where).parts() == parts[-1:]
+    parts = History(where).list_parts()
+    assert len(parts) > 3 and all(one.end_position == following.begin for one, following in pairwise(parts))
+    with History(where).prevent_pruning():
+        History(where).prune_old_parts(0, 0)
+        assert History(where).list_parts() == parts, "a backup reads them"
+    History(where).prune_old_parts(sum(part.size for part in parts[-2:]), 0)
+    assert History(where).list_parts() == parts[-2:]
+    History(where).prune_old_parts(1 << 30, parts[-1].begin.stamp_us + 1)
+    assert History(where).list_parts() == parts[-1:]
+    History(where).prune_old_parts(0, 0)
+    assert History(where).list_parts() == parts[-1:]
 
 
 def test_what_a_killed_check_left_is_removed(where: Path) -> None:
@@ -182,7 +182,7 @@ def test_what_a_killed_check_left_is_removed(where: Path) -> None:
     for name in ("30-7/state.gz.draft", "9-3/10-4.gz"):  # a part that was begun, and one that was being removed
         (where / name).parent.mkdir()
         (where / name).touch()
-    History(where).prune(1 << 30, 0)
+    History(where).prune_old_parts(1 << 30, 0)
     assert sorted(where.rglob("*")) == before
 
 
@@ -201,4 +201,4 @@ def test_a_full_disk_leaves_what_was_kept(where: Path) -> None:
         kept_upto(where, 50)
     assert sorted(where.rglob("*")) == before
     kept_upto(where, 60)
-    assert History(where).parts()[-1].end.index == 60
+    assert History(where).list_parts()[-1].end_position.index == 60

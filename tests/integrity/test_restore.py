@@ -27,7 +27,7 @@ from cluster.storage import backup, layout
 from cluster.storage import history as files
 from cluster.storage.backup import BackupContents
 from cluster.storage.history import DEFAULT_HISTORY_LIMITS, History, HistoryLimits, LogMark
-from cluster.storage.kv import ColumnFamily, Delete, RocksKeyValue
+from cluster.storage.kv import ColumnFamily, DeleteOperation, RocksKeyValue
 from cluster.storage.snapshot_install import (
     SnapshotFile,
     SnapshotOffer,
@@ -36,7 +36,7 @@ from cluster.storage.snapshot_install import (
     read_file_chunk,
 )
 from cluster.storage.snapshots import MANIFEST_FILE_NAME, DiskSnapshotStorage
-from cluster.storage.store import Divergence, Store
+from cluster.storage.store import StateHashDivergence, Store
 from swoosh import genesis, snapshot
 from swoosh.proposal import CLUSTER
 from swoosh.restore import RESTORE_INDEX_GAP, RESTORED_RECORD_NAME
@@ -69,14 +69,14 @@ def left(tmp_path_factory: pytest.TempPathFactory) -> Path:
         store, shelf, kept = create(kv), DiskSnapshotStorage(home / "snapshots"), History(home / "history")
         kept.start_part(store)
         for applied in told.applied[:APPLIED]:
-            store.commit(applied)
+            store.commit_applied_entry(applied)
             if applied.position.index == KEPT:
                 update_history(kept.directory, DEFAULT_HISTORY_LIMITS, kv, None)
         manifest = snapshot.build_manifest(told.machine(store), store.last_hlc)
         store.save_snapshot_manifest(APPLIED, snapshot.encode(manifest), oldest=APPLIED)
-        shelf.checkpoint(kv, APPLIED)
-        shelf.finish_blocking(manifest)
-    files = [path for path in shelf.path(APPLIED).iterdir() if path.name != MANIFEST_FILE_NAME]
+        shelf.create_checkpoint(kv, APPLIED)
+        shelf.complete_snapshot_blocking(manifest)
+    files = [path for path in shelf.get_snapshot_path(APPLIED).iterdir() if path.name != MANIFEST_FILE_NAME]
     offer = SnapshotOffer(
         "n1", manifest, tuple(SnapshotFile(path.name, path.stat().st_size, hash_file(path)) for path in files)
     )
@@ -85,7 +85,10 @@ def left(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 async def _save(path: Path, contents: BackupContents, shelf: DiskSnapshotStorage, kept: History) -> None:
-    places = {backup.STORE_FOLDER_PREFIX: shelf.path(APPLIED), backup.HISTORY_FOLDER_PREFIX: kept.directory}
+    places = {
+        backup.STORE_FOLDER_PREFIX: shelf.get_snapshot_path(APPLIED),
+        backup.HISTORY_FOLDER_PREFIX: kept.directory,
+    }
     contents = msgspec.structs.replace(
         contents, history=await describe_snapshot_files(kept.directory, kept.list_files())
     )
@@ -140,9 +143,9 @@ def _is_whole(home: Path, upto: int) -> None:
         assert genesis.list_earlier_cluster_ids(found.genesis) == (told.cluster_id,)
         for applied in told.applied[:upto]:
             for record, data in applied.records:
-                assert found.store.record(record.project, record.seq) == data
+                assert found.store.read_wal_record(record.project, record.seq) == data
             for decided, data in applied.decisions:
-                assert found.store.decision(decided.dr_id) == data
+                assert found.store.read_decision_by_id(decided.dr_id) == data
             for project, key, entry in applied.ledger:
                 assert found.store.ledger(project, key) == entry
         cluster = found.store.project(CLUSTER)
@@ -151,7 +154,7 @@ def _is_whole(home: Path, upto: int) -> None:
         nodes = [each for _, each in regions.identities.entries.entries() if "node" in each.roles]
         assert {each.name for each in nodes if not each.revoked} == set(regions.members.nodes) == set(settings.members)
         assert [each for each in nodes if each.revoked], "the keys of the earlier nodes count no more"
-        record = json.loads(found.store.record(CLUSTER, cluster.seq) or b"")
+        record = json.loads(found.store.read_wal_record(CLUSTER, cluster.seq) or b"")
         assert record["transition_name"] == RESTORED_RECORD_NAME
         assert record["evidence"] == [f"{told.cluster_id}@{upto}", told.hashes[upto - 1]]
 
@@ -213,7 +216,7 @@ def test_a_restore_removes_no_earlier_states(left: Path, tmp_path: Path, monkeyp
     monkeypatch.setattr(files, "PART_BYTES_MIN", 0)
     monkeypatch.setattr(config.node, "HistoryLimits", lambda **_: HistoryLimits(size=1))
     assert init(tmp_path / "c", "--from-store", left).exit_code == 0
-    parts = History(tmp_path / "c" / "node-1" / "history").parts()
+    parts = History(tmp_path / "c" / "node-1" / "history").list_parts()
     assert [part.begin.index for part in parts] == [0, LAST, LAST + RESTORE_INDEX_GAP]
 
 
@@ -226,7 +229,7 @@ def test_a_history_that_cannot_be_read_is_left_out(left: Path, tmp_path: Path) -
     done = init(tmp_path / "c", "--from-store", tmp_path / "home")
     assert done.exit_code == 0, done.output
     assert "earlier states are left out: " in done.stderr and log.name in done.stderr
-    assert [part.begin.index for part in History(tmp_path / "c" / "node-1" / "history").parts()] == [
+    assert [part.begin.index for part in History(tmp_path / "c" / "node-1" / "history").list_parts()] == [
         LAST + RESTORE_INDEX_GAP
     ]
 
@@ -236,12 +239,12 @@ def test_a_history_that_cannot_be_read_is_left_out(left: Path, tmp_path: Path) -
 
 def _diverge(home: Path) -> None:
     with closing(RocksKeyValue.open(home / "store")) as kv:
-        Store(kv).mark_diverged(Divergence(3, "sha256-a", "sha256-b"))
+        Store(kv).mark_diverged(StateHashDivergence(3, "sha256-a", "sha256-b"))
 
 
 def _lose_a_row(home: Path) -> None:
     with closing(RocksKeyValue.open(home / "store")) as kv:
-        overwrite(kv, Delete(ColumnFamily.PROJECT, next(iter(kv.iterate(ColumnFamily.PROJECT)))[0]))
+        overwrite(kv, DeleteOperation(ColumnFamily.PROJECT, next(iter(kv.iterate(ColumnFamily.PROJECT)))[0]))
 
 
 def _cut(home: Path) -> None:

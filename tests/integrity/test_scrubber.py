@@ -12,8 +12,8 @@ import pytest
 from cluster.integrity.scrubber import STEPS_PER_SLICE_MAX, StoreScrubber
 from cluster.runtime.clock import ManualClock
 from cluster.storage import layout
-from cluster.storage.kv import ColumnFamily, KeyValue, MemoryKeyValue, Put
-from cluster.storage.store import Divergence, StateHashCheckpoint, Store
+from cluster.storage.kv import ColumnFamily, KeyValue, MemoryKeyValue, PutOperation
+from cluster.storage.store import StateHashCheckpoint, StateHashDivergence, Store
 from swoosh.entry import CheckpointItem, OutboxDeliveredItem
 from swoosh.errors import CorruptDataError
 from swoosh.machine import Applied
@@ -36,7 +36,7 @@ def filled(kv: KeyValue) -> Store:
     delivered = OutboxDeliveredItem("bubble", (("apollo", 3),))
     for offset, note in enumerate((settled, undecided), 1):
         there = type(position)(position.index + offset, position.term, position.stamp_us)
-        store.commit(Applied(there, notes=(note, delivered)))
+        store.commit_applied_entry(Applied(there, notes=(note, delivered)))
     assert all(next(kv.iterate(family), None) is not None for family in ColumnFamily)
     return store
 
@@ -65,10 +65,10 @@ def test_a_flipped_bit_is_found_in_every_family(kv: KeyValue, family: ColumnFami
         bit = FIXED.randrange(8 * len(value))
         flipped = bytearray(value)
         flipped[bit // 8] ^= 1 << bit % 8
-        overwrite(kv, Put(family, key, bytes(flipped)))
+        overwrite(kv, PutOperation(family, key, bytes(flipped)))
         with pytest.raises(CorruptDataError) as caught:
             list(reader.verify_whole_store())
-        overwrite(kv, Put(family, key, value))
+        overwrite(kv, PutOperation(family, key, value))
         print(family, key, bit, caught.value)
     whole_pass(store)
 
@@ -101,12 +101,16 @@ def test_the_checkpoint_survives_in_the_store() -> None:
     assert store.checkpoint == Store(kv).checkpoint == settled
     assert store.halt == Store(kv).halt == StateHashCheckpoint(end.index - 1, "", ("n1",), end.stamp_us)
     position = type(end)(end.index + 1, end.term, end.stamp_us)
-    store.commit(Applied(position, notes=(CheckpointItem(end.index, "sha256-" + "1" * 64, ("n2", "n3")),)))
+    store.commit_applied_entry(
+        Applied(position, notes=(CheckpointItem(end.index, "sha256-" + "1" * 64, ("n2", "n3")),))
+    )
     assert Store(kv).halt is None and store.halt is None
-    store.commit(Applied(type(end)(end.index + 2, end.term, end.stamp_us), notes=(CheckpointItem(1, "x", ()),)))
+    store.commit_applied_entry(
+        Applied(type(end)(end.index + 2, end.term, end.stamp_us), notes=(CheckpointItem(1, "x", ()),))
+    )
     assert Store(kv).checkpoint == store.checkpoint and store.checkpoint.at == end.index, "an older one changes nothing"
-    store.mark_diverged(Divergence(3, "ours", "theirs"))
-    assert Store(kv).divergence == Divergence(3, "ours", "theirs")
+    store.mark_diverged(StateHashDivergence(3, "ours", "theirs"))
+    assert Store(kv).divergence == StateHashDivergence(3, "ours", "theirs")
 
 
 # --- how it goes about it ---------------------------------------------------------------------------------------------

@@ -14,7 +14,7 @@ import pytest
 
 from cluster import config
 from cluster.cli.init import Plan, create
-from cluster.cli.serve import replace_store
+from cluster.cli.serve import replace_store_for_rejoin
 from cluster.config import NodeConfig
 from cluster.integrity import store_files
 from cluster.raft.journal import Journal
@@ -26,7 +26,7 @@ from cluster.storage.kv import RocksKeyValue
 from cluster.storage.snapshot_install import CURRENT_STORE_FILE_NAME, READY_MARKER_FILE_NAME
 from cluster.storage.snapshots import DiskSnapshotStorage
 from cluster.storage.store import Store
-from cluster.storage.sync_marker import FileWitness
+from cluster.storage.sync_marker import FileSyncMarker
 from tests.helpers.users import NOBODY, as_ordinary_user, closed_to_users, give_all, needs_root, public_directory
 
 REPOSITORY = Path(__file__).parents[2]
@@ -44,7 +44,7 @@ def settings(home: Path) -> NodeConfig:
 
 def opened(home: Path) -> tuple[RocksKeyValue, Journal]:
     found = settings(home)
-    kv, witness = RocksKeyValue.open(found.store_path), FileWitness.open(found.witness_path)
+    kv, witness = RocksKeyValue.open(found.store_path), FileSyncMarker.open(found.witness_path)
     return kv, Journal.open(kv, witness, cluster_id=found.cluster_id, node=found.node_id)
 
 
@@ -52,7 +52,7 @@ def test_examining_a_store_does_not_change_it(home: Path) -> None:
     for _ in range(2):
         assert store_files.diagnose_store(settings(home)) == store_files.StoreCondition(None, "the store is healthy")
     kv, journal = opened(home)
-    assert journal.boots == 1
+    assert journal.start_count == 1
     kv.close()
 
 
@@ -91,7 +91,7 @@ def test_a_damaged_store_is_distinguished_from_one_that_must_be_kept(home: Path)
     kv, journal = opened(home)
     assert store_files.diagnose_store(found).exit_code is ExitCode.UNAVAILABLE, "another process has it"
     with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit) as stop:
-        journal.check_not_rolled_back(journal.incarnation.hex(), journal.sequence + 1)
+        journal.exit_if_rolled_back(journal.incarnation.hex(), journal.last_promise_batch_number + 1)
     assert stop.value.code is ExitCode.ROLLED_BACK
     kv.close()
     assert store_files.diagnose_store(found).exit_code is ExitCode.ROLLED_BACK
@@ -111,18 +111,18 @@ def test_a_damaged_store_is_distinguished_from_one_that_must_be_kept(home: Path)
 def test_a_replaced_store_is_kept_next_to_the_new_one(home: Path) -> None:
     found, chart = settings(home), config.packaged_chart()
     for number in (1, 2):
-        moved = store_files.set_store_aside(found)
+        moved = store_files.move_store_aside(found)
         assert [path.name for path in moved] == [f"store.damaged-{number}", f"witness.damaged-{number}"]
         store_files.create_store(found, found.load_genesis(), chart, SeededEntropy(number), rejoining=True)
         assert store_files.diagnose_store(found).rejoining
     with pytest.raises(FileExistsError):
         store_files.create_store(found, found.load_genesis(), chart, SeededEntropy(3))
     before = sorted(home.iterdir())
-    replace_store(found, found.load_genesis(), chart, confirmed=True)
+    replace_store_for_rejoin(found, found.load_genesis(), chart, confirmed=True)
     assert sorted(home.iterdir()) == before, "a supervisor repeats the command, and the node uses the same new store"
     kv, journal = opened(home)
-    assert journal.rejoining and Store(kv).position().index == 0
-    journal.end_rejoining()
+    assert journal.is_rejoining and Store(kv).position().index == 0
+    journal.mark_store_accepted()
     kv.close()
     assert not store_files.diagnose_store(found).rejoining
 
@@ -137,7 +137,7 @@ def test_the_manual_brings_back_a_store_that_was_replaced_by_mistake(home: Path)
     (home / CURRENT_STORE_FILE_NAME).write_text("store-1")
     (found.snapshots_path / "30").mkdir(parents=True)
     before = sorted(home.rglob("*"))
-    aside = store_files.set_store_aside(found)
+    aside = store_files.move_store_aside(found)
     store_files.create_store(found, found.load_genesis(), config.packaged_chart(), SeededEntropy(2), rejoining=True)
     found.store_path.rename(home / "store-2")
     (home / CURRENT_STORE_FILE_NAME).write_text("store-2")
@@ -157,7 +157,7 @@ def test_a_process_started_with_rejoin_can_install_a_snapshot_later(home: Path) 
     found = settings(home)
     (home / READY_MARKER_FILE_NAME).write_text("{}")
     before = sorted(home.iterdir())
-    replace_store(found, found.load_genesis(), config.packaged_chart(), confirmed=True)
+    replace_store_for_rejoin(found, found.load_genesis(), config.packaged_chart(), confirmed=True)
     assert sorted(home.iterdir()) == before
 
 
@@ -166,12 +166,12 @@ def test_snapshots_and_history_of_a_wrong_state_are_not_used(home: Path) -> None
     (found.snapshots_path / "30").mkdir(parents=True)
     (found.snapshots_path / "2025").mkdir()
     (found.snapshots_path / "2025" / "invoices.txt").write_text("of the operator")
-    aside, history = store_files.set_snapshots_aside(found)
+    aside, history = store_files.move_snapshots_aside(found)
     assert history == home / "history.damaged-1" and not found.history_path.exists()
     assert aside.name == "30.damaged-1"
     assert sorted(path.name for path in found.snapshots_path.iterdir()) == ["2025", aside.name]
-    assert DiskSnapshotStorage(found.snapshots_path).manifests() == [] and aside.exists()
-    assert store_files.set_snapshots_aside(found) == [] and store_files.diagnose_store(found).exit_code is None
+    assert DiskSnapshotStorage(found.snapshots_path).list_manifests() == [] and aside.exists()
+    assert store_files.move_snapshots_aside(found) == [] and store_files.diagnose_store(found).exit_code is None
 
 
 def test_an_unfinished_store_is_made_again(home: Path) -> None:
@@ -179,7 +179,7 @@ def test_an_unfinished_store_is_made_again(home: Path) -> None:
     found = settings(home)
     found.store_path.rename(home / "store.damaged-1")
     assert store_files.diagnose_store(found).is_replaceable
-    assert [path.name for path in store_files.set_store_aside(found)] == ["witness.damaged-2"]
+    assert [path.name for path in store_files.move_store_aside(found)] == ["witness.damaged-2"]
     RocksKeyValue.create(found.store_path).close()
     assert store_files.diagnose_store(found).is_replaceable
 
@@ -210,7 +210,7 @@ def test_a_store_that_is_closed_to_the_user_is_not_replaced(shared: Path, name: 
     with closed_to_users(closed), as_ordinary_user():
         condition = store_files.diagnose_store(found)
         with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit) as stop:
-            replace_store(found, found.load_genesis(), chart, confirmed=True)
+            replace_store_for_rejoin(found, found.load_genesis(), chart, confirmed=True)
     assert condition.exit_code is stop.value.code is ExitCode.MISCONFIGURED, condition
     assert not condition.is_replaceable
     assert f"{closed} belongs to " in condition.reason
@@ -222,7 +222,7 @@ def test_a_store_that_is_closed_to_the_user_is_not_replaced(shared: Path, name: 
 def test_the_user_of_a_node_can_open_a_store_that_root_made_or_examined(shared: Path) -> None:
     found, umask = settings(shared), os.umask(0o077)
     try:
-        store_files.set_store_aside(found)
+        store_files.move_store_aside(found)
         store_files.create_store(found, found.load_genesis(), config.packaged_chart(), SeededEntropy(2), rejoining=True)
         assert store_files.diagnose_store(found).rejoining
     finally:

@@ -22,9 +22,17 @@ from cluster.runtime import exits
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.exits import ExitCode
 from cluster.storage import layout, store
-from cluster.storage.kv import ColumnFamily, Delete, DeleteRange, KeyValue, MemoryKeyValue, Put, RocksKeyValue
+from cluster.storage.kv import (
+    ColumnFamily,
+    DeleteOperation,
+    DeleteRangeOperation,
+    KeyValue,
+    MemoryKeyValue,
+    PutOperation,
+    RocksKeyValue,
+)
 from cluster.storage.snapshots import DiskSnapshotStorage, SnapshotTaker
-from cluster.storage.store import Divergence, Store
+from cluster.storage.store import StateHashDivergence, Store
 from swoosh import canonical, genesis, proposal, signing, snapshot, state
 from swoosh import entry as log_entry
 from swoosh.entry import CheckpointItem, FactItem, HashRequestItem, Item, LogEntry, Note, ProposalItem, SignedBatchItem
@@ -86,7 +94,7 @@ def test_a_replay_can_start_at_any_snapshot(base: int) -> None:
 def test_a_missing_replay_is_reported_and_is_not_a_finding() -> None:
     kv = MemoryKeyValue()
     recorded(kv)
-    overwrite(kv, DeleteRange(ColumnFamily.LOG, b"", layout.encode_number(10)))
+    overwrite(kv, DeleteRangeOperation(ColumnFamily.LOG, b"", layout.encode_number_key(10)))
     report = replayed(kv)
     assert report.findings == ()
     assert "begins at index 10" in report.unchecked[0]
@@ -120,7 +128,7 @@ def another_result(kv: KeyValue) -> None:
 
 def another_fact(kv: KeyValue) -> None:
     fact = next(Store(kv).facts())
-    forge(kv, ColumnFamily.REGISTRY, layout.join_key(fact.kind, fact.subject), expires_at=fact.expires_at + 1)
+    forge(kv, ColumnFamily.REGISTRY, layout.join_key_parts(fact.kind, fact.subject), expires_at=fact.expires_at + 1)
 
 
 def an_earlier_index(kv: KeyValue) -> None:
@@ -160,7 +168,7 @@ def with_checkpoint(cluster_hash: str) -> MemoryKeyValue:
     store = create(kv)
     machine = told.machine(store)
     for each in entries:
-        store.commit(machine.apply(*each))
+        store.commit_applied_entry(machine.apply(*each))
     return kv
 
 
@@ -176,7 +184,7 @@ def test_replay_compares_with_what_the_nodes_agreed_on() -> None:
 
 def test_a_store_marked_as_diverged_never_verifies() -> None:
     kv = MemoryKeyValue()
-    recorded(kv).mark_diverged(Divergence(7, "sha256-ours", "sha256-theirs"))
+    recorded(kv).mark_diverged(StateHashDivergence(7, "sha256-ours", "sha256-theirs"))
     (finding,) = examine(kv).findings
     assert finding.place == "index 7" and "sha256-theirs" in finding.reason
 
@@ -193,12 +201,12 @@ def first_key(kv: KeyValue, family: ColumnFamily) -> bytes:
 
 
 def index_another_decision(kv: KeyValue) -> None:
-    dr_id = msgspec.json.decode(next(Store(kv).decisions("apollo", 4, 1)))["dr_id"]
+    dr_id = msgspec.json.decode(next(Store(kv).iterate_decision_records("apollo", 4, 1)))["dr_id"]
     plant(kv, ColumnFamily.DECISION, layout.build_decision_id_key(dr_id), layout.build_record_key("apollo", 5))
 
 
 def change_the_last_record(kv: KeyValue) -> None:
-    head = Store(kv).head("apollo")
+    head = Store(kv).read_project_head("apollo")
     assert head is not None
     forge_record(kv, head.seq, timestamp=1)
 
@@ -206,7 +214,9 @@ def change_the_last_record(kv: KeyValue) -> None:
 LIES: dict[str, Callable[[KeyValue], None]] = {
     "a record": lambda kv: forge_record(kv, 3, signer="somebody else"),
     "the last record": change_the_last_record,
-    "a missing record": lambda kv: overwrite(kv, Delete(ColumnFamily.WAL, layout.build_record_key("apollo", 5))),
+    "a missing record": lambda kv: overwrite(
+        kv, DeleteOperation(ColumnFamily.WAL, layout.build_record_key("apollo", 5))
+    ),
     "a decision": lambda kv: forge(kv, ColumnFamily.DECISION, FOURTH, justification="because"),
     "a decision, as if redacted": lambda kv: forge(
         kv, ColumnFamily.DECISION, FOURTH, justification="[REDACTED]", redactions=["justification"]
@@ -247,11 +257,11 @@ def test_a_checkpoint_with_a_flipped_bit_in_any_row_is_not_installed(family: Col
     kv = MemoryKeyValue()
     held = recorded(kv)
     manifest = snapshot.build_manifest(history().machine(held), held.last_hlc)
-    assert verify.verify_checkpoint(kv, history().chart, manifest).findings == ()
+    assert verify.verify_checkpoint_against_manifest(kv, history().chart, manifest).findings == ()
     for key, row in list(kv.iterate(family)):
-        overwrite(kv, Put(family, key, row[:-1] + bytes([row[-1] ^ 1])))
-        assert checks(verify.verify_checkpoint(kv, history().chart, manifest).findings) == {"state"}
-        overwrite(kv, Put(family, key, row))
+        overwrite(kv, PutOperation(family, key, row[:-1] + bytes([row[-1] ^ 1])))
+        assert checks(verify.verify_checkpoint_against_manifest(kv, history().chart, manifest).findings) == {"state"}
+        overwrite(kv, PutOperation(family, key, row))
 
 
 # --- planted lies: signatures -----------------------------------------------------------------------------------------
@@ -292,16 +302,18 @@ def resigned(item: Item | Note, name: str, *, cluster_id: str | None = None) -> 
     match item:
         case ProposalItem():
             document = msgspec.json.decode(item.sent) | {"signer": who}
-            signature = signing.sign(key, signing.proposal_preimage(document, cluster))
+            signature = signing.sign_to_base64url(key, signing.proposal_preimage(document, cluster))
             return item._replace(sent=canonical.encode(document | {"signature": signature}))
         case FactItem():
             document = msgspec.json.decode(item.sent) | {"provider": who}
-            signature = signing.sign(key, signing.build_fact_preimage(document, cluster))
+            signature = signing.sign_to_base64url(key, signing.build_fact_bytes_to_sign(document, cluster))
             return FactItem(canonical.encode(document | {"signature": signature}))
         case SignedBatchItem():
             documents = [msgspec.json.decode(each.sent) | {"signer": who} for each in item.proposals]
             members = tuple(ProposalItem(canonical.encode(each)) for each in documents)
-            return SignedBatchItem(who, signing.sign(key, signing.build_batch_preimage(documents, cluster)), members)
+            return SignedBatchItem(
+                who, signing.sign_to_base64url(key, signing.build_batch_bytes_to_sign(documents, cluster)), members
+            )
         case _:
             raise AssertionError(f"{item} belongs to no table")
 
@@ -424,7 +436,7 @@ def of_its_own(proposals: Callable[[Solo], None], *, insecure: bool = False) -> 
     held = Store.create(kv, rows, store.INITIAL_POSITION, {"genesis": genesis.encode(solo.genesis)})
     machine = Machine(solo.chart, solo.machine.cluster_id, held)
     for entry in [(1, 0, None), *solo.log]:
-        held.commit(machine.apply(*entry))
+        held.commit_applied_entry(machine.apply(*entry))
     return kv, machine.position.index
 
 
@@ -448,7 +460,7 @@ async def taken(tmp_path: Path, *, damage: Callable[[KeyValue], None] | None = N
         machine = told.machine(advance(held, upto))
         if upto > 20 and damage is not None:
             damage(kv)
-        await snapshots.take(machine)
+        await snapshots.take_snapshot(machine)
     kv.close()
     return [tmp_path / "snapshots" / str(index) for index in (20, told.activation)]
 
@@ -482,8 +494,10 @@ async def test_a_planted_difference_is_found_by_a_replay_alone(
 @pytest.mark.system
 @pytest.mark.timeout(600)
 async def test_a_damaged_snapshot_stops_the_node(tmp_path: Path) -> None:
-    head = layout.join_key("apollo")
-    base, target = await taken(tmp_path, damage=lambda kv: overwrite(kv, Put(ColumnFamily.HEAD, head, b"0000{}")))
+    head = layout.join_key_parts("apollo")
+    base, target = await taken(
+        tmp_path, damage=lambda kv: overwrite(kv, PutOperation(ColumnFamily.HEAD, head, b"0000{}"))
+    )
     with pytest.raises(exits.FatalExit) as stopped:
         await background.check_snapshot_in_background(base, target, False)
     assert stopped.value.code is ExitCode.DAMAGED
@@ -526,7 +540,7 @@ async def test_a_check_that_is_killed_leaves_no_copy(tmp_path: Path, monkeypatch
 @pytest.mark.timeout(600)
 @pytest.mark.extended
 async def test_a_skipped_replay_is_not_reported_as_done(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    cut = DeleteRange(ColumnFamily.LOG, layout.encode_number(1), layout.encode_number(30))
+    cut = DeleteRangeOperation(ColumnFamily.LOG, layout.encode_number_key(1), layout.encode_number_key(30))
     base, target = await taken(tmp_path, damage=lambda kv: overwrite(kv, cut))
     assert await background.check_snapshot_in_background(base, target, True) is None
     said = capsys.readouterr().out

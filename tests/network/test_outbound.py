@@ -76,13 +76,13 @@ async def way_out(*allowed: str, proxy: str = "") -> AsyncIterator[tuple[Outboun
 
 async def refused(outbound: OutboundClient, call: OutboundCall) -> str:
     with pytest.raises(OutboundBlocked) as found:
-        await outbound.request(call)
+        await outbound.send_request(call)
     return str(found.value)
 
 
 async def failed(outbound: OutboundClient, call: OutboundCall) -> str:
     with pytest.raises(UnreachableError) as found:
-        await outbound.request(call)
+        await outbound.send_request(call)
     return str(found.value)
 
 
@@ -98,7 +98,7 @@ def nobody() -> str:
 async def test_only_configured_addresses_are_reachable_in_any_spelling() -> None:
     server = Elsewhere(None)
     async with server.open() as url, way_out(extract_host_and_port(url)) as (rules, outbound, _):
-        assert (await outbound.request(OutboundCall("mcp", "GET", url))).body == b"here"
+        assert (await outbound.send_request(OutboundCall("mcp", "GET", url))).body == b"here"
         for other in ("http://127.0.0.1:1/", url.replace("127.0.0.1", "localhost"), "http://[::1", "file:///etc"):
             assert "is not an address this node is configured to reach" in await refused(
                 outbound, OutboundCall("mcp", "GET", other)
@@ -123,7 +123,7 @@ def test_an_address_has_one_spelling(url: str, address: str) -> None:
         for listed in (address.upper(), f"https://{address}"):
             rules = OutboundRules(ManualClock(), [listed])
             rules.closed = lambda project: None
-            rules.permit("mcp", url)
+            rules.raise_if_blocked("mcp", url)
 
 
 async def test_disk_work_does_not_wait_for_a_silent_name_server(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -161,14 +161,14 @@ def test_agents_are_reachable_only_at_addresses_that_match_a_pattern(address: st
     )
     rules.closed = lambda project: None
     if listed:
-        rules.permit("agents", f"http://{address}/health")
+        rules.raise_if_blocked("agents", f"http://{address}/health")
     else:
         with pytest.raises(
             OutboundBlocked, match=r"agents: .+ matches no address pattern for agents; see whoosh\.agents"
         ):
-            rules.permit("agents", f"http://{address}/health")
+            rules.raise_if_blocked("agents", f"http://{address}/health")
     with pytest.raises(OutboundBlocked, match=r"mcp: .+ see outbound\.allow"):
-        rules.permit("mcp", "http://ada.agents.test:9000/")
+        rules.raise_if_blocked("mcp", "http://ada.agents.test:9000/")
 
 
 async def test_a_redirect_is_returned_and_not_followed() -> None:
@@ -182,7 +182,7 @@ async def test_a_redirect_is_returned_and_not_followed() -> None:
         Elsewhere(away).open() as url,
         way_out(extract_host_and_port(url), extract_host_and_port(there)) as (_, outbound, _),
     ):
-        reply = await outbound.request(OutboundCall("mcp", "GET", url))
+        reply = await outbound.send_request(OutboundCall("mcp", "GET", url))
     assert (reply.status, reply.headers["location"]) == (302, there)
     assert not trap.asked
 
@@ -195,9 +195,9 @@ async def test_only_the_configured_proxy_is_used_and_not_that_of_the_environment
         monkeypatch.setenv("HTTP_PROXY", wrong)
         monkeypatch.setenv("http_proxy", wrong)
         async with way_out("far.example:80", proxy=by) as (_, outbound, _):
-            await outbound.request(OutboundCall("slurp", "GET", "http://far.example/path"))
+            await outbound.send_request(OutboundCall("slurp", "GET", "http://far.example/path"))
         async with way_out(extract_host_and_port(by)) as (_, outbound, _):
-            await outbound.request(OutboundCall("slurp", "GET", by))
+            await outbound.send_request(OutboundCall("slurp", "GET", by))
     assert proxy.asked[0].path == "/path"
     assert proxy.asked[0].host == "far.example"
     assert len(proxy.asked) == 2 and not environment.asked
@@ -215,7 +215,7 @@ async def test_while_the_gate_is_closed_only_the_license_authority_is_reachable(
         )
         assert await refused(outbound, OutboundCall("mcp", "GET", url)) == "mcp: closed for None"
         assert not server.asked
-        assert (await outbound.request(OutboundCall("kaching", "POST", url))).status == 200
+        assert (await outbound.send_request(OutboundCall("kaching", "POST", url))).status == 200
         assert "is not an address" in await refused(
             outbound, OutboundCall("kaching", "POST", "http://elsewhere.example/")
         )
@@ -224,8 +224,8 @@ async def test_while_the_gate_is_closed_only_the_license_authority_is_reachable(
 def test_nothing_is_sent_before_the_state_is_known() -> None:
     rules = OutboundRules(ManualClock(), ["h:80"])
     with pytest.raises(OutboundBlocked, match="the state is not known yet"):
-        rules.permit("mcp", "http://h/")
-    rules.permit("kaching", "http://h/")
+        rules.raise_if_blocked("mcp", "http://h/")
+    rules.raise_if_blocked("kaching", "http://h/")
 
 
 async def test_a_silent_address_is_skipped_for_a_while_without_affecting_others() -> None:
@@ -238,7 +238,7 @@ async def test_a_silent_address_is_skipped_for_a_while_without_affecting_others(
             assert "mcp at 127.0.0.1:" in await failed(outbound, OutboundCall("mcp", "GET", silent))
         assert "failed 5 times in a row" in await refused(outbound, OutboundCall("mcp", "GET", silent))
         assert list(rules.list_open_breakers()) == [f"mcp at {extract_host_and_port(silent)}"]
-        assert (await outbound.request(OutboundCall("mcp", "GET", url))).status == 200, "another address"
+        assert (await outbound.send_request(OutboundCall("mcp", "GET", url))).status == 200, "another address"
         assert "Cannot connect" in await failed(outbound, OutboundCall("slurp", "GET", silent)), "another system"
         clock.advance(BREAKER_PAUSE_SECONDS)
         assert "Cannot connect" in await failed(outbound, OutboundCall("mcp", "GET", silent)), "the one trial"
@@ -251,7 +251,7 @@ async def test_an_error_status_is_an_answer_and_opens_no_breaker() -> None:
 
     async with Elsewhere(broken).open() as url, way_out(extract_host_and_port(url)) as (rules, outbound, _):
         for _ in range(FAILURE_THRESHOLD + 1):
-            reply = await outbound.request(OutboundCall("mcp", "GET", url))
+            reply = await outbound.send_request(OutboundCall("mcp", "GET", url))
             assert (reply.status, reply.headers["x-reason"]) == (500, "whatever")
     assert rules.list_open_breakers() == {}
 
@@ -286,7 +286,7 @@ async def test_a_busy_system_is_left_alone_for_as_long_as_it_asks(
     rules.closed = lambda project: None
     outbound, call = OutboundClient(rules, send), OutboundCall(system, "GET", "http://h/")
     with pytest.raises(RemoteSystemBusy) as found:
-        await outbound.request(call)
+        await outbound.send_request(call)
     assert found.value.seconds == seconds
     clock.advance(seconds - 0.5)
     assert "it is busy and asked for a pause until" in await refused(outbound, call)
@@ -294,9 +294,9 @@ async def test_a_busy_system_is_left_alone_for_as_long_as_it_asks(
     clock.advance(0.5)
     while answers:
         with pytest.raises(RemoteSystemBusy) as found:
-            await outbound.request(call)
+            await outbound.send_request(call)
         clock.advance(found.value.seconds)
-    assert rules.list_open_breakers() == {} and (await outbound.request(call)).status == 200
+    assert rules.list_open_breakers() == {} and (await outbound.send_request(call)).status == 200
     assert found.value.seconds == (BREAKER_PAUSE_SECONDS if seconds == FIRST_BUSY_PAUSE_SECONDS else seconds), (
         "unasked pauses grow"
     )
@@ -347,7 +347,7 @@ async def test_no_connection_stays_open_after_a_request() -> None:
 
     async with Elsewhere(note).open() as url, way_out(extract_host_and_port(url)) as (_, outbound, _):
         for _ in range(2):
-            await outbound.request(OutboundCall("mcp", "GET", url))
+            await outbound.send_request(OutboundCall("mcp", "GET", url))
     assert len(set(seen)) == 2, "a connection was kept and used again"
 
 
@@ -379,7 +379,7 @@ async def test_an_answer_has_a_size_limit_and_is_not_decompressed(monkeypatch: p
     monkeypatch.setattr("cluster.network.outbound.OUTSIDE_REPLY_BYTES_MAX", 1_000)
     server = Elsewhere(long)
     async with server.open() as url, way_out(extract_host_and_port(url)) as (_, outbound, _):
-        reply = await outbound.request(OutboundCall("mcp", "GET", f"{url}/1000"))
+        reply = await outbound.send_request(OutboundCall("mcp", "GET", f"{url}/1000"))
         assert reply.body == b"x" * 1_000, "as it came, whatever it claims to be"
         assert "more than 1000 bytes" in await failed(outbound, OutboundCall("mcp", "GET", f"{url}/1001"))
     assert server.asked[0].headers["Accept-Encoding"] == "identity"
@@ -394,7 +394,7 @@ async def test_a_request_is_sent_unchanged_and_without_cookies() -> None:
     server = Elsewhere(cookie)
     async with server.open() as url, way_out(extract_host_and_port(url)) as (_, outbound, _):
         for _ in range(2):
-            reply = await outbound.request(OutboundCall("slurp", "POST", f"{url}/a", b"body", {"X-Token": "t"}))
+            reply = await outbound.send_request(OutboundCall("slurp", "POST", f"{url}/a", b"body", {"X-Token": "t"}))
             assert reply.body == b"body"
     assert server.asked[1].headers["X-Token"] == "t" and "Cookie" not in server.asked[1].headers
 

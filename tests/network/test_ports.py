@@ -12,8 +12,8 @@ import uvloop
 from aiohttp import web
 
 from cluster.http.connections import serve_app_on_port
-from cluster.network.closing import close_port
-from cluster.network.opening import ACCEPTORS_PER_SOCKET, add_acceptor_servers, open_port
+from cluster.network.closing import close_listening_port
+from cluster.network.opening import ACCEPTORS_PER_SOCKET, add_acceptor_servers, open_listening_port
 from tests.helpers.desk import Desk
 from tests.helpers.terminal import port_of
 
@@ -57,7 +57,7 @@ def test_many_connections_are_accepted_in_few_iterations_of_the_loop(run: Callab
             transport.close()
 
     async def connect_all() -> None:
-        servers = await add_acceptor_servers(await open_port(Closing, "127.0.0.1", 0), Closing)
+        servers = await add_acceptor_servers(await open_listening_port(Closing, "127.0.0.1", 0), Closing)
         address = servers[0].sockets[0].getsockname()
         with ExitStack() as stack:
             for _ in range(4 * ACCEPTORS_PER_SOCKET):
@@ -65,7 +65,7 @@ def test_many_connections_are_accepted_in_few_iterations_of_the_loop(run: Callab
             for _ in range(ACCEPTORS_PER_SOCKET):
                 await asyncio.sleep(0)
             count = len(accepted)
-            await asyncio.gather(*map(close_port, servers))
+            await asyncio.gather(*map(close_listening_port, servers))
         assert count == 4 * ACCEPTORS_PER_SOCKET
 
     run(connect_all())

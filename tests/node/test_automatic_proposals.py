@@ -20,7 +20,7 @@ from cluster.node.automatic_proposals import (
 )
 from swoosh import proposal
 from swoosh.entry import Item, ProposalItem
-from swoosh.outcome import Accepted, Answer, Code, build_not_admitted
+from swoosh.outcome import Accepted, Answer, Code, build_not_admitted_response
 from swoosh.state import Formation
 from tests.helpers.charts import released_chart
 from tests.helpers.electors import NODES, accepted, claim, let_nodes_vote, register
@@ -86,7 +86,7 @@ async def test_a_project_is_booted_as_far_as_the_facts_allow() -> None:
 async def test_two_stewards_that_see_the_same_state_propose_one_operation() -> None:
     """The last proposal of a replaced leader arrives together with the first one of the new leader."""
     house = House()
-    house.instead = build_not_admitted(Code.NO_LEADER, "not now")
+    house.instead = build_not_admitted_response(Code.NO_LEADER, "not now")
     await house.run(SOON)
     house.lead()
     await house.run(SOON)

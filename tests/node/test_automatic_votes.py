@@ -14,7 +14,7 @@ from cluster.node.automatic_votes import CHECK_SECONDS, VOTE_REPEAT_SECONDS, Aut
 from cluster.providers.hmmm_votes import TallyResult, VoteCollector
 from cluster.providers.provider import NodeSigner
 from cluster.security.node_key import NodeKey
-from swoosh.outcome import Code, Refused, build_not_admitted
+from swoosh.outcome import Code, Refused, build_not_admitted_response
 from swoosh.quorum import SubmittedVote
 from swoosh.state import Formation
 from tests.helpers.electors import NODES, claim, let_nodes_vote, register
@@ -45,7 +45,7 @@ class Hall(Leading):
         async def hand(project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
             assert vote is not None and project == vote.project and deadline > self.clock.monotonic()
             self.cast.append((self.clock.monotonic(), name, vote))
-            return self.polled or self.votes.tally(project, vote)
+            return self.polled or self.votes.add_vote_and_get_tally(project, vote)
 
         made = AutomaticCouncilVoter(signer, hand)
         self.leadership.on_applied.append(made.on_applied)
@@ -216,7 +216,7 @@ async def test_a_refused_vote_is_logged_but_not_a_missing_leader(hall: Hall) -> 
     hall.claimed()
     with capture_logs() as logged:
         async with hall.voting():
-            hall.polled = build_not_admitted(Code.NO_LEADER, "there is no leader")
+            hall.polled = build_not_admitted_response(Code.NO_LEADER, "there is no leader")
             await hall.pass_time(VOTE_REPEAT_SECONDS)
             assert logged == []
             hall.polled = Refused(Code.STALE_STATE, ("this is election 2",))

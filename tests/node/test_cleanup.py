@@ -10,7 +10,7 @@ import pytest
 from cluster.node import cleanup
 from cluster.node.cleanup import CleanupStage
 from cluster.runtime import exits
-from cluster.storage.purge import MemoryPurger
+from cluster.storage.purge import MemoryErasurePurger
 from swoosh.entry import ProposalItem
 from swoosh.outcome import Refused
 from tests.helpers.cleanup import FAILPOINTS
@@ -40,7 +40,7 @@ def plant(group: Group, project: str = "atlas") -> None:
     accepted(group.propose(leader, step(group, "PROJECT_CLOSED", {"reason": PLANTED}, project, key=PLANTED)))
     group.converge()
     for host in group.live():
-        group.run_until(group.call(host, host.node.snapshots.take(host.node.machine)).done)
+        group.run_until(group.call(host, host.node.snapshots.take_snapshot(host.node.machine)).done)
         assert len(copies(host)) >= 2
 
 
@@ -50,9 +50,9 @@ def erase(group: Group, project: str = "atlas") -> int:
 
 def copies(host: NodeHost) -> list[str]:
     """The stores of a node that have the text."""
-    snapshots = {f"snapshot {each.last_applied_index}": each.last_applied_index for each in host.shelf.manifests()}
+    snapshots = {f"snapshot {each.last_applied_index}": each.last_applied_index for each in host.shelf.list_manifests()}
     stores = {"store": host.kv} | {name: host.shelf.get_store_copy(index) for name, index in snapshots.items()}
-    return [name for name, kv in stores.items() if is_in(kv.dump())]
+    return [name for name, kv in stores.items() if is_in(kv.encode_all_rows())]
 
 
 def wait_until_cleaned(group: Group, index: int) -> None:
@@ -71,7 +71,7 @@ def test_an_idle_cluster_cleans_up_and_keeps_its_leader(nodes: int) -> None:
         for host in group.live():
             assert host.node.cleanup.progress == cleanup.CleanupProgress(index, index, CleanupStage.DONE)
             assert (host.raft.term, host.raft.first_index, host.starts) == (term, index + 1, 1)
-            assert len(host.shelf.manifests()) == 1
+            assert len(host.shelf.list_manifests()) == 1
 
 
 def test_a_node_that_was_down_cleans_up_when_it_returns(group: Group) -> None:
@@ -95,11 +95,11 @@ def test_a_node_that_installs_the_snapshot_of_a_peer_that_is_not_done_cleans_up(
     away = next(host for host in group.live() if host is not group.leading())
     away.kill()
 
-    async def obsolete(purger: MemoryPurger) -> bool:
+    async def obsolete(purger: MemoryErasurePurger) -> bool:
         return purger._store is not away.kv
 
     with monkeypatch.context() as patched:
-        patched.setattr(MemoryPurger, "has_obsolete_files", obsolete)
+        patched.setattr(MemoryErasurePurger, "has_obsolete_files", obsolete)
         index = erase(group)
         group.run_until(lambda: all(host.node.cleanup.progress.stage is CleanupStage.FILES for host in group.live()))
         assert all(copies(host) for host in group.live())
@@ -137,7 +137,7 @@ def test_a_caller_that_keeps_trying_does_not_bring_the_text_back(group: Group) -
     leader = group.leading()
     again = group.propose(leader.name, step(group, "PROJECT_CREATED", {"brief": PLANTED}, "atlas", key=PLANTED))
     assert isinstance(again, Refused)
-    assert sum(map(len, leader.node.store.rejections("atlas", None))) == 1
+    assert sum(map(len, leader.node.store.search_refusals("atlas", None))) == 1
     assert copies(leader) == []
 
 
@@ -150,7 +150,7 @@ def test_a_file_that_cannot_be_removed_is_reported_and_tried_again(
         for error in errors:
             raise error
 
-    monkeypatch.setattr(MemoryPurger, "remove_leftovers", remove_leftovers)
+    monkeypatch.setattr(MemoryErasurePurger, "remove_leftover_files", remove_leftovers)
     monkeypatch.setattr(cleanup, "RETRY_SECONDS", 1.0)
     plant(group)
     index, leader = erase(group), group.leading()

@@ -13,7 +13,7 @@ from aiohttp.test_utils import make_mocked_request
 from cluster.http.app import build_public_app
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
-from cluster.storage.kv import ColumnFamily, KeyValueBatch, Put
+from cluster.storage.kv import ColumnFamily, KeyValueBatch, PutOperation
 from cluster.telemetry.metrics import Metrics
 from swoosh import wal
 from swoosh.machine import Applied
@@ -71,8 +71,8 @@ def test_a_starting_node_answers_correctly_or_says_that_it_is_cold() -> None:
         answers: list[tuple[int, Any]] = []
         while not answers or answers[-1][0] != 200:
             answers.append(caller.get("/state?project=atlas&consistency=local"))
-            if not victim.node.health.caught_up:
-                check_cold(caller, lambda: victim.node.health.caught_up)
+            if not victim.node.health.has_caught_up:
+                check_cold(caller, lambda: victim.node.health.has_caught_up)
             group.run(0.002)
             assert len(answers) < 10_000
         cold = [body for status, body in answers if status != 200]
@@ -114,7 +114,7 @@ def test_changes_stay_invisible_if_the_sync_fails(nodes: int) -> None:
         write = leader.kv.write
 
         def failing(batch: KeyValueBatch, *, sync: bool) -> None:
-            if sync and any(isinstance(op, Put) and op.family is ColumnFamily.LOG for op in batch.operations):
+            if sync and any(isinstance(op, PutOperation) and op.family is ColumnFamily.LOG for op in batch.operations):
                 exits.exit_fatally(ExitCode.DISK, "store write failed")
             write(batch, sync=sync)
 

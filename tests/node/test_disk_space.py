@@ -17,7 +17,7 @@ def watched(free, minutes, least=0):
     space = DiskSpaceForecaster(clock, min_free_bytes=least)
     for minute in range(minutes):
         clock.advance(60)
-        space.add_sample(round(free(minute)))
+        space.record_free_space(round(free(minute)))
     return space
 
 
@@ -85,7 +85,7 @@ def test_time_in_which_the_process_was_frozen_counts():
     space = DiskSpaceForecaster(clock, min_free_bytes=0)
     for minutes in range(0, 300, 10):
         clock.advance(600)
-        space.add_sample(50 * GIB - minutes * MIB)
+        space.record_free_space(50 * GIB - minutes * MIB)
     assert per_minute(space) == pytest.approx(MIB)
 
 

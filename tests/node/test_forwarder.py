@@ -23,14 +23,14 @@ from cluster.node.forwarder import (
     SUBMIT_CALL,
     SUBMIT_IN_TURN_CALL,
     TALLY_VOTES_CALL,
-    Forwarder,
+    LeaderForwarder,
 )
 from cluster.proposals.ranks import extract_item_signer
 from cluster.proposals.wait_estimate import WAIT_SECONDS_MAX
 from cluster.providers.hmmm_votes import Tally
 from cluster.runtime.clock import ManualClock, SystemClock
 from swoosh import limits
-from swoosh.entry import Item, ProposalItem, SignedBatchItem, count_item_outcomes, unpack_items
+from swoosh.entry import Item, ProposalItem, SignedBatchItem, count_proposals_and_facts, unpack_items
 from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable
 from swoosh.quorum import SubmittedVote
 from tests.helpers.desk import KEYS, Desk
@@ -114,7 +114,7 @@ class Post:
 
 
 def submit(
-    forwarder: Forwarder, *items: Item, dry_run: bool = False, within: float = 60.0
+    forwarder: LeaderForwarder, *items: Item, dry_run: bool = False, within: float = 60.0
 ) -> "asyncio.Task[list[Answer]]":
     return asyncio.ensure_future(forwarder.submit("n2", list(items), within, dry_run=dry_run))
 
@@ -141,7 +141,7 @@ def clock() -> ManualClock:
 
 
 @pytest.fixture
-def forwarder(line: Line, clock: ManualClock, monkeypatch: pytest.MonkeyPatch) -> Forwarder:
+def forwarder(line: Line, clock: ManualClock, monkeypatch: pytest.MonkeyPatch) -> LeaderForwarder:
     """Each item that names no signer comes from a caller of its own."""
     callers = itertools.count()
 
@@ -149,7 +149,7 @@ def forwarder(line: Line, clock: ManualClock, monkeypatch: pytest.MonkeyPatch) -
         return extract_item_signer(each) or f"caller {next(callers)}"
 
     monkeypatch.setattr("cluster.node.forwarder.extract_item_signer", whose)
-    return Forwarder(line, clock)
+    return LeaderForwarder(line, clock)
 
 
 async def wake(clock: ManualClock) -> None:
@@ -159,7 +159,7 @@ async def wake(clock: ManualClock) -> None:
     await settle()
 
 
-async def test_a_message_is_bounded_in_bytes_too(line: Line, forwarder: Forwarder, clock: ManualClock) -> None:
+async def test_a_message_is_bounded_in_bytes_too(line: Line, forwarder: LeaderForwarder, clock: ManualClock) -> None:
     """A leader refuses longer messages, and then no caller in the message would get an answer."""
     large = ProposalItem(b"x" * limits.BODY_BYTES_MAX)
     calls = [submit(forwarder, large) for _ in range(40)]
@@ -175,7 +175,7 @@ async def test_a_message_is_bounded_in_bytes_too(line: Line, forwarder: Forwarde
     assert all(isinstance(answer, Accepted) for (answer,) in answers)
 
 
-async def test_items_that_arrive_together_are_sent_in_one_message(line: Line, forwarder: Forwarder) -> None:
+async def test_items_that_arrive_together_are_sent_in_one_message(line: Line, forwarder: LeaderForwarder) -> None:
     calls = [
         submit(forwarder, item("a")),
         submit(forwarder, item("b"), item("c")),
@@ -191,7 +191,7 @@ async def test_items_that_arrive_together_are_sent_in_one_message(line: Line, fo
 
 
 async def test_items_wait_for_the_next_message_while_all_lanes_are_busy(
-    line: Line, forwarder: Forwarder, clock: ManualClock
+    line: Line, forwarder: LeaderForwarder, clock: ManualClock
 ) -> None:
     early = []
     for number in range(MESSAGES_IN_FLIGHT_MAX):
@@ -211,7 +211,7 @@ async def test_items_wait_for_the_next_message_while_all_lanes_are_busy(
         call.cancel()
 
 
-async def test_a_message_is_bounded(line: Line, forwarder: Forwarder, clock: ManualClock) -> None:
+async def test_a_message_is_bounded(line: Line, forwarder: LeaderForwarder, clock: ManualClock) -> None:
     batches = [
         SignedBatchItem("s", "s", (by(f"key {number}", 0),) * 16) for number in range(MESSAGE_ITEMS_MAX // 16 + 1)
     ]
@@ -221,7 +221,7 @@ async def test_a_message_is_bounded(line: Line, forwarder: Forwarder, clock: Man
     for post in line.posts:
         data = b"".join([part async for part in post._body])
         sizes.append(
-            [sum(map(count_item_outcomes, unpack_items(packed))) for _, _, packed in msgspec.msgpack.decode(data)]
+            [sum(map(count_proposals_and_facts, unpack_items(packed))) for _, _, packed in msgspec.msgpack.decode(data)]
         )
     assert sizes == [[16] * (MESSAGE_ITEMS_MAX // 16), [16]]
     for call in calls:
@@ -231,19 +231,19 @@ async def test_a_message_is_bounded(line: Line, forwarder: Forwarder, clock: Man
 # --- outcomes after a failure -----------------------------------------------------------------------------------------
 
 
-async def test_more_calls_than_the_leader_answers_in_time_are_refused_at_once(forwarder: Forwarder) -> None:
+async def test_more_calls_than_the_leader_answers_in_time_are_refused_at_once(forwarder: LeaderForwarder) -> None:
     allowed = int(WAIT_SECONDS_MAX / EXPECTED_SECONDS_PER_CALL)
     held = [submit(forwarder, by("flood", number)) for number in range(allowed + 1)]
     await settle()
     assert verdicts(await submit(forwarder, by("flood", 0))) == [(Code.OVERLOADED, False)]
-    assert forwarder.check_overload("n2", "flood") is not None
-    assert forwarder.check_overload("n2", "other") is None
+    assert forwarder.find_overload_refusal("n2", "flood") is not None
+    assert forwarder.find_overload_refusal("n2", "other") is None
     forwarder.stop()
     await asyncio.gather(*held)
-    assert forwarder.check_overload("n2", "flood") is None
+    assert forwarder.find_overload_refusal("n2", "flood") is None
 
 
-async def test_a_busy_caller_leaves_a_message_free(line: Line, forwarder: Forwarder, clock: ManualClock) -> None:
+async def test_a_busy_caller_leaves_a_message_free(line: Line, forwarder: LeaderForwarder, clock: ManualClock) -> None:
     """A message is answered as a whole, so nobody else may wait for its answer."""
     flood = [submit(forwarder, by("flood", number)) for number in range(1 + (BUSY_MESSAGES + 1) * BUSY_ITEMS_MAX)]
     await wake(clock)
@@ -261,7 +261,7 @@ async def test_a_busy_caller_leaves_a_message_free(line: Line, forwarder: Forwar
 
 
 async def test_a_large_batch_shares_no_message_with_a_light_caller(
-    line: Line, forwarder: Forwarder, clock: ManualClock
+    line: Line, forwarder: LeaderForwarder, clock: ManualClock
 ) -> None:
     batch = submit(forwarder, *(by("first batch of this key", number) for number in range(BUSY_ITEMS_MAX)))
     other = submit(forwarder, by("other", 0))
@@ -273,7 +273,7 @@ async def test_a_large_batch_shares_no_message_with_a_light_caller(
 
 @pytest.mark.parametrize("keys", [1, 8])
 async def test_who_sends_one_call_after_another_never_waits_for_a_flood(
-    line: Line, forwarder: Forwarder, clock: ManualClock, keys: int
+    line: Line, forwarder: LeaderForwarder, clock: ManualClock, keys: int
 ) -> None:
     """The flood's messages are not answered, so the turn stands still."""
     calls = (BUSY_MESSAGES + 2) * BUSY_ITEMS_MAX
@@ -293,7 +293,7 @@ async def test_who_sends_one_call_after_another_never_waits_for_a_flood(
 
 
 async def test_callers_with_one_call_each_leave_messages_for_one_with_many(
-    line: Line, forwarder: Forwarder, clock: ManualClock
+    line: Line, forwarder: LeaderForwarder, clock: ManualClock
 ) -> None:
     calls = [submit(forwarder, by("many", 0))]
     for number in range(MESSAGES_IN_FLIGHT_MAX + 1):
@@ -307,13 +307,13 @@ async def test_callers_with_one_call_each_leave_messages_for_one_with_many(
     await asyncio.gather(*calls)
 
 
-async def test_no_connection_means_not_admitted(line: Line, forwarder: Forwarder) -> None:
+async def test_no_connection_means_not_admitted(line: Line, forwarder: LeaderForwarder) -> None:
     call = submit(forwarder, item("a"), item("b"))
     (await line.came()).break_off()
     assert verdicts(await call) == [(Code.NO_LEADER, False)] * 2
 
 
-async def test_a_message_without_an_answer_is_unknown(line: Line, forwarder: Forwarder) -> None:
+async def test_a_message_without_an_answer_is_unknown(line: Line, forwarder: LeaderForwarder) -> None:
     call, asked = submit(forwarder, item("a")), submit(forwarder, item("b"), dry_run=True)
     post = await line.taken()
     post.break_off()
@@ -322,7 +322,7 @@ async def test_a_message_without_an_answer_is_unknown(line: Line, forwarder: For
 
 
 async def test_a_deadline_before_sending_removes_the_items_from_the_message(
-    line: Line, forwarder: Forwarder, clock: ManualClock
+    line: Line, forwarder: LeaderForwarder, clock: ManualClock
 ) -> None:
     early, late = submit(forwarder, item("early"), within=1.0), submit(forwarder, item("late"), within=9.0)
     post = await line.came()
@@ -335,7 +335,7 @@ async def test_a_deadline_before_sending_removes_the_items_from_the_message(
 
 
 async def test_a_deadline_after_sending_means_unknown_and_a_late_answer_is_ignored(
-    line: Line, forwarder: Forwarder, clock: ManualClock
+    line: Line, forwarder: LeaderForwarder, clock: ManualClock
 ) -> None:
     call, other = submit(forwarder, item("a"), within=1.0), submit(forwarder, item("b"), within=9.0)
     post = await line.taken()
@@ -346,7 +346,7 @@ async def test_a_deadline_after_sending_means_unknown_and_a_late_answer_is_ignor
 
 
 async def test_a_message_outlasts_its_callers_a_little_so_that_its_connection_stays_open(
-    line: Line, forwarder: Forwarder, clock: ManualClock
+    line: Line, forwarder: LeaderForwarder, clock: ManualClock
 ) -> None:
     call = submit(forwarder, item("a"), within=1.0)
     post = await line.taken()
@@ -361,7 +361,7 @@ async def test_a_message_outlasts_its_callers_a_little_so_that_its_connection_st
 
 @pytest.mark.parametrize(("seconds", "left_ms"), [(9.0, 8_000), (1.0, 500)])
 async def test_a_caller_that_waits_for_its_turn_leaves_time_for_the_way_back(
-    line: Line, forwarder: Forwarder, seconds: float, left_ms: int
+    line: Line, forwarder: LeaderForwarder, seconds: float, left_ms: int
 ) -> None:
     call = asyncio.ensure_future(forwarder.submit("n2", [item("a")], seconds, in_turn=True))
     post = await line.taken()
@@ -371,7 +371,7 @@ async def test_a_caller_that_waits_for_its_turn_leaves_time_for_the_way_back(
 
 
 async def test_items_of_a_disconnected_caller_are_not_sent(
-    line: Line, forwarder: Forwarder, clock: ManualClock
+    line: Line, forwarder: LeaderForwarder, clock: ManualClock
 ) -> None:
     gone, there = submit(forwarder, item("gone")), submit(forwarder, item("there"))
     await wake(clock)
@@ -390,7 +390,7 @@ async def test_items_of_a_disconnected_caller_are_not_sent(
     ],
 )
 async def test_an_answer_that_does_not_fit_the_message_means_unknown(
-    line: Line, forwarder: Forwarder, answers: Callable[[Post], None]
+    line: Line, forwarder: LeaderForwarder, answers: Callable[[Post], None]
 ) -> None:
     call = submit(forwarder, item("a"))
     post = await line.taken()
@@ -399,7 +399,7 @@ async def test_an_answer_that_does_not_fit_the_message_means_unknown(
 
 
 async def test_callers_leave_a_member_that_hangs_soon_after_another_leads(
-    line: Line, forwarder: Forwarder, clock: ManualClock
+    line: Line, forwarder: LeaderForwarder, clock: ManualClock
 ) -> None:
     calls = []
     for count in range(1, MESSAGES_IN_FLIGHT_MAX + 1):
@@ -417,7 +417,7 @@ async def test_callers_leave_a_member_that_hangs_soon_after_another_leads(
 
 
 async def test_a_message_that_is_given_up_before_it_begins_is_not_admitted(
-    line: Line, forwarder: Forwarder, clock: ManualClock
+    line: Line, forwarder: LeaderForwarder, clock: ManualClock
 ) -> None:
     call = submit(forwarder, item("a"))
     await settle()
@@ -428,7 +428,7 @@ async def test_a_message_that_is_given_up_before_it_begins_is_not_admitted(
     assert verdicts(await call) == [(Code.NO_LEADER, False)]
 
 
-async def test_stopping_answers_all_waiting_callers(line: Line, forwarder: Forwarder) -> None:
+async def test_stopping_answers_all_waiting_callers(line: Line, forwarder: LeaderForwarder) -> None:
     call = submit(forwarder, item("a"))
     await line.taken()
     forwarder.stop()
@@ -463,14 +463,14 @@ class Leader(Desk):
 async def test_a_proposal_is_forwarded_over_mutual_tls(papers: Papers) -> None:
     leader, clock = Leader(), SystemClock()
     async with reached(leader, papers) as way:
-        forwarder = Forwarder(way, clock)
+        forwarder = LeaderForwarder(way, clock)
         for name in ("a", "b"):  # the second goes over the connection of the first
             [answer] = await forwarder.submit("n2", [item(name)], clock.monotonic() + 20)
             assert answer == accepted(name.encode())
         unreachable = await forwarder.submit("n3", [item("c")], clock.monotonic() + 20)
         assert verdicts(unreachable) == [(Code.NO_LEADER, False)]
         assert leader.asked == [([b"a"], False), ([b"b"], False)]
-    assert verdicts(await Forwarder(way, clock).submit("n2", [item("d")], clock.monotonic() + 1)) == [
+    assert verdicts(await LeaderForwarder(way, clock).submit("n2", [item("d")], clock.monotonic() + 1)) == [
         (Code.NO_LEADER, False)
     ]
 
@@ -484,7 +484,7 @@ async def test_callers_that_wait_for_their_turn_do_not_hold_up_others(papers: Pa
 
     leader, clock, turn = Busy(), SystemClock(), asyncio.Event()
     async with reached(leader, papers) as way:
-        forwarder, until = Forwarder(way, clock), clock.monotonic() + 20
+        forwarder, until = LeaderForwarder(way, clock), clock.monotonic() + 20
         waiting = [asyncio.ensure_future(forwarder.submit("n2", [item("a")], until, in_turn=True)) for _ in range(20)]
         await asyncio.sleep(0)
         assert await forwarder.submit("n2", [item("b")], until) == [accepted(b"b")]
@@ -497,7 +497,7 @@ async def test_nothing_is_sent_to_a_leader_with_another_certificate(papers: Pape
     del tmp_path
     leader, clock = Leader(), SystemClock()
     async with reached(leader, papers, at="n3") as way:
-        answers = await Forwarder(way, clock).submit("n3", [item("a")], clock.monotonic() + 20)
+        answers = await LeaderForwarder(way, clock).submit("n3", [item("a")], clock.monotonic() + 20)
         assert verdicts(answers) == [(Code.NO_LEADER, False)] and leader.asked == []
 
 
@@ -512,22 +512,23 @@ async def test_a_vote_and_the_list_of_votes_are_forwarded_over_mutual_tls(papers
     desk, clock = Desk(), SystemClock()
     desk.elect()
     async with reached(desk, papers) as way:
-        forwarder = Forwarder(way, clock)
+        forwarder = LeaderForwarder(way, clock)
         vote = ballot(desk, "ed")
         taken = [
-            await forwarder.tally_votes("n2", "default", each, clock.monotonic() + 20) for each in (vote, vote, None)
+            await forwarder.forward_vote_and_fetch_tally("n2", "default", each, clock.monotonic() + 20)
+            for each in (vote, vote, None)
         ]
         assert [polled.became for polled in taken if isinstance(polled, Tally)] == ["counted", "known", ""]
         assert isinstance(taken[-1], Tally) and taken[-1].votes == (vote,)
-        refused = await forwarder.tally_votes("n2", "nobodys", None, clock.monotonic() + 20)
+        refused = await forwarder.forward_vote_and_fetch_tally("n2", "nobodys", None, clock.monotonic() + 20)
         assert isinstance(refused, Refused) and refused.code == Code.UNKNOWN_PROJECT
 
 
 @pytest.mark.parametrize("reply", [UnreachableError("reset"), (500, b"oh"), (200, b"\xc1"), None])
 async def test_a_vote_without_an_answer_may_have_been_counted(
-    line: Line, forwarder: Forwarder, clock: ManualClock, reply: tuple[int, bytes] | Exception | None
+    line: Line, forwarder: LeaderForwarder, clock: ManualClock, reply: tuple[int, bytes] | Exception | None
 ) -> None:
-    polling = asyncio.ensure_future(forwarder.tally_votes("n2", "default", None, 5.0))
+    polling = asyncio.ensure_future(forwarder.forward_vote_and_fetch_tally("n2", "default", None, 5.0))
     post = await line.came()
     if isinstance(reply, Exception):
         post.reply.set_exception(reply)

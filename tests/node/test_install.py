@@ -8,10 +8,10 @@ import pytest
 
 from cluster.node.parts import NodeIntervals
 from cluster.raft.install import SnapshotInstaller
-from cluster.raft.retention import LogLimits
+from cluster.raft.retention import LogRetentionLimits
 from cluster.storage import layout
 from cluster.storage.kv import ColumnFamily, KeyValueBatch
-from cluster.storage.store import Divergence
+from cluster.storage.store import StateHashDivergence
 from tests.helpers.group import Group, Neighbours, NodeHost, NodeProcess, accepted
 
 KEPT = 4
@@ -29,7 +29,7 @@ SHARED = (
 
 
 def cutting(seed: int, **how: Any) -> Group:
-    return Group(seed, keep=LogLimits(entries=KEPT), pace=PACE, **how)
+    return Group(seed, keep=LogRetentionLimits(entries=KEPT), pace=PACE, **how)
 
 
 def write(group: Group, count: int) -> None:
@@ -82,7 +82,7 @@ def test_every_log_is_cut_after_a_snapshot_and_keeps_entries_for_slower_peers() 
         write(group, 40)
         group.run_until(lambda: all(host.raft.first_index > 1 for host in group.live()), 60.0)
         for host in group.live():
-            newest = host.node.snapshots.newest
+            newest = host.node.snapshots.newest_manifest
             assert newest is not None
             assert host.raft.first_index < newest.last_applied_index
             assert host.raft.first_index <= host.raft.applied_index - 1
@@ -98,7 +98,7 @@ def test_a_kill_during_a_cut_does_not_damage_the_log(steps: int) -> None:
         write(group, 20)
         group.run(14.5)
         victim = group.live()[steps % 3]
-        group.run_until(lambda: victim.node.snapshots.newest is not None, 5.0)
+        group.run_until(lambda: victim.node.snapshots.newest_manifest is not None, 5.0)
         victim.kill_within(steps)
         group.run_until(lambda: not victim.alive, 30.0)
         victim.start()
@@ -137,8 +137,8 @@ def test_a_follower_behind_the_cut_installs_the_snapshot_of_another_follower() -
         leader = group.leading()
         (donor,) = (host for host in group.live() if host is not leader)
         follower.start()
-        group.run_until(lambda: donor.node.donor.active_loan is not None)
-        assert leader.node.donor.active_loan is None
+        group.run_until(lambda: donor.node.donor.active_download is not None)
+        assert leader.node.donor.active_download is None
         back(group, follower)
         assert follower.starts == starts + 2, "one process to fetch, one to go on"
         assert (follower.journal.incarnation, follower.place.read_current_offer()) == (incarnation, None)
@@ -233,14 +233,14 @@ def test_a_damaged_snapshot_is_not_installed_but_that_of_another_member() -> Non
     with cutting(20) as group:
         follower = left_behind(group)
         (donor,) = (host for host in group.live() if host is not group.leading())
-        index = donor.shelf.manifests()[-1].last_applied_index
+        index = donor.shelf.list_manifests()[-1].last_applied_index
         taken = donor.shelf.get_store_copy(index)
         key, value = next(iter(taken.iterate(ColumnFamily.HEAD)))
         taken._live.values[ColumnFamily.HEAD][key] = value[:-2] + bytes([value[-2] ^ 1]) + value[-1:]
         follower.start()
-        group.run_until(lambda: donor.node.donor.active_loan is not None)
+        group.run_until(lambda: donor.node.donor.active_download is not None)
         group.run_until(lambda: follower.place.read_ready_manifest() is not None, 60.0)
-        assert donor.shelf.manifests()[-1].last_applied_index == index, "it still offers the damaged one"
+        assert donor.shelf.list_manifests()[-1].last_applied_index == index, "it still offers the damaged one"
         back(group, follower)
 
 
@@ -253,7 +253,7 @@ class Recovering(NodeProcess):
     async def main(self) -> None:
         peers = [name for name in self.host.cluster.names if name != self.name]
         installer = SnapshotInstaller(peers, self.host.place, Neighbours(self.host), self.clock)
-        await installer.recover(self.host.journal.first_index)
+        await installer.replace_diverged_state(self.host.journal.first_index)
 
 
 @pytest.mark.extended
@@ -267,7 +267,7 @@ def test_a_node_with_a_wrong_state_gets_a_new_one_and_keeps_its_log_and_vote(
         write(group, 3)
         back(group, wrong)
         log, promised = wrong.log(), (wrong.raft.term, wrong.journal.incarnation)
-        wrong.node.store.mark_diverged(Divergence(3, "sha256-ours", "sha256-theirs"))
+        wrong.node.store.mark_diverged(StateHashDivergence(3, "sha256-ours", "sha256-theirs"))
         batch = KeyValueBatch()
         row = next(iter(wrong.kv.iterate(ColumnFamily.HEAD)))
         batch.put(ColumnFamily.HEAD, row[0], b"wrong")

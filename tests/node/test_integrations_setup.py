@@ -11,7 +11,7 @@ from cluster import config
 from cluster.config import Misconfigured, NodeConfig
 from cluster.network.outbound import OutboundBlocked, OutboundRules
 from cluster.node import integrations_setup
-from cluster.providers.kaching import ClaimNames, KachingProvider, KachingSettings, RequestFields
+from cluster.providers.kaching import KachingProvider, KachingSettings, LicenseClaimNames, LicenseRequestFieldNames
 from cluster.providers.license import LicenseFileProvider
 from cluster.providers.mcp import ToolServerMonitor
 from cluster.providers.policy import PolicyFactProvider
@@ -61,16 +61,16 @@ def test_without_an_authority_the_license_comes_from_the_file(file: Path) -> Non
     rules, (provider, policy, _) = made(config.load_config(file, {}))
     assert isinstance(provider, LicenseFileProvider) and isinstance(policy, PolicyFactProvider)
     with pytest.raises(OutboundBlocked):
-        rules.permit("kaching", "https://kaching.example/")
+        rules.raise_if_blocked("kaching", "https://kaching.example/")
 
 
 def test_an_authority_replaces_the_file_and_is_reachable_without_a_license(file: Path) -> None:
     found = config.load_config(add(file, KACHING), {})
     rules, (provider, *_) = made(found)
     assert isinstance(provider, KachingProvider)
-    rules.permit("kaching", found.file.kaching.url)
+    rules.raise_if_blocked("kaching", found.file.kaching.url)
     with pytest.raises(OutboundBlocked, match=r"kaching\.example:80 is not an address"):
-        rules.permit("kaching", "http://kaching.example/")
+        rules.raise_if_blocked("kaching", "http://kaching.example/")
 
 
 def test_the_first_checks_of_tool_servers_are_spread_in_time(file: Path) -> None:
@@ -85,9 +85,9 @@ def test_agents_are_asked_if_whoosh_is_configured(file: Path) -> None:
         replace(config.load_config(file, {}), whoosh=WhooshSettings(agents=("*.agents.test:9000",)))
     )
     assert [each.name for each in providers] == ["license", "agents", "policy", "retention"]
-    rules.permit("agents", "http://ada.agents.test:9000/health")
+    rules.raise_if_blocked("agents", "http://ada.agents.test:9000/health")
     with pytest.raises(OutboundBlocked, match=r"whoosh\.agents"):
-        rules.permit("agents", "http://ada.elsewhere.test:9000/health")
+        rules.raise_if_blocked("agents", "http://ada.elsewhere.test:9000/health")
 
 
 def test_the_configuration_sets_the_names_of_the_authority(file: Path) -> None:
@@ -97,7 +97,10 @@ def test_the_configuration_sets_the_names_of_the_authority(file: Path) -> None:
     (terms,) = (each for each in found.systems if isinstance(each, KachingSettings) and each.url)
     assert terms.token_url == "https://Kaching.example/l/CHORUS%2FDEV%201?full=1"
     assert (terms.secret, terms.public_key) == ("s3cret", "ab" * 32)
-    assert (terms.claims, terms.request) == (ClaimNames(status="state", nonce=""), RequestFields(node_id="node"))
+    assert (terms.claims, terms.request) == (
+        LicenseClaimNames(status="state", nonce=""),
+        LicenseRequestFieldNames(node_id="node"),
+    )
     assert terms.statuses == {"ok": "active"}
 
 

@@ -15,7 +15,15 @@ from cluster.runtime.eager import run_eagerly
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import ColumnFamily, KeyValueBatch
 from swoosh.hashing import digest
-from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable, build_not_admitted, build_unknown_outcome
+from swoosh.outcome import (
+    Accepted,
+    Answer,
+    Code,
+    Refused,
+    Unavailable,
+    build_not_admitted_response,
+    build_unknown_outcome_response,
+)
 from swoosh.state import as_project
 from tests.helpers.group import Group, NodeHost, accepted, activation, restart
 from tests.helpers.raft_group import append
@@ -27,7 +35,7 @@ def test_a_fault_in_regular_work_stops_the_node(monkeypatch: pytest.MonkeyPatch)
 
     with Group(1) as group:
         host = group.others(group.leading())[0]
-        monkeypatch.setattr(host.node.disk, "refresh", fail)
+        monkeypatch.setattr(host.node.disk, "refresh_free_space", fail)
         group.run_until(lambda: host.stopped is not None)
         assert host.stopped and host.stopped.code is ExitCode.BUG
 
@@ -57,7 +65,7 @@ def test_doubts_of_a_first_attempt_last(group: Group, leader: NodeHost, monkeypa
 
     async def first_attempt(*_: object) -> list[Answer]:
         monkeypatch.undo()
-        return [build_unknown_outcome("leadership was lost while it was on its way")]
+        return [build_unknown_outcome_response("leadership was lost while it was on its way")]
 
     monkeypatch.setattr(leader.node.submitter, "_submit_once", first_attempt)
     again = leader.node.submitter.submit([too_early], leader.clock.monotonic() + 5)
@@ -109,7 +117,9 @@ def test_an_isolated_leader_gives_no_final_refusal(group: Group) -> None:
 
 def test_votes_are_refused_only_because_of_committed_state(group: Group, leader: NodeHost, follower: NodeHost) -> None:
     def polled(host: NodeHost) -> TallyResult:
-        task = group.call(host, host.node.submitter.tally_votes("nowhere", None, host.clock.monotonic() + 0.4))
+        task = group.call(
+            host, host.node.submitter.send_vote_and_get_tally("nowhere", None, host.clock.monotonic() + 0.4)
+        )
         group.run_until(task.done)
         return task.result()
 
@@ -185,14 +195,14 @@ def test_requests_are_held_through_an_election(group: Group) -> None:
     [
         (Refused(Code.STALE_STATE, ("HEAD moved",)), Code.STALE_STATE),
         (Refused(Code.GUARD_REJECTED, ("not now",)), Code.OUTCOME_UNKNOWN),
-        (build_not_admitted(Code.NO_LEADER, "it does not lead"), Code.OUTCOME_UNKNOWN),
+        (build_not_admitted_response(Code.NO_LEADER, "it does not lead"), Code.OUTCOME_UNKNOWN),
     ],
 )
 def test_a_refusal_counts_only_if_it_also_rules_out_an_earlier_attempt(
     group: Group, monkeypatch: pytest.MonkeyPatch, second: Answer, told: Code
 ) -> None:
     follower = group.others(group.leading())[0]
-    answers = [build_unknown_outcome("no answer")]
+    answers = [build_unknown_outcome_response("no answer")]
 
     async def submit(*_: object, **__: object) -> list[Answer]:
         return [answers.pop() if answers else second]
@@ -212,7 +222,7 @@ def test_a_proposal_whose_answer_was_lost_is_sent_again_and_applied_once(monkeyp
             answers = await submit(*arguments, **options)
             if not lost:
                 lost.extend(answers)
-                return [build_unknown_outcome("no answer")]
+                return [build_unknown_outcome_response("no answer")]
             return answers
 
         monkeypatch.setattr(follower.node._forwarder, "submit", loses_one)

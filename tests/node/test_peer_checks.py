@@ -150,7 +150,7 @@ def test_a_setting_that_differs_is_named_and_changes_neither_readiness_nor_statu
         node = group.node(name)
         file = structs.replace(node.config.file, http=structs.replace(node.config.file.http, read_tokens="tokens.age"))
         config = replace(node.config, file=file, read_tokens=tuple(map(SecretString, tokens)))
-        group.later(0, lambda: group.host(name).run(lambda: node.reconfigure(config)))
+        group.later(0, lambda: group.host(name).run(lambda: node.apply_reloaded_config(config)))
 
     with Group(9) as group:
         group.leading()

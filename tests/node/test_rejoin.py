@@ -14,7 +14,7 @@ def wiped(group: Group, victim: NodeHost) -> NodeHost:
     victim.lose_disk()
     leader = group.leader()
     assert isinstance(leader, NodeHost)
-    group.run_until(lambda: victim.name in leader.raft.rejoining_stores())
+    group.run_until(lambda: victim.name in leader.raft.get_rejoining_store_ids())
     return victim
 
 
@@ -30,9 +30,9 @@ def test_an_admin_accepts_the_new_store_and_the_node_is_a_member_again(nodes: in
         victim = wiped(group, followers(group, leader)[0])
         group.run_until(lambda: victim.node.machine.cluster_hash == leader.node.machine.cluster_hash)
         group.run(3.0)
-        assert not victim.node.health.caught_up, "it holds everything, and serves nothing"
+        assert not victim.node.health.has_caught_up, "it holds everything, and serves nothing"
         assert any("member replace" in reason for reason in victim.node.health.unready_reasons)
-        incarnation = leader.raft.rejoining_stores()[victim.name]
+        incarnation = leader.raft.get_rejoining_store_ids()[victim.name]
         inputs = {"node": victim.name, "incarnation": incarnation}
         accepted(group.propose(leader.name, group.command(leader.name, "MEMBER_REJOINED", inputs)))
         group.run_until(lambda: victim.node.health.unready_reason is None)

@@ -33,7 +33,9 @@ def test_a_changed_file_is_taken_up_and_a_wrong_one_is_not(tmp_path: Path) -> No
         return differs
 
     held = config.load_config(home / "swoosh.toml")
-    watch = reload.watch_config(home / "swoosh.toml", lambda: (held, *taken)[-1], reconfigure, ManualClock())
+    watch = reload.create_config_file_watch(
+        home / "swoosh.toml", lambda: (held, *taken)[-1], reconfigure, ManualClock()
+    )
     watch.reload_if_changed()
     assert taken == [] and watch.reload_problem is None
     text = (home / "swoosh.toml").read_text()
@@ -60,7 +62,9 @@ def test_a_node_reports_a_changed_configuration_that_would_end_its_next_start(tm
         node = host.node
 
         async def follow() -> None:
-            node.watch_files(reload.watch_config(file, lambda: held, lambda found: found != held, node.clock))
+            node.reload_files_on_change(
+                reload.create_config_file_watch(file, lambda: held, lambda found: found != held, node.clock)
+            )
 
         following = group.call(host, follow())
         group.run_until(following.done)
@@ -92,7 +96,7 @@ def test_a_node_checks_requests_with_what_it_took_up(tmp_path: Path) -> None:
         node = host.node
 
         async def reconfigure(found: NodeConfig) -> bool:
-            return node.reconfigure(found)
+            return node.apply_reloaded_config(found)
 
         document = {"brief": "acme_12345678"}
         assert not node.secret_check.scanner.scan(document)

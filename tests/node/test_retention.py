@@ -32,7 +32,7 @@ class Sink:
     def __init__(self):
         self.is_down, self.seqs = False, set()
 
-    async def deliver(self, records):
+    async def deliver_records(self, records):
         if self.is_down:
             return DeliveryResult(problem="down")
         self.seqs |= {record.seq for record in records if record.project == DEFAULT_PROJECT}
@@ -85,7 +85,7 @@ class Site:
             check = ArchiveCheck(open_store_for_check(host.kv, self.group.people.chart), self.folder)
             check.run()
             assert (check.findings, check.unchecked) == ([], [])
-            assert check.records == host.node.store.read_removed_records(DEFAULT_PROJECT).seq
+            assert check.records == host.node.store.read_removed_records_summary(DEFAULT_PROJECT).seq
 
     def has_only_removals(self):
         return all(b'"RECORDS_REMOVED"' in each for each in self.group.records(self.group.leader().name))
@@ -113,7 +113,7 @@ def test_a_project_without_a_period_is_read_neither_whole_nor_again(site, monkey
     accepted(site.group.propose(site.leader.name, site.group.create("atlas")))
     site.group.run(PERIOD)
     monkeypatch.setattr(remover, "_get_project", whole := Mock())
-    monkeypatch.setattr(Store, "retention", row := Mock(return_value=RetentionRegion()))
+    monkeypatch.setattr(Store, "read_retention_region", row := Mock(return_value=RetentionRegion()))
     site.group.run(2 * PERIOD)
     assert not (whole.called or row.called)
 
@@ -124,7 +124,7 @@ def test_the_period_of_the_cluster_applies_to_projects_from_before_and_after_it(
     for step in steps if is_period_first else reversed(steps):
         step()
         site.group.run(PERIOD / 2)
-    site.group.run_until(lambda: site.leader.node.store.read_removed_records("atlas"), 2 * PERIOD)
+    site.group.run_until(lambda: site.leader.node.store.read_removed_records_summary("atlas"), 2 * PERIOD)
 
 
 def test_a_period_of_its_own_applies_to_a_project_that_had_none(site):
@@ -132,7 +132,7 @@ def test_a_period_of_its_own_applies_to_a_project_that_had_none(site):
     inputs = {"period_ms": int(PERIOD * 1000), "allow_short": True}
     name = site.leader.name
     accepted(site.group.propose(name, site.group.command(name, "RETENTION_SET", inputs, DEFAULT_PROJECT)))
-    site.group.run_until(lambda: site.leader.node.store.read_removed_records(DEFAULT_PROJECT), 2 * PERIOD)
+    site.group.run_until(lambda: site.leader.node.store.read_removed_records_summary(DEFAULT_PROJECT), 2 * PERIOD)
 
 
 def test_records_stay_for_the_period_and_then_the_project_comes_to_rest(site):
@@ -147,9 +147,9 @@ def test_records_stay_for_the_period_and_then_the_project_comes_to_rest(site):
     site.comes_to_rest()
     assert site.group.propose(site.leader.name, sent).code is Code.HLC_REGRESSION
     site.group.run(2 * PERIOD)
-    files, head = dict(site.folder.files), site.leader.node.store.head(DEFAULT_PROJECT)
+    files, head = dict(site.folder.files), site.leader.node.store.read_project_head(DEFAULT_PROJECT)
     site.group.run(2 * PERIOD)
-    assert (site.folder.files, site.leader.node.store.head(DEFAULT_PROJECT)) == (files, head)
+    assert (site.folder.files, site.leader.node.store.read_project_head(DEFAULT_PROJECT)) == (files, head)
     assert site.kept(CLUSTER) == ["CLUSTER_RETENTION_SET"]
 
 
@@ -201,7 +201,7 @@ def test_removal_waits_and_says_why(site, fault, said):
     site.comes_to_rest()
     site.group.run(1.0)
     assert site.trouble() is None
-    assert site.sink.seqs == set(range(1, site.leader.node.store.head(DEFAULT_PROJECT).seq + 1))
+    assert site.sink.seqs == set(range(1, site.leader.node.store.read_project_head(DEFAULT_PROJECT).seq + 1))
 
 
 def test_a_leader_without_an_archive_removes_nothing_that_must_be_archived(site):
@@ -214,9 +214,9 @@ def test_a_leader_without_an_archive_removes_nothing_that_must_be_archived(site)
     site.set_period()
     site.group.run(2 * PERIOD)
     assert "this node has no archive" in site.trouble()
-    assert site.leader.node.store.read_removed_records(DEFAULT_PROJECT) is None
+    assert site.leader.node.store.read_removed_records_summary(DEFAULT_PROJECT) is None
     site.set_period(archive=False)
-    site.group.run_until(lambda: site.leader.node.store.read_removed_records(DEFAULT_PROJECT), PERIOD)
+    site.group.run_until(lambda: site.leader.node.store.read_removed_records_summary(DEFAULT_PROJECT), PERIOD)
 
 
 def test_nodes_whose_disks_are_full_still_take_the_steps_that_make_room(site):
@@ -229,4 +229,4 @@ def test_nodes_whose_disks_are_full_still_take_the_steps_that_make_room(site):
     assert site.group.propose(name, site.group.load(name)).code is Code.DISK_LOW
     inputs = {"period_ms": 1_000, "allow_short": True}
     accepted(site.group.propose(name, site.group.command(name, "CLUSTER_RETENTION_SET", inputs)))
-    site.group.run_until(lambda: leader.node.store.read_removed_records(DEFAULT_PROJECT), 4 * PERIOD)
+    site.group.run_until(lambda: leader.node.store.read_removed_records_summary(DEFAULT_PROJECT), 4 * PERIOD)

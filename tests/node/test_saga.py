@@ -61,7 +61,7 @@ class Town:
             people.fact_item("license", people.machine.cluster_id, body, expires_at=people.now_ms + 10**9),
         )
         group.run_until(lambda: self.regions().boot.phase == "LICENSED")
-        group.run_until(lambda: self.leader().node.machine.registry.fact("capacity", "default") is not None)
+        group.run_until(lambda: self.leader().node.machine.registry.get_newest_fact("capacity", "default") is not None)
         asset = {"name": "vm-1", "kind": "vm", "units": 1}
         self.propose("ENVIRONMENT_CAPACITY_ALLOCATED", {"assets": [asset]}, "allocate")
 
@@ -85,7 +85,7 @@ class Town:
     def _ask(self, transition: str, inputs: dict[str, Any], key: str) -> Answer | None:
         """The answer of a follower; None if none is ready, or it dies meanwhile."""
         group, leader = self.group, self.group.leader()
-        ready = [host for host in group.live() if host is not leader and host.node.health.caught_up and host.links]
+        ready = [host for host in group.live() if host is not leader and host.node.health.has_caught_up and host.links]
         held = ready[0].node.machine.project(PROJECT) if leader and ready else None
         if held is None:
             return None

@@ -68,8 +68,8 @@ def digests(home, table, content):
 def test_only_the_meaning_of_a_setting_counts(cluster, one, other, differing):
     first, second = digests(cluster / "node-1", *one), digests(cluster / "node-2", *other)
     assert (
-        first.find_differences(KEY, second.compute_digests(KEY))
-        == second.find_differences(KEY, first.compute_digests(KEY))
+        first.find_differing_settings(KEY, second.compute_digests(KEY))
+        == second.find_differing_settings(KEY, first.compute_digests(KEY))
         == differing
     )
 
@@ -77,4 +77,4 @@ def test_only_the_meaning_of_a_setting_counts(cluster, one, other, differing):
 def test_digests_depend_on_the_key_and_settings_of_another_release_are_ignored(cluster):
     own = digests(cluster / "node-1", TOKENS, CI)
     assert not set(own.compute_digests(KEY).values()) & set(own.compute_digests(b"another key").values())
-    assert own.find_differences(KEY, {"policy": own.compute_digests(KEY)["policy"], "not.known.yet": b"x"}) == ()
+    assert own.find_differing_settings(KEY, {"policy": own.compute_digests(KEY)["policy"], "not.known.yet": b"x"}) == ()

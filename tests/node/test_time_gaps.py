@@ -31,7 +31,7 @@ class Site:
 
     @property
     def has_removed(self):
-        return any(host.node.store.read_removed_records(DEFAULT_PROJECT) for host in self.group.live())
+        return any(host.node.store.read_removed_records_summary(DEFAULT_PROJECT) for host in self.group.live())
 
     @property
     def problem(self):
@@ -100,7 +100,7 @@ def test_a_jump_under_a_running_leader_is_a_gap_also_after_the_clocks_are_accept
     single.group.run(1.0)
     single.set_clocks(3_600)
     accepted(
-        single.command(*log_time.build_clock_acceptance(single.node.chart, single.node.clock.wall_us() // 1000, 0))
+        single.command(*log_time.build_clock_acceptance_step(single.node.chart, single.node.clock.wall_us() // 1000, 0))
     )
     single.group.run(3.0)
     assert not single.has_removed and single.problem
@@ -112,8 +112,8 @@ def test_a_clock_that_is_corrected_after_a_wrong_boot_removes_nothing_and_writes
     single.boot(ahead=0)
     single.group.run(2.0)
     node = single.node
-    ahead_ms = node.raft.log_ahead_us // 1000
-    accepted(single.command(*log_time.build_clock_acceptance(node.chart, node.clock.wall_us() // 1000, ahead_ms)))
+    ahead_ms = node.raft.log_ahead_of_clock_us // 1000
+    accepted(single.command(*log_time.build_clock_acceptance_step(node.chart, node.clock.wall_us() // 1000, ahead_ms)))
     single.write()
     single.group.run(3.0)
     assert not single.has_removed

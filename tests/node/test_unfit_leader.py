@@ -9,7 +9,7 @@ import pytest
 
 from cluster.node import unfit_leader
 from cluster.node.unfit_leader import UNLICENSED_SECONDS, LeaderFitnessMonitor
-from cluster.providers.provider import Leadership
+from cluster.providers.provider import LeaderTermContext
 from cluster.runtime.clock import ManualClock
 from swoosh.outcome import Code, Refused
 from swoosh.state import BootRegion, as_project
@@ -36,11 +36,13 @@ class License:
     def problem(self, _: str | None) -> None:
         raise AssertionError("it never fails")
 
-    async def run(self, leadership: Leadership) -> None:
+    async def run(self, leadership: LeaderTermContext) -> None:
         while True:
             if self.problem is None:
                 body = {"license_id": "l", "status": "active", "valid_until": leadership.now_ms + LIFE_MS}
-                await leadership.observe("license", leadership.registry.cluster_id, body, lives_ms=LIFE_MS)
+                await leadership.record_fact_if_changed_or_due(
+                    "license", leadership.registry.cluster_id, body, lives_ms=LIFE_MS
+                )
             await leadership.clock.sleep(1.0)
 
 

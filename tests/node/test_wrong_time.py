@@ -36,7 +36,7 @@ def accept_clocks(group: Group) -> Answer:
     leader = group.leading()
     wall_ms = leader.clock.wall_us() // 1000
     chart = group.node(leader.name).machine.chart
-    transition, inputs = log_time.build_clock_acceptance(chart, wall_ms, leader.raft.log_ahead_us // 1000)
+    transition, inputs = log_time.build_clock_acceptance_step(chart, wall_ms, leader.raft.log_ahead_of_clock_us // 1000)
     return group.propose(leader.name, group.command(leader.name, transition, inputs))
 
 
@@ -107,11 +107,11 @@ def test_an_admin_lets_a_log_that_is_ahead_go_on() -> None:
         other.kill()
         restarted.start()
         accepted(create(group, "both"))
-        assert group.leading().raft.log_ahead_us > AHEAD_US / 2
+        assert group.leading().raft.log_ahead_of_clock_us > AHEAD_US / 2
         other.start()
         group.run(2 * AHEAD_US / 1e6)
         accepted(create(group, "met"))
-        assert group.leading().raft.log_ahead_us < 1_000_000
+        assert group.leading().raft.log_ahead_of_clock_us < 1_000_000
         assert all(earlier < later for earlier, later in pairwise(stamps(group)))
 
 

@@ -18,7 +18,7 @@ from swoosh.hashing import digest
 from swoosh.machine import Machine
 from swoosh.outcome import Code, Refused
 from swoosh.principal import format_principal
-from swoosh.signing import vote_preimage
+from swoosh.signing import build_vote_bytes_to_sign
 
 
 class Gate:
@@ -32,19 +32,19 @@ class Gate:
         document = self.solo.document(transition, {"reason": "a story"}, **how)
         signer = by or self.solo.names[document["signer"]]
         preimage = signing.proposal_preimage(document, self.solo.machine.cluster_id)
-        return {**document, "signature": signing.sign(self.solo.keys[signer], preimage)}
+        return {**document, "signature": signing.sign_to_base64url(self.solo.keys[signer], preimage)}
 
     def batch(self, documents: list[dict[str, Any]], signer: str) -> SignedBatchItem | Refused:
-        signature = signing.sign(
-            self.solo.keys[signer], signing.build_batch_preimage(documents, self.solo.machine.cluster_id)
+        signature = signing.sign_to_base64url(
+            self.solo.keys[signer], signing.build_batch_bytes_to_sign(documents, self.solo.machine.cluster_id)
         )
-        return self.admission.check_batch(
+        return self.admission.admit_or_refuse_batch(
             {"proposals": documents, "signer": self.solo.principals[signer], "signature": signature}
         )
 
     def fact(self, by: str) -> FactItem | Refused:
         sent = self.solo.fact_item("capacity", "default", {"units_free": 1}, by=by).sent
-        return self.admission.check_fact(canonical.parse(sent))
+        return self.admission.admit_or_refuse_fact(canonical.parse(sent))
 
 
 def code_of(verdict: object) -> Code:
@@ -59,7 +59,7 @@ def gate() -> Gate:
 
 def test_a_signed_proposal_by_an_authorised_signer_passes_unchanged(gate: Gate) -> None:
     document = gate.signed()
-    item = gate.admission.check_proposal(document)
+    item = gate.admission.admit_or_refuse_proposal(document)
     assert isinstance(item, ProposalItem) and not item.trusted
     assert item.sent == canonical.encode(document)
 
@@ -69,7 +69,11 @@ def test_a_caller_that_signs_for_the_cluster_before_a_restore_is_told(gate: Gate
     restored = Machine(machine.build, "swoosh-new", gate.solo.source)
     gate.admission = AdmissionChecker(restored, insecure=False, earlier=("swoosh-first", machine.cluster_id))
     documents = [gate.solo.document("CONTROL_PAUSED", {"reason": "a story"}, signer="op")]
-    for refused in (gate.admission.check_proposal(gate.signed()), gate.batch(documents, "op"), gate.fact("probe")):
+    for refused in (
+        gate.admission.admit_or_refuse_proposal(gate.signed()),
+        gate.batch(documents, "op"),
+        gate.fact("probe"),
+    ):
         assert code_of(refused) is Code.BAD_SIGNATURE
         assert isinstance(refused, Refused)
         assert f"signed for {machine.cluster_id}, which was restored as swoosh-new" in refused.reasons[0]
@@ -90,28 +94,30 @@ def test_a_caller_that_signs_for_the_cluster_before_a_restore_is_told(gate: Gate
 def test_a_proposal_that_does_not_match_its_signature_is_refused(
     gate: Gate, change: dict[str, Any], code: Code
 ) -> None:
-    assert code_of(gate.admission.check_proposal({**gate.signed(), **change})) is code
+    assert code_of(gate.admission.admit_or_refuse_proposal({**gate.signed(), **change})) is code
 
 
 @pytest.mark.parametrize("key", [1, 2**255 - 18], ids=["of small order", "the same, not canonical"])
 def test_a_weak_key_is_refused(key: int) -> None:
     """The neutral element as a key: the signature s·B, s is valid for every text, and other libraries accept it."""
     forged = bytes([0x58]) + bytes([0x66]) * 31 + (1).to_bytes(32, "little")
-    assert not signing.verify(key.to_bytes(32, "little"), b"anything", base64.urlsafe_b64encode(forged).decode())
+    assert not signing.is_signature_valid(
+        key.to_bytes(32, "little"), b"anything", base64.urlsafe_b64encode(forged).decode()
+    )
 
 
 @pytest.mark.parametrize("project", ["@cluster", "default"])
 def test_a_signer_without_a_role_of_the_chart_is_refused(gate: Gate, project: str) -> None:
     transition = "SETTING_SET" if project == "@cluster" else "CONTROL_PAUSED"
     document = gate.signed(transition, signer="alice", project=project)
-    assert code_of(gate.admission.check_proposal(document)) is Code.NOT_AUTHORISED
+    assert code_of(gate.admission.admit_or_refuse_proposal(document)) is Code.NOT_AUTHORISED
 
 
 @pytest.mark.parametrize("prefix", ["steward:", "breach:", "legacy:"])
 def test_idempotency_keys_of_nodes_are_reserved(gate: Gate, prefix: str) -> None:
-    assert code_of(gate.admission.check_proposal(gate.signed(key=f"{prefix}x"))) is Code.IDEM_KEY_RESERVED
+    assert code_of(gate.admission.admit_or_refuse_proposal(gate.signed(key=f"{prefix}x"))) is Code.IDEM_KEY_RESERVED
     own = gate.signed("BOOT_CONFIGURED", signer="n1", key=f"{prefix}x")
-    assert isinstance(gate.admission.check_proposal(own), ProposalItem)
+    assert isinstance(gate.admission.admit_or_refuse_proposal(own), ProposalItem)
 
 
 @pytest.mark.parametrize(
@@ -125,7 +131,7 @@ def test_a_fact_that_guards_would_misunderstand_is_refused(
     gate: Gate, kind: str, body: dict[str, Any], named: str
 ) -> None:
     sent = gate.solo.fact_item(kind, "default", body, by="probe").sent
-    refused = gate.admission.check_fact(canonical.parse(sent))
+    refused = gate.admission.admit_or_refuse_fact(canonical.parse(sent))
     assert isinstance(refused, Refused) and refused.code is Code.MALFORMED and named in refused.reasons[0]
 
 
@@ -133,7 +139,7 @@ def test_a_finding_has_a_word_that_the_chart_in_force_understands() -> None:
     for chart in packaged_chart().list_all_charts():
         gate = Gate(chart=chart)
         sent = gate.solo.fact_item("finding", "default", {"rule": "leaked-key", "severity": "critical"}).sent
-        judged = gate.admission.check_fact(canonical.parse(sent))
+        judged = gate.admission.admit_or_refuse_fact(canonical.parse(sent))
         if int(chart.version) > 2:
             assert isinstance(judged, FactItem)
         else:
@@ -151,10 +157,12 @@ def test_a_fact_needs_a_provider_of_its_kind(gate: Gate) -> None:
 
 def test_an_insecure_cluster_accepts_unsigned_proposals_only_of_unregistered_signers() -> None:
     gate = Gate(insecure=True)
-    stranger = gate.admission.check_proposal(gate.solo.document("PROJECT_CREATED", {"brief": ""}, signer="somebody"))
+    stranger = gate.admission.admit_or_refuse_proposal(
+        gate.solo.document("PROJECT_CREATED", {"brief": ""}, signer="somebody")
+    )
     assert isinstance(stranger, ProposalItem) and stranger.trusted
     unsigned = gate.solo.document("CONTROL_PAUSED", {"reason": "x"}, signer="op")
-    assert code_of(gate.admission.check_proposal(unsigned)) is Code.UNSIGNED
+    assert code_of(gate.admission.admit_or_refuse_proposal(unsigned)) is Code.UNSIGNED
 
 
 def test_an_unsigned_proposal_cannot_use_a_name_registered_meanwhile() -> None:
@@ -170,7 +178,7 @@ def test_a_revoked_key_is_not_treated_as_an_unknown_signer() -> None:
     gate = Gate(insecure=True)
     gate.solo.propose("IDENTITY_REVOKED", {"principal": gate.solo.principals["pam"]})
     document = gate.solo.document("PROJECT_CREATED", {"brief": "b"}, signer="pam", project="atlas")
-    assert code_of(gate.admission.check_proposal(document)) is Code.UNSIGNED
+    assert code_of(gate.admission.admit_or_refuse_proposal(document)) is Code.UNSIGNED
     (outcome,) = gate.solo.apply(ProposalItem(canonical.encode(document), trusted=True)).outcomes
     assert code_of(outcome) is Code.GUARD_REJECTED
 
@@ -207,13 +215,13 @@ def test_a_batch_too_large_for_an_entry_is_refused(gate: Gate) -> None:
 
 
 def _votes(solo: Solo, motion: str, election: int, members: str, *, count: int) -> list[dict[str, Any]]:
-    preimage = vote_preimage(solo.machine.cluster_id, solo.project, election, members, motion)
+    preimage = build_vote_bytes_to_sign(solo.machine.cluster_id, solo.project, election, members, motion)
     keys = [Ed25519PrivateKey.from_private_bytes(number.to_bytes(32)) for number in range(1, count + 1)]
     return [
         {
             "voter": format_principal(key.public_key().public_bytes_raw()),
             "vote": motion,
-            "signature": signing.sign(key, preimage),
+            "signature": signing.sign_to_base64url(key, preimage),
         }
         for key in keys
     ]
@@ -221,7 +229,7 @@ def _votes(solo: Solo, motion: str, election: int, members: str, *, count: int) 
 
 def test_the_leader_checks_signatures_on_keys_councils_and_policy_itself(gate: Gate) -> None:
     """If a faulty member accepts an unsigned proposal, the leader still refuses it."""
-    sound = gate.admission.check_proposal(gate.signed())
+    sound = gate.admission.admit_or_refuse_proposal(gate.signed())
     forged = ProposalItem(canonical.encode({**gate.signed("POLICY_QUARANTINE_RELEASED"), "signature": "AAAA"}))
     plain = ProposalItem(canonical.encode({**gate.signed(), "signature": "AAAA"}))
     assert isinstance(sound, ProposalItem)
@@ -236,7 +244,7 @@ def test_the_leader_checks_signatures_on_keys_councils_and_policy_itself(gate: G
 
 def test_the_leader_does_not_accept_forged_votes(gate: Gate) -> None:
     signed = gate.signed("COUNCIL_REELECTION_CALLED")
-    taken = gate.admission.check_proposal(signed)
+    taken = gate.admission.admit_or_refuse_proposal(signed)
     assert isinstance(taken, ProposalItem)
     assert gate.admission.recheck_forwarded_item(taken) is None
     assert gate.admission.recheck_forwarded_item(taken._replace(voters=(gate.solo.principals["ed"],))) is not None
@@ -251,6 +259,6 @@ def test_evidence_must_follow_the_configured_grammar(grammar: str, read: set[str
     gate = Gate()
     gate.solo.propose("SETTING_SET", {"name": "evidence_grammar", "value": grammar})
     for text in ("ucxl://proof/1", "ucxl://a:b@c:d/*^/", "ucxl://a@c:d/#/"):
-        assert isinstance(gate.admission.check_proposal(gate.signed(evidence=[text])), ProposalItem) is (
+        assert isinstance(gate.admission.admit_or_refuse_proposal(gate.signed(evidence=[text])), ProposalItem) is (
             text in read
         ), text

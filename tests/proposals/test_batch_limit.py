@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from cluster.proposals import batch_limit
-from cluster.proposals.batch_limit import RUNNING_BYTES_MAX, WAITING_BYTES_MAX, BatchLimit
+from cluster.proposals.batch_limit import RUNNING_BYTES_MAX, WAITING_BYTES_MAX, ConcurrentBatchLimiter
 from cluster.runtime.clock import ManualClock
 from swoosh.outcome import Code
 from tests.helpers.running import turns
@@ -18,7 +18,7 @@ class Batches:
 
     def __init__(self):
         self.clock = ManualClock()
-        self.limit = BatchLimit(self.clock)
+        self.limit = ConcurrentBatchLimiter(self.clock)
         self.started, self.refused, self.tasks = [], {}, {}
 
     async def send(self, *names, size=HALF, within=10.0):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from chaos.workload.solo import next_build, next_chart, the_chart
-from cluster.proposals.chart_support import encode_supported_charts, supports_chart
+from cluster.proposals.chart_support import encode_supported_charts, member_supports_chart
 from cluster.raft import wire
 from cluster.raft.driver import Role
 from swoosh.outcome import Code, Refused, Unavailable
@@ -82,8 +82,8 @@ def test_what_a_hello_says_about_a_build() -> None:
     """A node of the first release has one chart, in `chart_hash`, and the reducer version 1."""
     for version, has_next in (("1", False), (encode_supported_charts(next_build()), True)):
         said = hello("n0", chart_hash=the_chart().hash, reducer_version=version)
-        assert supports_chart(said, the_chart().hash)
-        assert supports_chart(said, next_chart().hash) is has_next
+        assert member_supports_chart(said, the_chart().hash)
+        assert member_supports_chart(said, next_chart().hash) is has_next
     many = next_chart()._replace(others=(the_chart(),) * 100)
     assert len(encode_supported_charts(many)) <= wire.NAME_CHARS_MAX
 
@@ -100,7 +100,7 @@ def test_a_build_without_the_chart_only_stores_entries_and_votes_until_it_is_rep
         assert (
             odd.node.health.unready_reason is not None
             and "this build has" in odd.node.health.unready_reason
-            and not odd.node.health.caught_up
+            and not odd.node.health.has_caught_up
         )
         answer = group.propose(odd.name, group.create("atlas"))
         assert accepted(answer), "it forwards still"
@@ -118,7 +118,7 @@ def test_a_build_without_the_chart_only_stores_entries_and_votes_until_it_is_rep
 def test_a_build_without_the_chart_applies_nothing_at_its_start(group: Group, leader: NodeHost) -> None:
     """Its log and its commit index reach further than its state."""
     odd = others(group, leader)[0]
-    odd.raft.suspend("the test wants entries that are committed and not applied")
+    odd.raft.suspend_applying_and_serving("the test wants entries that are committed and not applied")
     applied = odd.node.machine.position
     for number in range(3):
         accepted(group.propose(leader.name, group.create(f"p{number}")))

@@ -48,7 +48,7 @@ def test_a_leader_with_a_stalled_disk_answers_local_reads_and_refuses_proposals(
     group.run(0.5)
     old.sync_seconds = always(math.inf)
     in_flight = group.ask(old.name, group.create("in-flight"), within=3.0)
-    group.run_until(lambda: old.raft.stalled_s is not None)
+    group.run_until(lambda: old.raft.disk_stall_seconds is not None)
     group.run(0.1)
     assert old.node.health.reason is not None and old.node.health.reason.startswith("stalled: disk")
     assert old.node.health.unready_reason is None, "a short stall sends nobody away"
@@ -103,19 +103,19 @@ def test_nothing_is_written_to_a_store_during_a_sync(group: Group, leader: NodeH
     stale = group.load(slow.name, "atlas", head=digest("solo", "long ago"))
     slow.sync_seconds = always(3.0)
     accepted(group.propose(leader.name, group.create("beacon")))
-    group.run_until(lambda: slow.raft.stalled_s is not None)
+    group.run_until(lambda: slow.raft.disk_stall_seconds is not None)
     seen.clear()
-    slow.node.snapshots.request()
-    taking = group.loop.create_task(slow.node.snapshots.take(slow.node.machine))
+    slow.node.snapshots.request_snapshot()
+    taking = group.loop.create_task(slow.node.snapshots.take_snapshot(slow.node.machine))
     (refused,) = group.answers(group.ask(slow.name, stale))
     assert isinstance(refused, Refused) and refused.code is Code.STALE_STATE
     group.run(1.0)
-    assert slow.raft.stalled_s is not None
+    assert slow.raft.disk_stall_seconds is not None
     assert (seen, taking.done()) == ([], False)
     slow.sync_seconds = always(0.0)
     group.run_until(taking.done)
     group.run(0.5)
-    notes = [note for found in slow.node.store.rejections("atlas", None) for note in found]
+    notes = [note for found in slow.node.store.search_refusals("atlas", None) for note in found]
     assert len(notes) == 1 and b"STALE_STATE" in notes[0]
 
 

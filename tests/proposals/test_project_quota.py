@@ -64,7 +64,9 @@ def test_a_follower_counts_projects_but_never_refuses() -> None:
 
         async def reconfigure() -> bool:
             held = leader.node.config
-            return leader.node.reconfigure(replace(held, file=structs.replace(held.file, projects_per_signer=0)))
+            return leader.node.apply_reloaded_config(
+                replace(held, file=structs.replace(held.file, projects_per_signer=0))
+            )
 
         taken = group.call(leader, reconfigure())
         group.run_until(taken.done)

@@ -67,7 +67,7 @@ class Raft:
         self.rounds.append(asyncio.get_running_loop().create_future())
         return await self.rounds[-1]
 
-    async def wait_applied(self, index: int, deadline: float) -> None:
+    async def wait_until_applied(self, index: int, deadline: float) -> None:
         if self.solo.machine.position.index < index:
             self.waits.append((index, asyncio.get_running_loop().create_future()))
             await self.waits[-1][1]
@@ -98,7 +98,7 @@ class Leader:
     async def gather(self) -> bytes | None:
         """Run a tick. Returns the appended entry, or None."""
         stamp = max(self.solo.machine.position.stamp_us + 1 + len(self.raft.flight), self.clock.wall_us())
-        gathered = self.proposals.next_entry(self.raft.term, stamp)
+        gathered = self.proposals.build_next_entry(self.raft.term, stamp)
         if gathered is not None:
             data, done = gathered
             self.raft.flight.append((self.raft.last_index + 1, data, done))
@@ -276,7 +276,7 @@ async def test_open_verdicts_are_answered_when_the_node_stops(leader: Leader) ->
 
 async def test_waiting_proposals_are_not_admitted_when_leadership_is_lost(leader: Leader) -> None:
     asked = await leader.ask(leader.paused())
-    leader.proposals.refuse_queued("deposed")
+    leader.proposals.refuse_queued_items("deposed")
     assert unavailable(await one(asked)) == (Code.NO_LEADER, False)
     assert await leader.gather() is None
 
@@ -290,7 +290,7 @@ async def test_proposals_in_flight_are_answered_with_what_is_known_about_them(
 ) -> None:
     asked = await leader.ask(leader.paused())
     await leader.gather()
-    leader.proposals.refuse_queued("deposed")
+    leader.proposals.refuse_queued_items("deposed")
     assert not asked.done()
     await leader.lose(fate)
     assert unavailable(await one(asked)) == answered
@@ -320,11 +320,11 @@ async def test_a_leader_that_cannot_write_stamps_accepts_nothing(leader: Leader)
 
 async def test_an_order_to_accept_the_clocks_waits_while_others_are_refused(leader: Leader) -> None:
     leader.raft.clock_problem = "all clocks jumped"
-    transition, inputs = log_time.build_clock_acceptance(leader.solo.chart, leader.solo.now_ms, 0)
+    transition, inputs = log_time.build_clock_acceptance_step(leader.solo.chart, leader.solo.now_ms, 0)
     accepting = leader.solo.document(transition, inputs, project=CLUSTER, signer="admin")
     order = await leader.ask(leader.solo.item(accepting))
     assert unavailable(await one(await leader.ask(leader.paused()))) == (Code.CLOCK, False)
-    assert not order.done() and leader.proposals.has_clock_acceptance()
+    assert not order.done() and leader.proposals.has_accept_clocks_command()
 
 
 async def test_a_full_queue_refuses_proposals_and_drops_expired_ones(leader: Leader) -> None:
@@ -352,13 +352,13 @@ async def test_new_proposals_are_refused_at_once_while_old_ones_wait_too_long(le
 async def test_new_proposals_are_refused_at_once_if_they_would_wait_too_long(leader: Leader) -> None:
     allowed = int(WAIT_SECONDS_MAX / EXPECTED_SECONDS_PER_ITEM)
     asked = [await leader.ask(*[leader.stale()] * allowed)]
-    assert leader.proposals.check_overload(extract_item_signer(leader.stale())) is None
+    assert leader.proposals.find_overload_refusal(extract_item_signer(leader.stale())) is None
     asked.append(await leader.ask(leader.stale()))
-    refusal = leader.proposals.check_overload(extract_item_signer(leader.stale()))
+    refusal = leader.proposals.find_overload_refusal(extract_item_signer(leader.stale()))
     assert refusal is not None and (refusal.code, refusal.admitted) == (Code.OVERLOADED, False)
     assert f"{allowed + 1} proposals wait already" in refusal.reason
     await leader.gather()
-    assert leader.proposals.check_overload(extract_item_signer(leader.stale())) is None
+    assert leader.proposals.find_overload_refusal(extract_item_signer(leader.stale())) is None
     assert not any(each.done() for each in asked)
 
 
@@ -393,7 +393,7 @@ async def filling(leader):
     """Let a busy caller queue two proposals while four requests are unread."""
     _ = await leader.ask(leader.created("earlier-0"), leader.created("earlier-1"))
     await projects(leader)
-    leader.proposals.set_unread_requests(4)
+    leader.proposals.set_unread_request_count(4)
     _ = await leader.ask(leader.created("pam-0"), leader.created("pam-1"))
     assert await leader.gather() is None
     leader.raft.kicks = 0
@@ -401,7 +401,7 @@ async def filling(leader):
 
 async def test_an_entry_is_put_off_until_it_has_half_of_the_requests(leader):
     await filling(leader)
-    leader.proposals.set_unread_requests(3)
+    leader.proposals.set_unread_request_count(3)
     assert not leader.raft.kicks
     _ = await leader.ask(leader.created("pam-2"))
     assert leader.raft.kicks
@@ -410,7 +410,7 @@ async def test_an_entry_is_put_off_until_it_has_half_of_the_requests(leader):
 
 async def test_an_entry_is_made_once_the_expected_requests_were_refused(leader):
     await filling(leader)
-    leader.proposals.set_unread_requests(0)
+    leader.proposals.set_unread_request_count(0)
     assert leader.raft.kicks and await projects(leader) == ["pam-0", "pam-1"]
 
 
@@ -457,7 +457,7 @@ async def test_a_full_queue_turns_away_whoever_stands_last(leader: Leader, monke
 
 async def test_what_was_turned_away_does_not_count_as_a_turn(leader: Leader) -> None:
     flood = await leader.ask(*(leader.created(f"pam-{number}") for number in range(EVALUATED_PER_TICK_MAX)))
-    leader.proposals.refuse_queued("n1 does not lead")
+    leader.proposals.refuse_queued_items("n1 does not lead")
     _ = await flood
     _ = await leader.ask(*(by(leader, "ivy", f"ivy-{number}") for number in range(5)))
     _ = await leader.ask(leader.created("pam"))

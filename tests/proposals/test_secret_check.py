@@ -11,7 +11,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from cluster.providers.policy import PolicyFactProvider
-from cluster.providers.provider import Leadership
+from cluster.providers.provider import LeaderTermContext
 from cluster.security.node_key import NodeKey
 from cluster.shhh.policy import BUILT_IN, decode_policy
 from cluster.shhh.report import select_quarantining_findings
@@ -40,7 +40,7 @@ def paused(group: Group, reason: str) -> dict[str, Any]:
     document = group._now(group.people.document("CONTROL_PAUSED", {"reason": reason}, project="apollo", key="p"))
     document["current_state_hash"] = head.state_hash
     preimage = signing.proposal_preimage(document, group.people.machine.cluster_id)
-    return {**document, "signature": signing.sign(group.people.keys["op"], preimage)}
+    return {**document, "signature": signing.sign_to_base64url(group.people.keys["op"], preimage)}
 
 
 def send(group: Group, name: str, document: dict[str, Any]) -> Answer:
@@ -48,15 +48,15 @@ def send(group: Group, name: str, document: dict[str, Any]) -> Answer:
     node = group.node(name)
 
     async def take() -> list[Answer]:
-        item = node.admission.check_proposal(document)
+        item = node.admission.admit_or_refuse_proposal(document)
         assert not isinstance(item, Refused), item
         deadline = node.clock.monotonic() + 10
         grave = select_quarantining_findings(node.secret_check.scan_request(document))
         if not grave:
             return await node.submitter.submit([item], deadline)
-        refused = await node.secret_check.refuse(document, grave, deadline, dry_run=False)
+        refused = await node.secret_check.quarantine_projects_and_refuse(document, grave, deadline, dry_run=False)
         if isinstance(refused, Refused):
-            node.refusals.add(refused, group.people.principals["op"])
+            node.refusals.record_refusal(refused, group.people.principals["op"])
         return [refused]
 
     task: asyncio.Task[list[Answer]] = group.loop.create_task(take())
@@ -104,7 +104,7 @@ def test_the_leader_records_its_policy_and_nodes_with_another_one_report_it(grou
     async def observed() -> list[Answer]:
         provider = PolicyFactProvider(Scanner(BUILT_IN))
         task = group.loop.create_task(provider.run(_leadership(group, leader)))
-        while leader.node.machine.registry.fact("policy", "policy") is None:
+        while leader.node.machine.registry.get_newest_fact("policy", "policy") is None:
             await leader.clock.sleep(0.1)
         task.cancel()
         return []
@@ -132,22 +132,24 @@ def test_facts_of_providers_are_stored_without_secrets(group: Group) -> None:
 
     async def observed() -> list[Answer]:
         leadership = _leadership(group, leader)
-        first = await leadership.observe("health", "apollo", body, lives_ms=60_000)
+        first = await leadership.record_fact_if_changed_or_due("health", "apollo", body, lives_ms=60_000)
         assert isinstance(first, FactAccepted)
-        assert await leadership.observe("health", "apollo", body, lives_ms=60_000) is None, "it says nothing new"
+        assert await leadership.record_fact_if_changed_or_due("health", "apollo", body, lives_ms=60_000) is None, (
+            "it says nothing new"
+        )
         return []
 
     group.answers(group.loop.create_task(observed()))
     group.converge()
-    fact = leader.node.machine.registry.fact("health", "apollo")
+    fact = leader.node.machine.registry.get_newest_fact("health", "apollo")
     assert fact is not None and fact.body["detail"] == "401 for [REDACTED]"
     assert all(CANARY.encode() not in stored(host) for host in group.live())
 
 
-def _leadership(group: Group, host: NodeHost) -> Leadership:
+def _leadership(group: Group, host: NodeHost) -> LeaderTermContext:
     """A node's say, under a key that may sign facts; that of a node in this group may not."""
     node, key = host.node, NodeKey.from_private_key(group.people.keys["probe"])
-    return Leadership(
+    return LeaderTermContext(
         node.raft.term,
         node.machine,
         node.clock,

@@ -38,7 +38,9 @@ class House:
         """Signed by a person under the spelling; as the node takes it."""
         document = self.solo.document(transition, inputs, signer=self.spelled(by), **how)
         covered = signing.proposal_preimage(document, self.solo.machine.cluster_id)
-        item = self.admission.check_proposal({**document, "signature": signing.sign(self.solo.keys[by], covered)})
+        item = self.admission.admit_or_refuse_proposal(
+            {**document, "signature": signing.sign_to_base64url(self.solo.keys[by], covered)}
+        )
         assert not isinstance(item, Refused), item
         assert entry.list_item_signers(item) == [self.solo.principals[by]]
         (outcome,) = self.solo.apply(item).outcomes
@@ -51,10 +53,10 @@ def test_proposals_and_commands_accept_every_form_of_a_signer(form: str) -> None
     assert isinstance(created, Accepted)
     zoe = {"name": "zoe", "principal": spellings(bytes(32))[form], "roles": ["agent"]}
     assert isinstance(house.propose("IDENTITY_ADDED", zoe, "root"), Accepted)
-    assert house.solo.machine.registry.identity(format_principal(bytes(32))) is not None
+    assert house.solo.machine.registry.get_active_identity(format_principal(bytes(32))) is not None
     revoked = house.propose("IDENTITY_REVOKED", {"principal": house.spelled("ivy")}, "root")
     assert isinstance(revoked, Accepted)
-    assert house.solo.machine.registry.identity(house.solo.principals["ivy"]) is None
+    assert house.solo.machine.registry.get_active_identity(house.solo.principals["ivy"]) is None
 
 
 def test_batches_accept_every_form_of_a_signer(form: str) -> None:
@@ -65,8 +67,12 @@ def test_batches_accept_every_form_of_a_signer(form: str) -> None:
         solo.document("PROJECT_CREATED", {"brief": "b"}, project=f"p{number}", signer=name)
         for number, name in enumerate(names)
     ]
-    signature = signing.sign(solo.keys["pam"], signing.build_batch_preimage(members, solo.machine.cluster_id))
-    item = house.admission.check_batch({"proposals": members, "signer": house.spelled("pam"), "signature": signature})
+    signature = signing.sign_to_base64url(
+        solo.keys["pam"], signing.build_batch_bytes_to_sign(members, solo.machine.cluster_id)
+    )
+    item = house.admission.admit_or_refuse_batch(
+        {"proposals": members, "signer": house.spelled("pam"), "signature": signature}
+    )
     assert not isinstance(item, Refused), item
     assert all(isinstance(outcome, Accepted) for outcome in solo.apply(item).outcomes)
 
@@ -77,12 +83,14 @@ def test_facts_accept_every_form_of_signer_and_subject(form: str) -> None:
     now = {"observed_at": solo.now_ms, "seq": 1, "expires_at": solo.now_ms + 60_000}
     about = {"kind": "agent", "subject": house.spelled("alice"), "body": {"name": "al"}}
     document = {**now, **about, "provider": house.spelled("probe")}
-    covered = signing.build_fact_preimage(document, solo.machine.cluster_id)
-    item = house.admission.check_fact({**document, "signature": signing.sign(solo.keys["probe"], covered)})
+    covered = signing.build_fact_bytes_to_sign(document, solo.machine.cluster_id)
+    item = house.admission.admit_or_refuse_fact(
+        {**document, "signature": signing.sign_to_base64url(solo.keys["probe"], covered)}
+    )
     assert isinstance(item, FactItem), item
     (outcome,) = solo.apply(item).outcomes
     assert isinstance(outcome, FactAccepted)
-    held = solo.machine.registry.fact("agent", solo.principals["alice"])
+    held = solo.machine.registry.get_newest_fact("agent", solo.principals["alice"])
     assert held is not None and held.provider == solo.principals["probe"]
 
 
@@ -95,10 +103,10 @@ def test_electorates_and_votes_accept_every_form_of_an_elector(form: str) -> Non
     on, gathered = asked(solo.machine), VoteCollector(solo.machine)
     assert sorted(on.electors) == sorted(solo.principals[name] for name in ELECTORS)
     for name in ELECTORS:
-        sign = partial(signing.sign, solo.keys[name])
-        tally = gathered.tally("default", cast(on, solo.machine, house.spelled(name), sign))
+        sign = partial(signing.sign_to_base64url, solo.keys[name])
+        tally = gathered.add_vote_and_get_tally("default", cast(on, solo.machine, house.spelled(name), sign))
         assert isinstance(tally, Tally) and tally.became == "counted"
-    tally = gathered.tally("default")
+    tally = gathered.add_vote_and_get_tally("default")
     assert isinstance(tally, Tally)
     inputs = {**build_certificate_inputs(on, list(tally.votes)), "threshold": on.threshold}
     assert isinstance(house.propose("COUNCIL_QUORUM_CERT", inputs, "pam"), Accepted)

@@ -136,6 +136,6 @@ async def test_everyone_is_answered_when_the_leader_steps_down() -> None:
     desk = Desk()
     await desk.ask("other")
     asked = await waiting(desk, "a", "b", "c")
-    desk.turns.release_all()
+    desk.turns.wake_all_waiting_callers()
     await turns(10)
     assert [newest(each) for each in asked] == [desk.solo.head()] * 3

@@ -7,7 +7,7 @@ from swoosh.outcome import Code
 
 def most(pace: QueueWaitEstimator) -> int:
     """The length of the queue at which newcomers are refused."""
-    return next(waiting for waiting in range(100_000) if pace.check_overload(waiting) is not None)
+    return next(waiting for waiting in range(100_000) if pace.find_overload_refusal(waiting) is not None)
 
 
 def test_the_limit_follows_the_pace_of_the_queue() -> None:
@@ -32,8 +32,8 @@ def test_the_limit_follows_the_pace_of_the_queue() -> None:
 def test_a_queue_that_stands_still_takes_no_one() -> None:
     clock = ManualClock()
     pace, oldest = QueueWaitEstimator(clock, expected=0.01), clock.monotonic()
-    assert pace.check_overload(1, oldest) is None
+    assert pace.find_overload_refusal(1, oldest) is None
     clock.advance(WAIT_SECONDS_MAX + 0.5)
-    refusal = pace.check_overload(1, oldest)
+    refusal = pace.find_overload_refusal(1, oldest)
     assert refusal is not None and (refusal.code, refusal.admitted) == (Code.OVERLOADED, False)
     assert refusal.reason == "1 proposals wait already, and one more would wait for 4.5 s"

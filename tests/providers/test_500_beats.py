@@ -19,7 +19,12 @@ from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from cluster.providers.beats import BEAT_PHASES
 from cluster.runtime.randomness import SeededEntropy
-from cluster.standins.backbeat import BackbeatSimulationSettings, BeatPhase, generate_beat_phases, schedule_messages
+from cluster.standins.backbeat import (
+    BackbeatSimulationSettings,
+    BeatPhase,
+    generate_beat_phases,
+    schedule_frames_and_reports,
+)
 from swoosh.outcome import Refused
 from swoosh.wal import WalRecord
 from tests.helpers.band import BEATS, REPORTS, Band
@@ -46,7 +51,7 @@ async def play(score: BackbeatSimulationSettings, beats: int) -> Concert:
     entropy = SeededEntropy(f"callers/{score.seed}")
     played = list(islice(generate_beat_phases(score, band.now_ms), beats * len(BEAT_PHASES)))
     end, closed = played[-1].to_ms, Counter[str]()
-    sent = [(each.at_ms, 0, each) for each in schedule_messages(score, played) if each.at_ms < end]
+    sent = [(each.at_ms, 0, each) for each in schedule_frames_and_reports(score, played) if each.at_ms < end]
     tries = [
         (round(band.now_ms + entropy.random() * (end - band.now_ms)), 1, None) for _ in range(beats * TRIES_A_BEAT)
     ]

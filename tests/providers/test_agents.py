@@ -158,7 +158,7 @@ class Street(Leading):
         return sum(each.call.url.endswith("/health") for each in self.asked)
 
     def is_present(self, name: str) -> bool:
-        fact = self.solo.machine.registry.fact("agent", f"whoosh:{name}")
+        fact = self.solo.machine.registry.get_newest_fact("agent", f"whoosh:{name}")
         return fact is not None and self.solo.now_ms < fact.expires_at
 
 
@@ -547,7 +547,7 @@ async def test_an_agent_that_answers_stays_registered(street: Street) -> None:
     assert street.provider.counts["renewed"] == street.looks()
     (call,) = {each.call.url for each in street.asked}
     assert call == "http://ada.agents.test:9000/health"
-    held = street.solo.machine.registry.fact("agent", "whoosh:ada")
+    held = street.solo.machine.registry.get_newest_fact("agent", "whoosh:ada")
     assert held is not None and held.body["status"] == "idle"
 
 
@@ -588,7 +588,7 @@ async def test_a_check_does_not_overwrite_a_newer_report_of_the_agent(street: St
     street.doors["ada"] = speaks_first
     async with street.running():
         await street.pass_time(LIFE_S * 2 / 3 + LOOKS_S)
-    held = street.solo.machine.registry.fact("agent", "whoosh:ada")
+    held = street.solo.machine.registry.get_newest_fact("agent", "whoosh:ada")
     assert held is not None and held.body["status"] == "busy" and street.provider.counts["renewed"] == 0
 
 

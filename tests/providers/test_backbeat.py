@@ -16,7 +16,7 @@ from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from cluster.providers import backbeat
 from cluster.providers.backbeat import CLOSE_AHEAD_SECONDS, POLL_SECONDS, RECONNECT_SECONDS
-from cluster.providers.beats import BEAT_PHASES, StatusClaim
+from cluster.providers.beats import BEAT_PHASES, BackbeatStatusMessage
 from cluster.standins import backbeat as standin
 from cluster.standins.backbeat import BeatPhase
 from swoosh import facts, signing, windows
@@ -193,7 +193,7 @@ def known(body: facts.BeatFact, left_ms: int) -> StoredFact:
 def test_an_accepted_frame_is_later_or_follows_an_expired_one(
     body: facts.BeatFact, on_record: facts.BeatFact, left_ms: int
 ) -> None:
-    reason = backbeat.find_drop_reason(body, known(on_record, left_ms), NOW)
+    reason = backbeat.explain_why_message_is_dropped(body, known(on_record, left_ms), NOW)
     later = (body.beat_index, BEAT_PHASES.index(body.phase)) > (
         on_record.beat_index,
         BEAT_PHASES.index(on_record.phase),
@@ -206,7 +206,7 @@ def test_the_beat_index_only_increases_in_any_order_of_frames(heard: list[facts.
     held: StoredFact | None = None
     positions = []
     for body in heard:
-        if backbeat.find_drop_reason(body, held, NOW) is None:
+        if backbeat.explain_why_message_is_dropped(body, held, NOW) is None:
             held = known(body, 1)
             positions.append(backbeat.compute_beat_sort_key(body))
     assert positions == sorted(set(positions))
@@ -260,13 +260,13 @@ def test_a_frame_opens_windows_exactly_as_the_contract_says(
 async def test_the_cluster_sends_one_claim_per_beat_signed_by_the_node(band: Band) -> None:
     for beat, phase in ((1, "plan"), (1, "execute"), (1, "review"), (2, "plan"), (2, "plan")):
         await band.hear(frame(band, beat, phase, hlc="ffff:ffff:0007"))
-    claims = [msgspec.json.decode(said.data, type=StatusClaim) for said in band.broker.said]
+    claims = [msgspec.json.decode(said.data, type=BackbeatStatusMessage) for said in band.broker.said]
     assert [claim.beat_index for claim in claims] == [1, 2]
     first, said = claims[0], band.broker.said[0]
     assert said.subject == CLAIMS and said.headers["X-Key"] == band.solo.principals["probe"]
     public = band.solo.keys["probe"].public_key().public_bytes_raw()
-    assert signing.verify(public, said.data, said.headers["X-Signature"])
-    assert not signing.verify(public, said.data + b" ", said.headers["X-Signature"])
+    assert signing.is_signature_valid(public, said.data, said.headers["X-Signature"])
+    assert not signing.is_signature_valid(public, said.data + b" ", said.headers["X-Signature"])
     assert (first.agent_id, first.state, first.notes) == ("swoosh", "idle", "1 idle")
     assert first.hlc == f"ffff:0000:{band.solo.principals['probe'][-4:]}", "the counter wraps"
     assert set(json.loads(said.data)) == {"type", "agent_id", "beat_index", "state", "notes", "hlc"}
@@ -285,7 +285,7 @@ async def test_a_claim_reports_the_phase_of_most_projects() -> None:
     await band.hear(frame(band, 2))
     solo.propose("CONTROL_PAUSED", {"reason": "a story"}, project="default")
     await band.hear(frame(band, 3))
-    claims = [msgspec.json.decode(said.data, type=StatusClaim) for said in band.broker.said]
+    claims = [msgspec.json.decode(said.data, type=BackbeatStatusMessage) for said in band.broker.said]
     assert [(claim.state, claim.notes) for claim in claims] == [
         ("executing", "1 executing"),
         ("reviewing", "1 executing, 2 reviewing"),

@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.providers import beats
-from cluster.providers.beats import BarReport, BeatFrame, LegacyBeatMessage
+from cluster.providers.beats import BarReport, BeatFrame, LegacyBeatFormatError
 from swoosh import facts
 from swoosh.errors import Malformed
 from swoosh.limits import INTEGER_MAX
@@ -182,13 +182,13 @@ def test_a_report_that_the_schema_refuses_is_refused(name: str, value: Any) -> N
 
 
 def test_the_old_format_is_recognised() -> None:
-    with pytest.raises(LegacyBeatMessage):
+    with pytest.raises(LegacyBeatFormatError):
         decode({"bar": 1, "beat": 2, "tempo": 2})
     others: list[Any] = [{"bar": 1}, {**FRAME, "bar": 1, "beat": 2}, [], "bar beat"]
     for other in others:
         with pytest.raises(Malformed) as refused:
             decode(other)
-        assert not isinstance(refused.value, LegacyBeatMessage)
+        assert not isinstance(refused.value, LegacyBeatFormatError)
 
 
 @pytest.mark.extended
@@ -205,7 +205,9 @@ def test_long_or_deep_input_is_refused_quickly() -> None:
 
 
 def test_a_claim_fits_its_schema() -> None:
-    claim = beats.StatusClaim(agent_id="swoosh-1", beat_index=7, state="idle", notes="1 idle", hlc="0a10:0001:0001")
+    claim = beats.BackbeatStatusMessage(
+        agent_id="swoosh-1", beat_index=7, state="idle", notes="1 idle", hlc="0a10:0001:0001"
+    )
     assert msgspec.to_builtins(claim) == {
         "type": "backbeat.statusclaim.v1",
         "agent_id": "swoosh-1",

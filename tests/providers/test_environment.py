@@ -18,13 +18,13 @@ from cluster.providers.environment import (
     EnvironmentProvisioner,
 )
 from cluster.runtime.randomness import SeededEntropy
-from swoosh.outcome import Code, build_not_admitted
+from swoosh.outcome import Code, build_not_admitted_response
 from swoosh.state import Asset
 from tests.helpers.leading import Leading
 from tests.helpers.receiver import ADDRESS, URL, Site, Way
 
 EVERY = 5.0
-LOST = build_not_admitted(Code.NO_LEADER, "not now")
+LOST = build_not_admitted_response(Code.NO_LEADER, "not now")
 
 
 class House(Leading):
@@ -181,7 +181,7 @@ async def test_an_unexpected_answer_is_reported_and_changes_nothing(
     async def request(call: OutboundCall) -> Reply:
         return Reply(200, {}, b'{"units_free": 1}') if call.method == "GET" else Reply(status, {}, text.encode())
 
-    house.way.request = request  # type: ignore[method-assign]
+    house.way.send_request = request  # type: ignore[method-assign]
     await house.run(3.0)
     assert house.asset().state == "REQUESTED"
     assert house.provider.problem is not None and trouble in house.provider.problem
@@ -215,12 +215,12 @@ async def test_a_receiver_that_is_still_working_is_asked_again(house: House) -> 
         asked.append(call)
         return Reply(202, {}, b"")
 
-    house.way.request, whole = request, house.way.request  # type: ignore[method-assign]
+    house.way.send_request, whole = request, house.way.send_request  # type: ignore[method-assign]
     await house.run(5.0)
     assert house.asset().state == "REQUESTED"
     assert 3 <= len(asked) <= 6 and len({call.body for call in asked}) == 1
     assert house.provider.problem is None
-    house.way.request = whole  # type: ignore[method-assign]
+    house.way.send_request = whole  # type: ignore[method-assign]
     await house.run(2.0)
     assert house.asset().state == "CONFIRMED"
 
@@ -288,7 +288,7 @@ async def test_capacity_is_reported_regularly_and_after_a_change(house: House) -
     await house.run(2 * FACT_LIFETIME_MS / 1000)
     said = house.said("capacity")
     assert said[0] == {"units_free": 100} and 3 <= len(said) <= 5
-    held = house.solo.machine.registry.fact("capacity", "default")
+    held = house.solo.machine.registry.get_newest_fact("capacity", "default")
     assert held is not None and held.expires_at > house.solo.now_ms
     house.site.answer(OutboundCall("environment", "POST", f"{URL}/effects", body("default", "vm-9", units=30)))
     await house.run(EVERY + 1)
@@ -301,7 +301,7 @@ async def test_an_invalid_capacity_gives_no_fact(house: House, text: str) -> Non
         return Reply(200, {}, text.encode())
 
     house.allocated()
-    house.way.request = request  # type: ignore[method-assign]
+    house.way.send_request = request  # type: ignore[method-assign]
     await house.run()
     assert house.said("capacity") == []
     assert house.provider.problem is not None and "capacity" in house.provider.problem
@@ -337,7 +337,7 @@ async def test_only_what_the_receiver_said_about_a_project_without_assets_is_wit
     house.drive(lambda regions: regions.ingestion.phase == "READY")
     house.solo.fact("health", "default", {"status": "red", "detail": "nothing is provisioned"}, by=provider)
     await house.run(6.0)
-    assert (house.solo.machine.registry.fact("health", "default").expires_at > house.solo.now_ms) is lasts
+    assert (house.solo.machine.registry.get_newest_fact("health", "default").expires_at > house.solo.now_ms) is lasts
     assert len(house.said("health")) == (0 if lasts else 1)
 
 
@@ -346,7 +346,7 @@ async def test_health_facts_are_renewed(house: House) -> None:
     house.standing("atlas")
     await house.run(2 * FACT_LIFETIME_MS / 1000)
     assert 3 <= len(house.said("health")) <= 5
-    held = house.solo.machine.registry.fact("health", "atlas")
+    held = house.solo.machine.registry.get_newest_fact("health", "atlas")
     assert held is not None and held.expires_at > house.solo.now_ms
 
 
@@ -367,7 +367,7 @@ async def test_alternating_health_keeps_the_earlier_status(house: House) -> None
     def fault(project: str, asset: str) -> tuple[Literal["red"], str] | None:
         return ("red", "no") if asset == "vm-1" and next(looks) % 2 else None
 
-    house.site.ground.fault = fault  # type: ignore[method-assign]
+    house.site.ground.find_asset_problem = fault  # type: ignore[method-assign]
     await house.run(20 * EVERY)
     assert next(looks) >= 10
     assert {said["status"] for said in house.said("health")} == {"green"}
@@ -376,7 +376,7 @@ async def test_alternating_health_keeps_the_earlier_status(house: House) -> None
 async def test_changing_details_do_not_cause_an_entry_at_every_check(house: House) -> None:
     house.standing("atlas")
     looks = count()
-    house.site.ground.fault = lambda *_: ("amber", f"look {next(looks)}")  # type: ignore[method-assign]
+    house.site.ground.find_asset_problem = lambda *_: ("amber", f"look {next(looks)}")  # type: ignore[method-assign]
     await house.run(10 * EVERY)
     assert len(house.said("health")) == 1
 
@@ -389,5 +389,5 @@ async def test_without_an_answer_no_health_is_reported(house: House) -> None:
     house.site.kill()
     await house.run(FACT_LIFETIME_MS / 1000)
     assert len(house.said("health")) == 1
-    held = house.solo.machine.registry.fact("health", "atlas")
+    held = house.solo.machine.registry.get_newest_fact("health", "atlas")
     assert held is not None and held.expires_at <= house.solo.now_ms

@@ -13,7 +13,7 @@ from cluster.providers.hmmm_votes import POLL_SECONDS, PROPOSAL_MESSAGE_TYPE, Ta
 from swoosh import principal, proposal, signing
 from swoosh.entry import ProposalItem
 from swoosh.errors import Malformed
-from swoosh.outcome import Accepted, Code, Refused, Unavailable, build_not_admitted
+from swoosh.outcome import Accepted, Code, Refused, Unavailable, build_not_admitted_response
 from swoosh.quorum import APPROVE_MOTION, REELECT_MOTION, SubmittedVote
 from tests.helpers.electors import asked, cast, message
 from tests.helpers.leading import Leading
@@ -25,7 +25,9 @@ def ballot(
 ) -> SubmittedVote:
     """An elector's vote on the current motion. The motion and the signer can be changed."""
     on, key = asked(solo.machine, motion), solo.keys[by or name]
-    return cast(on, solo.machine, solo.principals[name], lambda covered: signing.sign(key, covered), **changed)
+    return cast(
+        on, solo.machine, solo.principals[name], lambda covered: signing.sign_to_base64url(key, covered), **changed
+    )
 
 
 class Hall(Leading):
@@ -40,11 +42,11 @@ class Hall(Leading):
 
     def take(self, vote: SubmittedVote) -> str:
         """The result for a vote: a short text, or the code of its refusal."""
-        found = self.votes.tally(vote.project, vote)
+        found = self.votes.add_vote_and_get_tally(vote.project, vote)
         return found.became if isinstance(found, Tally) else found.code
 
     def held(self) -> list[str]:
-        found = self.votes.tally(self.solo.project)
+        found = self.votes.add_vote_and_get_tally(self.solo.project)
         assert isinstance(found, Tally)
         return [self.solo.names[principal.normalise(vote.voter)] for vote in found.votes]
 
@@ -90,7 +92,7 @@ def test_only_electors_of_this_election_vote(hall: Hall) -> None:
 def test_the_number_of_stored_votes_is_limited(hall: Hall, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(hmmm_votes, "COLLECTED_VOTES_MAX", 2)
     assert [hall.take(ballot(hall.solo, name)) for name in ("ed", "eli")] == ["counted", "counted"]
-    full = hall.votes.tally(hall.solo.project, ballot(hall.solo, "eva"))
+    full = hall.votes.add_vote_and_get_tally(hall.solo.project, ballot(hall.solo, "eva"))
     assert isinstance(full, Unavailable) and not full.admitted
     assert hall.take(ballot(hall.solo, "ed")) == "known"
 
@@ -130,7 +132,7 @@ async def test_a_vote_for_a_seated_council_is_settled_and_one_of_an_older_electi
 async def test_two_leaders_apply_a_certificate_once(hall: Hall) -> None:
     """A deposed leader's certificate arrives after its successor's."""
     votes = [ballot(hall.solo, name) for name in ELECTORS]
-    hall.instead = build_not_admitted(Code.NO_LEADER, "deposed")
+    hall.instead = build_not_admitted_response(Code.NO_LEADER, "deposed")
     for vote in votes[:2]:
         hall.take(vote)
     await hall.run(POLL_SECONDS)
@@ -147,7 +149,7 @@ async def test_two_leaders_apply_a_certificate_once(hall: Hall) -> None:
 
 
 async def test_a_certificate_that_was_not_admitted_is_proposed_again(hall: Hall) -> None:
-    hall.instead = build_not_admitted(Code.NO_LEADER, "not now")
+    hall.instead = build_not_admitted_response(Code.NO_LEADER, "not now")
     for name in ("ed", "eva"):
         hall.take(ballot(hall.solo, name))
     await hall.run(3 * POLL_SECONDS)
@@ -207,7 +209,7 @@ async def test_votes_to_remove_a_member_are_only_collected(hall: Hall) -> None:
         assert hall.take(ballot(hall.solo, "ed", motion)) == hall.take(ballot(hall.solo, "eva", motion)) == "counted"
     await hall.run(2 * POLL_SECONDS)
     assert len(hall.submitted) == before and len(hall.held()) == 4
-    found = hall.votes.tally(hall.solo.project)
+    found = hall.votes.add_vote_and_get_tally(hall.solo.project)
     assert isinstance(found, Tally)
     votes = [vote for vote in found.votes if vote.vote == "eject:lead"]
     inputs = {

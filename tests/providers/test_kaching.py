@@ -25,13 +25,13 @@ from cluster.providers import kaching
 from cluster.providers.kaching import (
     RETRY_SECONDS,
     RETRY_SECONDS_MAX,
-    ClaimNames,
     KachingProvider,
     KachingSettings,
+    LicenseClaimNames,
     NoValidLicenseToken,
 )
 from cluster.providers.license import POLL_SECONDS
-from cluster.providers.provider import Leadership
+from cluster.providers.provider import LeaderTermContext
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security.node_key import NodeKey
@@ -39,7 +39,7 @@ from cluster.standins.kaching import SimulatedLicenseAuthority
 from swoosh import canonical, facts, signing
 from swoosh.client.retry import parse_retry_after
 from swoosh.facts import StoredFact
-from swoosh.outcome import Code, build_not_admitted
+from swoosh.outcome import Code, build_not_admitted_response
 from tests.helpers.leading import Leading
 from tests.helpers.running import running
 
@@ -58,7 +58,7 @@ class Line:
         self.tampered: dict[str, Any] = {}
         """Members of the answer that are replaced on the way."""
 
-    async def request(self, call: OutboundCall) -> Reply:
+    async def send_request(self, call: OutboundCall) -> Reply:
         if self.blocked:
             raise OutboundBlocked("kaching: it failed 5 times in a row")
         self.calls.append((self._clock.monotonic(), call))
@@ -70,7 +70,7 @@ class Line:
             raise RemoteSystemBusy("kaching at h:80: it is busy", parse_retry_after(reply))
         return reply._replace(**self.tampered)
 
-    def permit(self, system: str, url: str, project: str | None = None) -> None:
+    def raise_if_blocked(self, system: str, url: str, project: str | None = None) -> None:
         raise AssertionError("it speaks HTTP")
 
 
@@ -86,7 +86,7 @@ class Office(Leading):
         )
         self.authority.update_behaviour({"life_ms": LIFE_MS})
         self.line = Line(self.authority, self.clock)
-        nodes = Leadership(
+        nodes = LeaderTermContext(
             TERM, self.solo.machine, self.clock, NodeKey.from_private_key(self.solo.keys["n1"]), self.submit
         )
         self.steward = AutomaticProposer(nodes, boots_default=True)
@@ -103,7 +103,7 @@ class Office(Leading):
 
     @property
     def held(self) -> StoredFact:
-        found = self.solo.machine.registry.fact("license", self.solo.machine.cluster_id)
+        found = self.solo.machine.registry.get_newest_fact("license", self.solo.machine.cluster_id)
         assert found is not None
         return found
 
@@ -290,7 +290,7 @@ async def test_an_unsigned_refusal_is_not_a_denial(office: Office) -> None:
 
 
 async def test_an_answer_that_could_not_be_stored_is_requested_again(office: Office) -> None:
-    office.instead = build_not_admitted(Code.HALTED, "no majority agrees")
+    office.instead = build_not_admitted_response(Code.HALTED, "no majority agrees")
     await office.run(3)
     assert "could not be recorded" in (office.provider.problem or "")
     assert "no majority agrees" in (office.provider.problem or "")
@@ -354,7 +354,7 @@ def token(office: Office, *, by: str = "root", header: dict[str, Any] | None = N
     parts = [header or {"alg": "EdDSA"}, {**said, "status": "active", **claims}]
     encoded = [base64.urlsafe_b64encode(msgspec.json.encode(part)).rstrip(b"=").decode() for part in parts]
     signed = ".".join(encoded)
-    return f"{signed}.{signing.sign(office.solo.keys[by], signed.encode())}"
+    return f"{signed}.{signing.sign_to_base64url(office.solo.keys[by], signed.encode())}"
 
 
 def read(office: Office, text: str, **how: Any) -> facts.LicenseFact:
@@ -428,7 +428,7 @@ def test_times_may_be_text_and_status_words_can_be_mapped(office: Office) -> Non
 
 
 def test_member_names_are_configurable_and_empty_ones_are_left_out(office: Office) -> None:
-    names = ClaimNames(license_id="", cluster_id="", nonce="", issued_at="", valid_until="until", status="state",
+    names = LicenseClaimNames(license_id="", cluster_id="", nonce="", issued_at="", valid_until="until", status="state",
                    grace_until="", features="", max_nodes="nodes")  # fmt: skip
     said = kaching.parse_token_response(
         office.terms(claims=names, reply_token=""),
@@ -438,7 +438,7 @@ def test_member_names_are_configurable_and_empty_ones_are_left_out(office: Offic
         now_ms=NOW,
     )
     assert (said.valid_until, said.max_nodes, said.grace_until) == (1_900_000_000_000, 5, 0)
-    asked = kaching.RequestFields(cluster_id="cluster", node_id="", nonce="n")
+    asked = kaching.LicenseRequestFieldNames(cluster_id="cluster", node_id="", nonce="n")
     terms = office.terms(request=asked, secret_header="X-Key", secret_prefix="")
     call = kaching.build_token_request(terms, cluster_id="c", node_id="n1", nonce="1")
     assert canonical.parse(call.body or b"") == {"cluster": "c", "n": "1"}

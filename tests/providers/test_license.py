@@ -47,7 +47,7 @@ async def test_a_file_becomes_a_fact_and_stays_fresh(shop: Shop) -> None:
     assert all(
         fact.expires_at <= fact.observed_at + FACT_LIFETIME_MS and fact.gathered_term == TERM for fact in shop.facts
     )
-    held = shop.solo.machine.registry.fact("license", shop.solo.machine.cluster_id)
+    held = shop.solo.machine.registry.get_newest_fact("license", shop.solo.machine.cluster_id)
     assert held is not None and held.expires_at > shop.solo.now_ms
 
 

@@ -11,20 +11,20 @@ from chaos.workload.solo import TERM
 from cluster.network.outbound import OutboundBlocked, UnreachableError
 from cluster.providers import mcp
 from cluster.providers.mcp import ToolServerMonitor
-from cluster.providers.mcp_probe import McpProtocolError, ServerInfo, ToolServer
+from cluster.providers.mcp_probe import McpProtocolError, McpServerInfo, ToolServerProbeSettings
 from swoosh import facts
 from swoosh.facts import StoredFact
-from swoosh.outcome import Code, Refused, build_not_admitted
+from swoosh.outcome import Code, Refused, build_not_admitted_response
 from tests.helpers.leading import Leading
 
 DWELL_S, LIFE_S, LOOK_S, STEP_S = 15, 600, 5, 0.25
-SERVER = ToolServer("search", "http://tools.example/mcp", interval=LOOK_S)
+SERVER = ToolServerProbeSettings("search", "http://tools.example/mcp", interval=LOOK_S)
 OLD, NEW = (
-    ServerInfo("search", "1.4.2", "2026-07-28", "sha256-a"),
-    ServerInfo("search", "2.0.0", "2026-07-28", "sha256-b"),
+    McpServerInfo("search", "1.4.2", "2026-07-28", "sha256-a"),
+    McpServerInfo("search", "2.0.0", "2026-07-28", "sha256-b"),
 )
 
-Answers = ServerInfo | Exception
+Answers = McpServerInfo | Exception
 
 
 class Bench(Leading):
@@ -45,7 +45,7 @@ class Bench(Leading):
         super().lead(term)
         self.provider = ToolServerMonitor(SERVER, None)  # type: ignore[arg-type]  # the probe is played
 
-    async def _probe(self, *_: Any) -> ServerInfo:
+    async def _probe(self, *_: Any) -> McpServerInfo:
         self.looks += 1
         self.answers = self.soon.pop(0) if self.soon else self.answers
         if isinstance(self.answers, Exception):
@@ -54,7 +54,7 @@ class Bench(Leading):
 
     @property
     def board(self) -> StoredFact | None:
-        return self.solo.machine.registry.fact("tool", "search")
+        return self.solo.machine.registry.get_newest_fact("tool", "search")
 
     @property
     def green(self) -> bool:
@@ -177,7 +177,7 @@ async def test_no_fact_is_reported_while_outbound_traffic_is_blocked(bench: Benc
 
 
 async def test_a_fact_that_was_not_admitted_is_reported_again(bench: Bench) -> None:
-    bench.instead = build_not_admitted(Code.NO_LEADER, "just lost it")
+    bench.instead = build_not_admitted_response(Code.NO_LEADER, "just lost it")
     await bench.run(DWELL_S + 1)
     assert bench.board is None
     bench.instead = None

@@ -15,19 +15,19 @@ from cluster.providers.mcp_probe import (
     RESPONSE_BYTES_MAX,
     STATELESS_REVISION,
     McpProtocolError,
-    ServerInfo,
-    ToolServer,
+    McpServerInfo,
+    ToolServerProbeSettings,
     probe_tool_server,
     tools_hash,
 )
 from cluster.runtime.clock import ManualClock
 
-SERVER = ToolServer("search", "http://tools.example/mcp", token="secret-token", timeout=5.0)
+SERVER = ToolServerProbeSettings("search", "http://tools.example/mcp", token="secret-token", timeout=5.0)
 TOOL = {"name": "find", "description": "d", "inputSchema": {"type": "object"}}
 INFO = {"name": "search", "version": "1.4.2"}
 DISCOVERED = {"supportedVersions": [STATELESS_REVISION], "_meta": {"io.modelcontextprotocol/serverInfo": INFO}}
 GREETED = {"protocolVersion": HANDSHAKE_REVISIONS[0], "serverInfo": INFO}
-KNOWN = ServerInfo("search", "1.4.2", STATELESS_REVISION, tools_hash([TOOL]))
+KNOWN = McpServerInfo("search", "1.4.2", STATELESS_REVISION, tools_hash([TOOL]))
 
 Say = Callable[[OutboundCall], Reply]
 
@@ -88,10 +88,10 @@ class Scripted:
     def asked(self) -> list[str]:
         return [self._method(call) for call in self.calls]
 
-    def permit(self, system: str, url: str, project: str | None = None) -> None:
+    def raise_if_blocked(self, system: str, url: str, project: str | None = None) -> None:
         raise AssertionError("HTTP asks by requesting")
 
-    async def request(self, call: OutboundCall) -> Reply:
+    async def send_request(self, call: OutboundCall) -> Reply:
         assert (call.system, call.url) == ("mcp", SERVER.url)
         self.calls.append(call)
         say = self.says[self._method(call)]
@@ -103,7 +103,7 @@ class Scripted:
         return str(json.loads(call.body)["method"]) if call.body else call.method
 
 
-async def look(**says: Say | Exception) -> tuple[ServerInfo, Scripted]:
+async def look(**says: Say | Exception) -> tuple[McpServerInfo, Scripted]:
     server = Scripted(ManualClock(), **says)
     return await probe_tool_server(SERVER, server, server.clock), server
 
@@ -337,7 +337,7 @@ async def test_the_order_of_tools_and_members_does_not_matter() -> None:
 
 async def test_a_cancelled_probe_ends_at_once() -> None:
     class Silent(Scripted):
-        async def request(self, call: OutboundCall) -> Reply:
+        async def send_request(self, call: OutboundCall) -> Reply:
             if self._method(call) == "tools/list":
                 self.calls.append(call)
                 await asyncio.Event().wait()

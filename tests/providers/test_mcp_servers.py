@@ -9,8 +9,8 @@ from cluster.providers.mcp_probe import (
     HANDSHAKE_REVISIONS,
     STATELESS_REVISION,
     McpProtocolError,
-    ServerInfo,
-    ToolServer,
+    McpServerInfo,
+    ToolServerProbeSettings,
     probe_tool_server,
 )
 from cluster.runtime.clock import SystemClock
@@ -19,14 +19,14 @@ from tests.helpers.toolserver import of_era, search_server, serving
 CLOCK = SystemClock()
 
 
-async def look(url: str, token: str = "") -> ServerInfo:
+async def look(url: str, token: str = "") -> McpServerInfo:
     """One look, the way a node takes it."""
     rules = OutboundRules(CLOCK, [extract_host_and_port(url)])
     rules.closed = lambda project: None
     sockets = OutboundHttpTransport()
     try:
         return await probe_tool_server(
-            ToolServer("search", url, token, timeout=10.0), OutboundClient(rules, sockets.send), CLOCK
+            ToolServerProbeSettings("search", url, token, timeout=10.0), OutboundClient(rules, sockets.send), CLOCK
         )
     finally:
         await sockets.close()

@@ -17,7 +17,7 @@ import pytest
 
 from chaos.workload.solo import TERM
 from cluster.network.outbound import OutboundBlocked, OutboundCall, Reply, UnreachableError
-from cluster.node.leader_work import LeaderWork
+from cluster.node.leader_work import LeaderBackgroundWork
 from cluster.providers.bubble import BubbleSettings
 from cluster.providers.outbox import PROGRESS_COMMIT_SECONDS, ROUND_RECORDS_MAX, UNCOMMITTED_RECORDS_MAX
 from cluster.providers.slurp import SlurpSettings
@@ -52,7 +52,7 @@ class Outside:
         self.said: Callable[[OutboundCall], bytes] = lambda call: b"said the sink"
         self.after: Callable[[OutboundCall], None] = lambda call: None
 
-    async def request(self, call: OutboundCall) -> Reply:
+    async def send_request(self, call: OutboundCall) -> Reply:
         self.calls += 1
         status = self.answer(call)
         if 200 <= status < 300:
@@ -60,7 +60,7 @@ class Outside:
         self.after(call)
         return Reply(status, {}, self.said(call))
 
-    def permit(self, system: str, url: str, project: str | None = None) -> None:
+    def raise_if_blocked(self, system: str, url: str, project: str | None = None) -> None:
         raise AssertionError("an outbox asks by sending")
 
     def documents(self) -> list[dict[str, Any]]:
@@ -82,7 +82,7 @@ class Works(Leading):
         rows = genesis.build_initial_rows(self.solo.genesis, self.solo.chart)
         self.kv = MemoryKeyValue()
         self.store = Store.create(self.kv, rows, INITIAL_POSITION, {})
-        self.store.commit(Applied(Position(1, TERM, 0)))
+        self.store.commit_applied_entry(Applied(Position(1, TERM, 0)))
         self.notes: list[Note] = []
         self.leads = True
         self.outside, self.lines = Outside(), MemoryLineAppender()
@@ -92,7 +92,7 @@ class Works(Leading):
         (self.provider,) = (SlurpSettings if slurp else BubbleSettings)(**{"url": URL} | sink).create_providers(node)
 
     def commit(self, applied: Applied) -> None:
-        self.store.commit(applied)
+        self.store.commit_applied_entry(applied)
         super().commit(applied)
 
     def take_note(self, note: Note, done: Callable[[bool], None]) -> None:
@@ -145,7 +145,7 @@ async def test_a_sink_gets_the_hashed_record_and_its_place_in_the_chain(works: W
     first, second = works.outside.documents()
     for seq, document in ((1, first), (2, second)):
         delivery = document.pop("delivery")
-        stored = works.store.decision(document["dr_id"])
+        stored = works.store.read_decision_by_id(document["dr_id"])
         assert stored is not None and msgspec.json.decode(stored) == document
         assert delivery["seq"] == seq and delivery["redacted"] == []
         assert delivery["links"]["self"] == [
@@ -174,7 +174,7 @@ async def test_every_submission_arrives_and_links_to_its_decision() -> None:
     found = works.outside.documents()
     assert [each["project"] for each in found] == ["apollo", "apollo"]
     for document, call in zip(found, works.outside.taken, strict=True):
-        linked = works.store.decision(document["decision"])
+        linked = works.store.read_decision_by_id(document["decision"])
         assert linked is not None and msgspec.json.decode(linked)["transition"] == "EXECUTION_SUBMITTED"
         assert document["delivery"]["links"]["decision"][0] == decision.format_bubble_address(document["decision"])
         assert call.url == f"http://slurp.test/teams/apollo/submissions/{document['submission_id']}"
@@ -188,7 +188,7 @@ async def test_a_decision_that_accepts_a_submission_links_to_it(works: Works) ->
         await works.pass_time(1)
     linked = [each for each in works.outside.documents() if "submission" in each["delivery"]["links"]]
     assert [each["transition"] for each in linked] == ["EXECUTION_SUBMITTED"]
-    ((seq, data),) = works.store.submissions("apollo", 0)
+    ((seq, data),) = works.store.iterate_submission_records("apollo", 0)
     assert linked[0]["delivery"]["links"]["submission"] == [msgspec.json.decode(data)["ucxl_address"]]
     assert linked[0]["delivery"]["seq"] == seq
 
@@ -243,12 +243,12 @@ async def test_work_that_begins_anew_during_a_delivery_delivers_the_rest(works: 
     """As when a leader takes up another signing key."""
     works.create("apollo")
     works.toggle("apollo", 2 * ROUND_RECORDS_MAX)
-    answer = works.outside.request
-    works.outside.request = lambda call: asyncio.Future()  # type: ignore[assignment, method-assign, return-value]
-    work = LeaderWork(works.clock, asyncio.ensure_future, dict, boots_default=False)
+    answer = works.outside.send_request
+    works.outside.send_request = lambda call: asyncio.Future()  # type: ignore[assignment, method-assign, return-value]
+    work = LeaderBackgroundWork(works.clock, asyncio.ensure_future, dict, boots_default=False)
     work.start(works.leadership, [works.provider])
     await works.pass_time(1)
-    works.outside.request = answer  # type: ignore[method-assign]
+    works.outside.send_request = answer  # type: ignore[method-assign]
     works.lead()
     work.start(works.leadership, [works.provider])
     await works.pass_time(1)
@@ -307,7 +307,7 @@ async def test_a_project_that_the_sink_has_deleted_does_not_block_others() -> No
         [held] = works.provider.build_status(0)["held"]
         assert (held["project"], held["why"]) == ("apollo", "refused")
         assert works.outside.of("gemini") == [1]
-        assert await works.provider.pass_over("apollo", 1, "root") is None
+        assert await works.provider.skip_refused_record("apollo", 1, "root") is None
 
 
 async def test_a_refused_record_blocks_only_its_own_project_and_is_reported(works: Works) -> None:
@@ -324,7 +324,7 @@ async def test_a_refused_record_blocks_only_its_own_project_and_is_reported(work
         assert shown["refused"] == 1 and shown["backlog"] == 3
         assert works.provider.problem is not None
         works.outside.answer, works.outside.calls = lambda call: 200, 0
-        works.provider.retry()
+        works.provider.retry_deliveries_now()
         await works.pass_time(1)
         assert works.outside.of("apollo") == [1, 2, 3, 4]
         assert works.provider.build_status(0)["held"] == [] and works.provider.problem is None
@@ -336,18 +336,18 @@ async def test_only_an_admin_can_skip_a_refused_record(works: Works) -> None:
     works.outside.answer = lambda call: 422 if b'"index":3' in (call.body or b"") else 200
     async with works.running():
         await works.pass_time(1)
-        assert "any record of gemini" in str(await works.provider.pass_over("gemini", 1, "root"))
-        assert "refuses record 2, not 3" in str(await works.provider.pass_over("apollo", 3, "root"))
+        assert "any record of gemini" in str(await works.provider.skip_refused_record("gemini", 1, "root"))
+        assert "refuses record 2, not 3" in str(await works.provider.skip_refused_record("apollo", 3, "root"))
         works.leads = False
-        assert "leadership was lost" in str(await works.provider.pass_over("apollo", 2, "root"))
+        assert "leadership was lost" in str(await works.provider.skip_refused_record("apollo", 2, "root"))
         works.leads = True
-        assert await works.provider.pass_over("apollo", 2, "root") is None
+        assert await works.provider.skip_refused_record("apollo", 2, "root") is None
         await works.pass_time(3)
     assert works.outside.of("apollo") == [1, 3, 4]
     (left_out,) = Store(works.kv).iterate_skipped_records("bubble")
     assert (left_out.project, left_out.seq, left_out.by) == ("apollo", 2, "root")
     assert "422" in left_out.reason
-    assert next(works.store.decisions("apollo", 2, 1)), "and the cluster still has it"
+    assert next(works.store.iterate_decision_records("apollo", 2, 1)), "and the cluster still has it"
 
 
 async def test_a_project_without_a_license_does_not_delay_others(works: Works) -> None:

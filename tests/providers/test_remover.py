@@ -7,7 +7,7 @@ from chaos.workload.solo import TERM
 from cluster.integrity.archive_check import ArchiveCheck
 from cluster.integrity.stored import open_store_for_check
 from cluster.providers.archive import Archiver
-from cluster.providers.provider import Leadership
+from cluster.providers.provider import LeaderTermContext
 from cluster.providers.remover import ExpiredDataRemover
 from cluster.runtime.clock import ManualClock
 from cluster.security.node_key import NodeKey
@@ -31,7 +31,7 @@ async def test_a_councils_finished_tasks_move_to_the_archive():
 
     remover = ExpiredDataRemover(solo.store, Archiver("/archive", folder, cluster_id), [], list)
     async with running(
-        remover.run(Leadership(TERM, solo.machine, clock, NodeKey.from_private_key(solo.keys["n1"]), submit))
+        remover.run(LeaderTermContext(TERM, solo.machine, clock, NodeKey.from_private_key(solo.keys["n1"]), submit))
     ):
         for _ in range(100):
             clock.advance(0.01)

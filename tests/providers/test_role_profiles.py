@@ -30,7 +30,7 @@ def test_the_shipped_example_is_valid_for_a_council() -> None:
 def test_a_role_is_described_in_the_format_of_whoosh() -> None:
     written = b"roles:\n  qa: {display_name: Tester, description: Tests., skills: [testing], core: true}\n  ux:\n"
     qa, ux = role_profiles.parse_role_profiles(written).values()
-    assert qa.claim_fields == {
+    assert qa.claim_response_fields == {
         "role_name": "qa",
         "display_name": "Tester",
         "prompt_key": "qa",

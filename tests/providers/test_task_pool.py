@@ -8,7 +8,7 @@ from itertools import pairwise
 import pytest
 
 from cluster.network.outbound import OutboundBlocked
-from cluster.providers.task_pool import PAUSE_MAX_SECONDS, ProviderTaskError, TaskPool
+from cluster.providers.task_pool import PAUSE_MAX_SECONDS, ProviderTaskError, ProviderTaskPool
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SeededEntropy
 
@@ -16,7 +16,7 @@ from cluster.runtime.randomness import SeededEntropy
 class Desk:
     def __init__(self) -> None:
         self.clock = ManualClock()
-        self.pool = TaskPool(self.clock, SeededEntropy(1))
+        self.pool = ProviderTaskPool(self.clock, SeededEntropy(1))
         self.tries: list[float] = []
         self.error: Exception | None = None
 
@@ -29,7 +29,7 @@ class Desk:
     async def go(self, seconds: float, step: float = 0.5) -> None:
         end = self.clock.monotonic() + seconds
         while self.clock.monotonic() < end:
-            self.pool.collect()
+            self.pool.remove_finished_tasks()
             self.pool.start_if_due("it", self.job)
             for _ in range(3):
                 await asyncio.sleep(0)

@@ -15,7 +15,7 @@ SENT = {"seq": 7, "timestamp": 5, "links": {"self": ["bubble://dr/1"]}, "redacte
 
 
 def rendered(fields: dict[str, str]) -> object:
-    return msgspec.json.decode(RecordTemplate(fields, RECORD).render(RECORD, SENT))
+    return msgspec.json.decode(RecordTemplate(fields, RECORD).render_record(RECORD, SENT))
 
 
 def test_without_a_table_the_record_is_sent_with_a_delivery_member() -> None:

@@ -15,7 +15,7 @@ from cluster.raft.driver import WITNESS_SYNC_SECONDS, NoQuorum, Role
 from cluster.raft.journal import Journal
 from cluster.raft.message_filter import ELECTION_MESSAGE_TYPES
 from cluster.raft.replica import RaftMember
-from cluster.raft.store_identities import PeerStores
+from cluster.raft.store_identities import PeerStoreTracker
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import ColumnFamily, KeyValueBatch
 from tests.helpers.raft_group import APPLIED, CALM, QUICK, Cluster, OurHost
@@ -25,18 +25,20 @@ CAUGHT_UP = "it is trusted again once it has caught up"
 
 def everybody_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     """Turn off the receivers' part of the rule: any store of a member counts."""
-    monkeypatch.setattr(PeerStores, "has_accepted_store", lambda self, peer: self.linked_store(peer) is not None)
+    monkeypatch.setattr(
+        PeerStoreTracker, "has_accepted_store", lambda self, peer: self.get_connected_store(peer) is not None
+    )
 
 
 def nobody_rejoins(monkeypatch: pytest.MonkeyPatch) -> None:
     """Turn off the new store's part of the rule: it takes part as if nothing had happened."""
-    monkeypatch.setattr(Journal, "rejoining", property(lambda self: False))
+    monkeypatch.setattr(Journal, "is_rejoining", property(lambda self: False))
 
 
 def accept(group: Cluster, wiped: OurHost) -> None:
     """Accept a new store, as an admin does."""
     group.elected().propose(wiped.rejoined())
-    group.run_until(lambda: not wiped.raft.rejoining)
+    group.run_until(lambda: not wiped.raft.is_rejoining)
 
 
 # --- wiped ------------------------------------------------------------------------------------------------------------
@@ -111,8 +113,8 @@ def test_a_wiped_node_does_not_vote_twice_in_a_term(marker: bool, monkeypatch: p
             x1.propose(a.rejoined())
             group.run(0.3)
         else:
-            a.journal.end_rejoining()
-        assert not a.raft.rejoining
+            a.journal.mark_store_accepted()
+        assert not a.raft.is_rejoining
         for host in (a, x2, x3):
             for other in (b, x1):
                 group.cut(host.name, other.name)
@@ -139,7 +141,7 @@ def test_a_rejoining_store_is_not_accepted_even_if_it_is_the_first_one_seen() ->
         stranger.start()
         group.run(2.0)
         for name in ("n0", "n1"):
-            assert group.hosts[name].raft.rejoining_stores() == {"n2": stranger.journal.incarnation.hex()}
+            assert group.hosts[name].raft.get_rejoining_store_ids() == {"n2": stranger.journal.incarnation.hex()}
             assert not group.hosts[name].raft._members.has_accepted_store("n2")
 
 
@@ -151,14 +153,14 @@ def test_each_new_store_needs_an_acceptance_which_outlasts_restarts(group: Clust
         wiped.kill()
         wiped.start()
         group.run(1.0)
-        assert wiped.raft.rejoining, "also if it has applied the entry that accepts the store before it"
+        assert wiped.raft.is_rejoining, "also if it has applied the entry that accepts the store before it"
         accept(group, wiped)
     for host in group.hosts.values():
         host.kill()
     for host in (wiped, leader):
         host.start()
     group.elected()
-    assert not wiped.raft.rejoining
+    assert not wiped.raft.is_rejoining
     assert leader.raft._members.has_accepted_store(wiped.name)
 
 
@@ -172,7 +174,7 @@ def test_a_wiped_node_cannot_rejoin_while_another_node_is_down(group: Cluster, l
     leader.propose(wiped.rejoined(), at_once=True)
     leader.propose(b"alone", at_once=True)
     group.run(10.0)
-    assert wiped.raft.rejoining
+    assert wiped.raft.is_rejoining
     assert b"alone" not in group.acknowledged()
     assert not leader.is_leader(), "one of three hears no majority"
     down.start()
@@ -198,7 +200,7 @@ def test_an_unknown_store_gets_entries_and_does_not_count(group: Cluster, leader
     assert b"w" not in group.acknowledged()
     assert group.leader() is None
     assert not leader.raft.has_quorum_contact()
-    assert leader.raft.rejoining_stores() == {}, "nothing to accept: it may have promised already"
+    assert leader.raft.get_rejoining_store_ids() == {}, "nothing to accept: it may have promised already"
 
 
 @pytest.mark.parametrize(
@@ -240,7 +242,7 @@ def test_an_older_state_does_not_bring_an_earlier_store_back(group: Cluster, loo
     replaced = group.others(group.settled())[0]
     for _ in range(2):
         replaced.lose_disk()
-        group.run_until(lambda: bool(group.elected().raft.rejoining_stores()))
+        group.run_until(lambda: bool(group.elected().raft.get_rejoining_store_ids()))
         accept(group, replaced)
     for body in (b"x", b"y"):
         group.elected().propose(body)
@@ -261,7 +263,7 @@ def test_an_older_state_does_not_bring_an_earlier_store_back(group: Cluster, loo
 def test_a_rejoining_node_confirms_no_read_and_gives_no_pre_vote(group: Cluster, leader: OurHost) -> None:
     wiped = group.others(leader)[0]
     wiped.lose_disk()
-    group.run_until(lambda: bool(leader.raft.rejoining_stores()))
+    group.run_until(lambda: bool(leader.raft.get_rejoining_store_ids()))
     group.run(0.5)
     term = leader.term()
     said: list[str] = []
@@ -271,7 +273,7 @@ def test_a_rejoining_node_confirms_no_read_and_gives_no_pre_vote(group: Cluster,
         return True
 
     wiped.raft._guard._send_raw = wiped.raft.reads._send_raw = note
-    wiped.transport.send_raw = note  # type: ignore[method-assign]
+    wiped.transport.send_unfiltered = note  # type: ignore[method-assign]
     for message in (
         {"type": "ri", "id": 1, "t": term},
         {"type": "pv", "r": 1, "t": term + 9, "li": 99, "lt": term + 9},
@@ -280,7 +282,7 @@ def test_a_rejoining_node_confirms_no_read_and_gives_no_pre_vote(group: Cluster,
     ):
         assert message["type"] in (*ELECTION_MESSAGE_TYPES, "ri")
         wiped.raft.on_message(leader.name, message)
-        wiped.raft.after_messages()
+        wiped.raft.on_message_batch_end()
     assert not said
     assert wiped.term() == term
 
@@ -344,10 +346,10 @@ def test_a_node_that_lost_only_its_last_batch_stops(group: Cluster, leader: OurH
     victim = group.others(leader)[0]
     group.run(0.5)
     victim.back_up()
-    before = victim.journal.sequence
+    before = victim.journal.last_promise_batch_number
     leader.propose(b"x")
     group.run(0.5)
-    assert victim.journal.sequence == before + 1
+    assert victim.journal.last_promise_batch_number == before + 1
     group.isolate(victim)
     put_back(victim)
     for _ in range(2):
@@ -388,7 +390,7 @@ def test_a_restored_node_that_does_not_stop_is_disconnected(
     for number in range(10):
         leader.propose(b"p%d" % number)
         group.run(0.1)
-    monkeypatch.setattr(Journal, "check_not_rolled_back", lambda self, incarnation, sequence: None)
+    monkeypatch.setattr(Journal, "exit_if_rolled_back", lambda self, incarnation, sequence: None)
     put_back(victim)
     victim.start()
     group.run(3.0)
@@ -418,7 +420,7 @@ def test_an_acknowledgement_older_than_the_last_one_ends_the_link(group: Cluster
     peer = group.others(leader)[0]
     group.run(0.3)
     message = {"type": "next_node_idx", "next_node_idx": 2, "reset": False, "success": True, "t": leader.term()}
-    leader.raft.on_message(peer.name, message | {"b": peer.journal.sequence - 1})
+    leader.raft.on_message(peer.name, message | {"b": peer.journal.last_promise_batch_number - 1})
     assert leader.raft.refused["next_node_idx"] == 1
     group.run(1.0)
     assert peer.alive, "its store is as it should be, and the next hello shows it"
@@ -433,7 +435,7 @@ def test_a_late_answer_does_not_end_the_link_if_others_report_newer_entries() ->
         group.hold(b.name, a.name)
         a.propose(b"x")
         group.run(0.2)
-        answered = b.journal.sequence
+        answered = b.journal.last_promise_batch_number
         group.elect(c)
         c.propose(b"y")
         group.run(0.2)

@@ -75,7 +75,7 @@ def test_a_follower_keeps_exactly_the_textbooks_log(messages: list[dict[str, Any
             expected = textbook.append(message)
             # The same member leads every term here, because the guard stops a node that hears two leaders.
             follower.raft.on_message("n1", message)
-            follower.raft.after_messages()
+            follower.raft.on_message_batch_end()
             assert follower.log() == textbook.log
             assert follower.raft.commit_index == textbook.commit
             assert follower.raft.applied_index == textbook.commit
@@ -99,7 +99,7 @@ def alone_with_its_leader(group: Cluster) -> tuple[OurHost, list[dict[str, Any]]
         sent.append(message)
         return True
 
-    setattr(follower.transport, "send_raw", collect)  # noqa: B010
+    setattr(follower.transport, "send_unfiltered", collect)  # noqa: B010
     return follower, sent
 
 

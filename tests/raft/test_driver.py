@@ -30,13 +30,13 @@ def claim_applied(host: OurHost, index: int) -> None:
 
 def note_positions(host: OurHost, positions: list[tuple[int, int | None]]) -> None:
     """Record, each time this node is asked for an entry, its term as leader and the term of its last applied entry."""
-    next_entry = host.machine.next_entry
+    next_entry = host.machine.build_next_entry
 
     def asked(term: int, stamp: int) -> tuple[bytes, ProposalCallback] | None:
-        positions.append((term, host.journal.term_at(host.machine.applied)))
+        positions.append((term, host.journal.get_term_at_index(host.machine.applied)))
         return next_entry(term, stamp)
 
-    host.machine.next_entry = asked  # type: ignore[method-assign]
+    host.machine.build_next_entry = asked  # type: ignore[method-assign]
 
 
 # --- outcomes ---------------------------------------------------------------------------------------------------------
@@ -105,7 +105,7 @@ def test_a_fault_in_regular_work_stops_the_node(monkeypatch: pytest.MonkeyPatch)
 
     with Cluster(5) as group:
         leader = group.settled()
-        monkeypatch.setattr(leader.raft._skew, "probe", fail)
+        monkeypatch.setattr(leader.raft._skew, "send_clock_probe", fail)
         group.run(2.0)
         assert leader.stopped and leader.stopped.code is ExitCode.MEMORY
 
@@ -164,8 +164,8 @@ def test_a_log_that_does_not_reach_the_state_is_refused(group: Cluster, leader: 
     for number in range(20):
         leader.propose(b"w%d" % number)
     group.run_until(lambda: len(group.acknowledged()) == 20)
-    leader.journal.cut_before(10)
-    leader.journal.barrier()
+    leader.journal.delete_entries_before(10)
+    leader.journal.sync_changes_blocking()
     leader.kill()
     claim_applied(leader, applied)
     leader.start()
@@ -222,14 +222,14 @@ def test_a_leader_with_a_wrong_clock_hands_over_and_writes_no_entries(group: Clu
     leader.propose(b"an hour ahead")
     group.run(1.0)
     assert not leader.is_leader()
-    assert not leader.raft.clock_ok
+    assert not leader.raft.are_clocks_in_agreement
     successor = group.settled()
     successor.propose(b"after")
     group.run(0.5)
     assert successor.state() == [b"before", b"after"]
     first, second = stamps_of(successor)
     assert second - first < 10 * SECOND_US
-    assert successor.raft.clock_ok
+    assert successor.raft.are_clocks_in_agreement
 
 
 def test_a_node_with_a_wrong_clock_campaigns_after_the_others() -> None:
@@ -272,7 +272,7 @@ def test_a_suspended_node_campaigns_if_no_other_node_can_win() -> None:
     with Cluster(17, latency=QUICK) as group:
         dead = group.settled()
         suspended, behind = group.others(dead)
-        suspended.run(lambda: suspended.raft.suspend("it does not know the chart in force"))
+        suspended.run(lambda: suspended.raft.suspend_applying_and_serving("it does not know the chart in force"))
         group.hold(dead.name, behind.name)
         dead.propose(b"w")
         group.run_until(lambda: b"w" in group.acknowledged())
@@ -330,7 +330,7 @@ def test_a_follower_with_a_slow_clock_only_delays_its_own_newest_entries() -> No
 def test_a_leader_that_knows_too_few_clocks_writes_no_entries(group: Cluster, leader: OurHost) -> None:
     for peer in group.others(leader):
         leader.raft._skew.forget(peer.name)
-    assert leader.raft.clock_ok, "a lost majority is no fault of a clock"
+    assert leader.raft.are_clocks_in_agreement, "a lost majority is no fault of a clock"
     leader.propose(b"w")
     group.run(0.001)
     assert len(leader.machine.queue) == 1
@@ -343,9 +343,9 @@ def test_a_clock_behind_the_newest_stamp_counts_as_wrong() -> None:
         alone = group.settled()
         alone.propose(b"w")
         group.run(0.2)
-        assert alone.raft.clock_ok
+        assert alone.raft.are_clocks_in_agreement
         alone.set_wall_offset(-10 * SECOND_US)
-        assert not alone.raft.clock_ok
+        assert not alone.raft.are_clocks_in_agreement
 
 
 # --- what there is to see ---------------------------------------------------------------------------------------------
@@ -368,7 +368,7 @@ def test_peers_and_quorum_as_the_leader_sees_them(group: Cluster, leader: OurHos
     gone.kill()
     leader.propose(b"w2")
     group.run(2.0)
-    seen = {peer.id: peer for peer in leader.raft.peers()}
+    seen = {peer.id: peer for peer in leader.raft.list_peer_statuses()}
     here = seen[present.name]
     assert (here.reachable, here.match_index, here.lag, here.counts) == (True, leader.raft.last_index, 0, True)
     assert not seen[gone.name].reachable
@@ -399,4 +399,4 @@ def test_nothing_runs_after_stop(group: Cluster, leader: OurHost) -> None:
     assert leader.journal.durable_index == leader.journal.last_index
     assert group.messages >= sent
     with pytest.raises(Exception, match="is stopping"):
-        group.wait(leader.raft.reads.catch_up(leader.clock.monotonic() + 0.1))
+        group.wait(leader.raft.reads.wait_until_caught_up(leader.clock.monotonic() + 0.1))

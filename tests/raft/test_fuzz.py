@@ -72,7 +72,7 @@ def rejoining(host: OurHost) -> bool:
 def accept(leader: OurHost | None) -> None:
     """Accept new stores that are waiting, as an admin does."""
     if leader is not None:
-        for name, incarnation in leader.raft.rejoining_stores().items():
+        for name, incarnation in leader.raft.get_rejoining_store_ids().items():
             leader.propose(REJOINED + f"{name} {incarnation}".encode())
 
 
@@ -112,7 +112,7 @@ def live(group: Cluster, *, wipes: bool = False) -> int:
     group.run_until(lambda: len({len(host.state()) for host in group.hosts.values()}) == 1)
     if wipes:
         accept(group.elected())
-        group.run_until(lambda: not any(host.raft.rejoining for host in group.hosts.values()))
+        group.run_until(lambda: not any(host.raft.is_rejoining for host in group.hosts.values()))
         group.run(1.0)
     return proposed
 

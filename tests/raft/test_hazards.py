@@ -109,7 +109,7 @@ def test_a_log_that_was_never_compared_is_not_committed() -> None:
             leader.propose(b"real%02d" % number)
         group.run(1.0)
         leader.journal.deleteEntriesTo(leader.raft.applied_index - 1 - leader.journal.first_index)
-        leader.journal.barrier()
+        leader.journal.sync_changes_blocking()
         group.run(0.1)
         group.heal()
         group.run(4.0)

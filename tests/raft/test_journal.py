@@ -14,8 +14,8 @@ from cluster.raft.journal import SLICE_BYTES_MAX, SLICE_ENTRIES_MAX, Journal, Ra
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode, FatalExit
 from cluster.runtime.randomness import SeededEntropy
-from cluster.storage.kv import ColumnFamily, Delete, KeyValueBatch, MemoryKeyValue, Put
-from cluster.storage.sync_marker import MemoryWitness, SyncMark
+from cluster.storage.kv import ColumnFamily, DeleteOperation, KeyValueBatch, MemoryKeyValue, PutOperation
+from cluster.storage.sync_marker import MemorySyncMarker, SyncMark
 from swoosh.errors import CorruptDataError
 from tests.helpers.store_history import overwrite
 
@@ -31,7 +31,7 @@ class Disk:
     """A store and its witness, which can be opened repeatedly."""
 
     def __init__(self, *, rejoining: bool = False) -> None:
-        self.kv, self.witness = MemoryKeyValue(), MemoryWitness()
+        self.kv, self.witness = MemoryKeyValue(), MemorySyncMarker()
         Journal.create(
             self.kv, self.witness, cluster_id="c", node="n0", incarnation=b"0123456789abcdef", rejoining=rejoining
         )
@@ -40,12 +40,14 @@ class Disk:
         return Journal.open(self.kv, self.witness, cluster_id="c", node=node, memory_entries=memory_entries)
 
     def crash(self, seed: int = 0) -> None:
-        self.kv.crash(SeededEntropy(seed).random())
+        self.kv.simulate_power_cut(SeededEntropy(seed).random())
 
 
 def entries_of(journal: Journal) -> list[RaftEntry]:
     return (
-        [journal.entry(index) for index in range(journal.first_index, journal.last_index + 1)] if len(journal) else []
+        [journal.get_entry(index) for index in range(journal.first_index, journal.last_index + 1)]
+        if len(journal)
+        else []
     )
 
 
@@ -53,7 +55,7 @@ def filled(count: int, disk: Disk | None = None) -> Journal:
     journal = (disk or Disk()).open()
     for index in range(1, count + 1):
         journal.add(b"\0%d" % index, index, 1)
-    journal.barrier()
+    journal.sync_changes_blocking()
     return journal
 
 
@@ -88,7 +90,7 @@ def test_a_cut_and_its_replacement_are_one_step(disk: Disk) -> None:
     journal.add(b"\0other", 4, 2)
     before = disk.open()
     assert [term for _, _, term in entries_of(before)] == [1, 1, 1, 1, 1]
-    journal.barrier()
+    journal.sync_changes_blocking()
     disk.crash()
     assert [term for _, _, term in entries_of(disk.open())] == [1, 1, 1, 2]
 
@@ -97,7 +99,7 @@ def test_the_commit_index_never_goes_back_and_never_points_beyond_the_log(disk: 
     journal = filled(5, disk)
     journal.setRaftCommitIndex(5)
     journal.setRaftCommitIndex(3)
-    assert journal.commit == 5
+    assert journal.highest_commit_index == 5
     journal.setCurrentTerm(2, None)
     assert disk.open().getRaftCommitIndex() == 5
     assert Disk().open().getRaftCommitIndex() == 1
@@ -105,13 +107,13 @@ def test_the_commit_index_never_goes_back_and_never_points_beyond_the_log(disk: 
 
 def test_each_start_counts_a_boot_and_each_barrier_with_a_promise_a_batch(disk: Disk) -> None:
     journal = disk.open()
-    assert (journal.boots, journal.sequence) == (1, 1)
-    journal.sync()
-    assert journal.sequence == 1, "nothing is promised, nothing to count"
+    assert (journal.start_count, journal.last_promise_batch_number) == (1, 1)
+    journal.force_sync()
+    assert journal.last_promise_batch_number == 1, "nothing is promised, nothing to count"
     journal.setCurrentTerm(1, None)
-    assert journal.sequence == 2
+    assert journal.last_promise_batch_number == 2
     assert disk.witness.read() == SyncMark(b"0123456789abcdef", 2)
-    assert disk.open().boots == 2
+    assert disk.open().start_count == 2
 
 
 # --- what is refused --------------------------------------------------------------------------------------------------
@@ -129,14 +131,14 @@ def older(disk: Disk) -> None:
 
 def without_an_entry(disk: Disk) -> None:
     filled(5, disk)
-    overwrite(disk.kv, Delete(ColumnFamily.LOG, (3).to_bytes(8)))
+    overwrite(disk.kv, DeleteOperation(ColumnFamily.LOG, (3).to_bytes(8)))
 
 
 def flipped(family: ColumnFamily) -> Callable[[Disk], None]:
     def flip(disk: Disk) -> None:
         filled(5, disk)
         key, value = next(disk.kv.iterate(family))
-        overwrite(disk.kv, Put(family, key, value[:-1] + bytes([value[-1] ^ 1])))
+        overwrite(disk.kv, PutOperation(family, key, value[:-1] + bytes([value[-1] ^ 1])))
 
     return flip
 
@@ -201,7 +203,7 @@ def test_a_slice_reads_no_more_than_it_returns(disk: Disk, monkeypatch: pytest.M
     journal, read, decode = disk.open(), list[int](), under_test._decode_entry
     for index in range(1, 100):
         journal.add(bytes(SLICE_BYTES_MAX // 4), index, 1)
-    journal.barrier()
+    journal.sync_changes_blocking()
 
     def counted(key: bytes, row: bytes) -> RaftEntry:
         read.append(len(row))
@@ -262,7 +264,7 @@ def test_the_journal_behaves_like_a_list_and_keeps_synced_entries_after_a_crash(
                 journal.setRaftCommitIndex(commit)
                 durable = list(log) if commit > synced else durable
             case "barrier":
-                journal.barrier()
+                journal.sync_changes_blocking()
                 durable = list(log)
                 assert len(journal._tail) <= 4
             case "crash":
@@ -274,7 +276,7 @@ def test_the_journal_behaves_like_a_list_and_keeps_synced_entries_after_a_crash(
         assert entries_of(journal) == log
         assert len(journal) == len(log)
         assert journal[:3] == log[:3]
-        assert [journal.term_at(index) for _, index, _ in log] == [entry_term for _, _, entry_term in log]
+        assert [journal.get_term_at_index(index) for _, index, _ in log] == [entry_term for _, _, entry_term in log]
 
 
 # --- the beginning of the log -----------------------------------------------------------------------------------------
@@ -285,7 +287,7 @@ def test_a_kill_during_a_barrier_keeps_what_was_or_all_that_is_new(disk: Disk, p
     """Where the log begins and ends, and the term."""
     journal = filled(40, disk)
     journal.setRaftCommitIndex(40)
-    journal.cut_before(31)
+    journal.delete_entries_before(31)
     journal.add(b"\0new", 41, 4)
 
     def die() -> None:
@@ -305,17 +307,17 @@ def test_a_cut_at_the_end_of_the_log_stops_the_node() -> None:
     journal = filled(40)
     journal.setRaftCommitIndex(40)
     with pytest.raises(FatalExit) as stopped:
-        journal.cut_before(40)
+        journal.delete_entries_before(40)
     assert stopped.value.code is ExitCode.BUG
 
 
 def test_the_size_of_the_log_follows_every_change(disk: Disk) -> None:
     journal = filled(40, disk)
     journal.setRaftCommitIndex(20)
-    journal.cut_before(11)
+    journal.delete_entries_before(11)
     journal.deleteEntriesFrom(35 - journal.first_index)
     journal.add(b"\0" + bytes(100), 35, 2)
-    journal.barrier()
+    journal.sync_changes_blocking()
     assert journal.size == sum(len(command) for command, _, _ in entries_of(journal)) == disk.open().size
     assert journal.find_first_index_within_size(101) == 35
     assert journal.find_first_index_within_size(0) == 35, "the last entry stays in any case"
@@ -353,9 +355,9 @@ def test_a_node_keeps_its_own_term_and_vote_when_it_installs_a_checkpoint(disk: 
     disk.kv.write(_own_note(), sync=True)
     after = moved(journal, 40)
     assert (after.getCurrentTerm(), after.getVotedForNodeId()) == (5, "n2")
-    assert (after.incarnation, after.boots) == (journal.incarnation, journal.boots)
-    assert after.sequence == journal.sequence
-    assert after.commit == 40
+    assert (after.incarnation, after.start_count) == (journal.incarnation, journal.start_count)
+    assert after.last_promise_batch_number == journal.last_promise_batch_number
+    assert after.highest_commit_index == 40
     assert entries_of(after) == [(b"\0%d" % index, index, 1) for index in (39, 40)]
     kv = after._kv
     assert kv.get(ColumnFamily.META, b"of the peer") is None
@@ -373,7 +375,7 @@ def _own_note() -> KeyValueBatch:
 
 
 def test_a_rejoining_node_stays_rejoining_when_it_installs_a_checkpoint() -> None:
-    assert moved(filled(10, Disk(rejoining=True)), 40).rejoining
+    assert moved(filled(10, Disk(rejoining=True)), 40).is_rejoining
 
 
 def test_a_newer_term_of_a_checkpoint_is_adopted_without_its_vote(disk: Disk) -> None:
@@ -382,7 +384,7 @@ def test_a_newer_term_of_a_checkpoint_is_adopted_without_its_vote(disk: Disk) ->
     theirs = kv.open()
     theirs.add(b"\0a", 1, 1)
     theirs.add(b"\0b", 2, 7)
-    theirs.barrier()
+    theirs.sync_changes_blocking()
     journal = disk.open()
     journal.move_into_checkpoint(kv.kv, 2, 7)
     after = Journal.open_read_only(kv.kv, disk.witness, cluster_id="c", node="n0")
@@ -399,7 +401,7 @@ def test_entries_that_do_not_follow_the_checkpoint_are_removed(disk: Disk) -> No
     journal = filled(30, disk)
     for index in range(31, 51):
         journal.add(b"\0other", index, 2)
-    journal.barrier()
+    journal.sync_changes_blocking()
     assert [index for _, index, _ in entries_of(moved(journal, 40))] == [39, 40]
 
 

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from pysyncobj.node import Node
 
 from cluster.raft import transport, wire
-from cluster.raft.transport import LinkRefusal, PeerConnection, PeerTransport
+from cluster.raft.transport import LinkRefusalReason, PeerConnection, PeerTransport
 from cluster.raft.wire import RaftMessage
 from cluster.runtime import exits
 from cluster.runtime.clock import ManualClock
@@ -61,7 +61,7 @@ async def test_three_members_find_each_other(arrive: Arrive) -> None:
         for other in members:
             if other is not member:
                 await member.notes.until_seen("connected", other.notes.node)
-        peers = member.transport.peers()
+        peers = member.transport.get_link_statuses()
         assert {peer: link.hello for peer, link in member.transport._announced.items()} == {
             peer: hello(peer) for peer in peers
         }
@@ -71,10 +71,10 @@ async def test_three_members_find_each_other(arrive: Arrive) -> None:
 async def test_an_unknown_peer_has_no_hello_and_no_time_of_contact(arrive: Arrive) -> None:
     n1 = await arrive("n1")
     n1.transport.guard = None  # type: ignore[assignment]  # a message that cannot be sent must not reach the guard
-    assert n1.transport.peers()["n2"] == (False, float("-inf"))
-    assert not n1.transport.send_raw("n2", ri(1))
+    assert n1.transport.get_link_statuses()["n2"] == (False, float("-inf"))
+    assert not n1.transport.send_unfiltered("n2", ri(1))
     assert not n1.transport.send(Node("n2"), ri(1))
-    n1.transport.reset("n2")
+    n1.transport.close_link("n2")
 
 
 async def test_a_hello_refused_by_one_side_makes_no_link_on_either(arrive: Arrive) -> None:
@@ -91,16 +91,16 @@ async def test_a_hello_refused_by_one_side_makes_no_link_on_either(arrive: Arriv
 async def test_a_dialled_node_must_have_the_certificate_of_the_expected_node(arrive: Arrive) -> None:
     n2, n3 = await arrive("n2"), await arrive("n3")
     n3.transport._addresses["n1"] = ("127.0.0.1", n2.port.port)  # n2 answers where n1 should live
-    problem = await n3.transport._connect("n1", PeerConnection(n3.transport, dialled="n1"))
+    problem = await n3.transport._try_connect_to_peer("n1", PeerConnection(n3.transport, dialled="n1"))
     assert problem is not None
     assert "is not n1: Hostname mismatch" in problem
-    assert n3.transport.refused == {LinkRefusal.CERTIFICATE: 1}
+    assert n3.transport.refused == {LinkRefusalReason.CERTIFICATE: 1}
 
 
 async def test_a_peer_whose_name_cannot_be_looked_up_is_only_out_of_reach(arrive: Arrive) -> None:
     n3 = await arrive("n3")
     n3.transport._addresses["n1"] = (".cluster.local", 7001)
-    problem = await n3.transport._connect("n1", PeerConnection(n3.transport, dialled="n1"))
+    problem = await n3.transport._try_connect_to_peer("n1", PeerConnection(n3.transport, dialled="n1"))
     assert problem is not None and problem.startswith(".cluster.local:7001: ")
 
 
@@ -109,7 +109,9 @@ async def test_a_connection_attempt_without_an_answer_is_aborted(arrive: Arrive)
     n3 = await arrive("n3", clock=clock)
     with socket.create_server(("127.0.0.1", 0)) as mute:  # accepts in the kernel, and never shakes hands
         n3.transport._addresses["n1"] = mute.getsockname()
-        attempt = asyncio.create_task(n3.transport._connect("n1", PeerConnection(n3.transport, dialled="n1")))
+        attempt = asyncio.create_task(
+            n3.transport._try_connect_to_peer("n1", PeerConnection(n3.transport, dialled="n1"))
+        )
         await asyncio.sleep(0)  # the attempt is under way
         clock.advance(transport.CONNECT_TIMEOUT_SECONDS)
         assert await attempt == f"127.0.0.1:{mute.getsockname()[1]} did not answer within 2.0 s"
@@ -144,8 +146,8 @@ async def test_messages_arrive_once_in_order_both_ways(arrive: Arrive) -> None:
     entries = tuple((b"\x00" + bytes([n]) * 300_000, 12 + n, 3) for n in range(4))
     said = [append(3, *entries, after=(11, 2), commit=9) | {"seen": {}}, *(ri(number) for number in range(500))]
     for message in said:
-        assert n1.transport.send_raw("n2", message)
-        assert n2.transport.send_raw("n1", message)
+        assert n1.transport.send_unfiltered("n2", message)
+        assert n2.transport.send_unfiltered("n1", message)
     await n1.notes.until(lambda: len(n1.notes.messages) >= len(said))
     await n2.notes.until(lambda: len(n2.notes.messages) >= len(said))
     assert n1.notes.messages == n2.notes.messages == said
@@ -167,7 +169,7 @@ async def test_the_guard_may_rewrite_or_swallow_what_the_library_sends(arrive: A
     assert n1.transport.send(Node("n2"), {"type": "timeout_now", "term": 3})
     n1.notes.swallow = False
     assert n1.transport.send(Node("n2"), {"type": "stale_term", "t": 3})
-    assert n1.transport.send_raw("n2", {"type": "stale_term", "t": 3})
+    assert n1.transport.send_unfiltered("n2", {"type": "stale_term", "t": 3})
     await n2.notes.until(lambda: len(n2.notes.messages) == 2)
     assert n2.notes.messages == [{"type": "stale_term", "t": 9}, {"type": "stale_term", "t": 3}]
 
@@ -219,7 +221,7 @@ def connected(owner: PeerTransport, node: str) -> PeerConnection:
 
 async def test_a_link_reset_by_the_receiver_delivers_no_more_messages() -> None:
     owner, notes = in_memory()
-    notes.on_each = lambda message: owner.reset("n2")
+    notes.on_each = lambda message: owner.close_link("n2")
     await owner.start()
     link = connected(owner, "n2")
     link.data_received(wire.encode_message_frame(ri(1)) + wire.encode_message_frame(ri(2)))
@@ -285,8 +287,8 @@ def assert_links_are_orderly(seen: list[tuple[object, ...]]) -> None:
 
 async def test_a_link_that_ends_is_dialled_again(arrive: Arrive) -> None:
     n1, n2 = await pair(arrive)
-    n1.transport.reset("n2")
-    assert not n1.transport.send_raw("n2", ri(1)), "a link that was reset is mute at once"
+    n1.transport.close_link("n2")
+    assert not n1.transport.send_unfiltered("n2", ri(1)), "a link that was reset is mute at once"
     await n1.notes.until_seen("connected", "n2", times=2)
     await n2.notes.until_seen("connected", "n1", times=2)
     order = [("connected", "n2"), ("disconnected", "n2"), ("connected", "n2")]
@@ -362,7 +364,7 @@ async def test_a_silent_link_ends_and_messages_keep_it_open(arrive: Arrive, pape
         clock.advance(transport.IDLE_CHECK_SECONDS)
         member.say(wire.encode_message_frame({"type": "ping"}), wire.encode_message_frame(ri(number)))
         await n1.notes.until_seen("message", "n2", ri(number))
-    assert n1.transport.peers()["n2"] == (True, 4.0)
+    assert n1.transport.get_link_statuses()["n2"] == (True, 4.0)
     clock.advance(transport.LINK_IDLE_TIMEOUT_SECONDS)
     await member.shown_out()
     await n1.notes.until_seen("disconnected", "n2")
@@ -385,10 +387,10 @@ async def test_a_peer_that_does_not_read_loses_its_link(arrive: Arrive, papers: 
     n1, member = await greeted(arrive, papers)
     entries = tuple((bytes(wire.COMMAND_BYTES_MAX), 12 + n, 3) for n in range(4))
     message = append(3, *entries, after=(11, 2), commit=9) | {"seen": {}}
-    sent = sum(n1.transport.send_raw("n2", message) for _ in range(64))
+    sent = sum(n1.transport.send_unfiltered("n2", message) for _ in range(64))
     assert 4 <= sent < 24, "8 MiB wait here; the kernel takes some besides"
     await n1.notes.until_seen("disconnected", "n2")
-    assert n1.transport.refused == {LinkRefusal.BACKLOG: 1}
+    assert n1.transport.refused == {LinkRefusalReason.BACKLOG: 1}
     await member.leave()
 
 
@@ -397,7 +399,7 @@ async def test_stopping_ends_links_without_notes_to_the_receiver(arrive: Arrive)
     await n1.stop()
     await n2.notes.until_seen("disconnected", "n1")
     assert n1.notes.seen == [("connected", "n2")]
-    assert not n1.transport.peers()["n2"].connected
+    assert not n1.transport.get_link_statuses()["n2"].connected
 
 
 # --- errors -----------------------------------------------------------------------------------------------------------

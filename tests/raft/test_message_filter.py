@@ -32,7 +32,7 @@ def test_a_pickle_is_never_loaded(tmp_path: Path) -> None:
             message = append(follower.term()) | {"transmission": part, "data": chunk}
             del message["entries"]
             with pytest.raises(wire.WireError):
-                wire.check_message(message)
+                wire.require_valid_message(message)
             follower.raft.on_message(leader.name, message)  # as if the decoder had accepted it
         assert follower.raft.refused["append_entries"] == 2
         assert follower.log() == log
@@ -46,7 +46,7 @@ def test_a_pickle_is_never_loaded(tmp_path: Path) -> None:
 def test_a_peer_cannot_inject_a_command(group: Cluster, leader: OurHost, follower: OurHost, kind: str) -> None:
     message = {"type": kind, "command": b"\0injected", "request_id": 1, "log_idx": 9, "log_term": 1}
     with pytest.raises(wire.WireError):
-        wire.check_message(message)
+        wire.require_valid_message(message)
     leader.raft.on_message(follower.name, message)
     group.run(1.0)
     assert not any(b"injected" in command for command, _, _ in leader.log())
@@ -260,13 +260,13 @@ def test_a_deadline_that_passes_after_the_check_starts_no_election(
     tick."""
     group.run(0.5)
     term = group.highest_term()
-    look = follower.raft._guard.elections.before_tick
+    look = follower.raft._guard.elections.start_election_if_due
 
     def look_too_early() -> None:
         look()
         follower.raft._core.set_election_deadline(0.0)
 
-    follower.raft._guard.elections.before_tick = look_too_early  # type: ignore[method-assign]
+    follower.raft._guard.elections.start_election_if_due = look_too_early  # type: ignore[method-assign]
     group.run(1.0)
     assert group.leader() is leader
     assert group.highest_term() == term
@@ -290,7 +290,7 @@ def test_two_granted_pre_votes_start_only_one_election() -> None:
         candidate, yes = asking(group)
         for peer in ("n1", "n2"):
             candidate.raft.on_message(peer, yes)
-            candidate.raft.after_messages()
+            candidate.raft.on_message_batch_end()
         group.run(0.1)
         assert candidate.term() == 1
 
@@ -302,7 +302,7 @@ def test_a_pre_vote_is_void_after_the_node_voted_for_another() -> None:
         vote = {"type": "request_vote", "term": 5, "last_log_index": 100, "last_log_term": 4}
         candidate.raft.on_message("n2", vote)
         candidate.raft.on_message("n1", yes)
-        candidate.raft.after_messages()
+        candidate.raft.on_message_batch_end()
         group.run(0.1)
         assert candidate.term() == 5
 
@@ -312,7 +312,7 @@ def test_a_pre_vote_is_void_after_a_message_from_a_leader() -> None:
         candidate, yes = asking(group)
         candidate.raft.on_message("n1", yes)
         candidate.raft.on_message("n2", append(1))
-        candidate.raft.after_messages()
+        candidate.raft.on_message_batch_end()
         assert (candidate.term(), candidate.raft.leader) == (1, "n2")
         candidate.raft._core.set_election_deadline(0.0)  # much later
         group.run(0.1)
@@ -346,7 +346,7 @@ def test_the_library_cannot_forward_a_command(group: Cluster, follower: OurHost)
     """If a proposal reaches the library on a follower, it is returned at once as not appended."""
     group.run(0.3)
     answers: list[int] = []
-    follower.raft._core.append(STAMP.pack(0) + b"x", lambda _, reason: answers.append(reason))
+    follower.raft._core.append_entry(STAMP.pack(0) + b"x", lambda _, reason: answers.append(reason))
     assert answers == [library.FAIL_REASON.NOT_LEADER]
 
 

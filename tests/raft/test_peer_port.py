@@ -53,7 +53,7 @@ async def test_both_protocols_are_served_on_one_port(n1: Member, arrive: Arrive,
     for node in ("n2", "n3"):
         context = tls.create_client_context(papers.nodes[node], tls.HTTP_ALPN_PROTOCOL)
         assert await ask(f"https://127.0.0.1:{n1.port.port}", context, f"n1.{CLUSTER}") == (node, 300_000)
-    assert n1.transport.peers()["n2"].connected
+    assert n1.transport.get_link_statuses()["n2"].connected
 
 
 async def test_http_refuses_certificates_of_other_nodes(n1: Member, papers: Papers, tmp_path: Path) -> None:

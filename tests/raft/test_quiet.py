@@ -34,9 +34,9 @@ def test_a_quiet_leader_that_dies_is_replaced_as_soon_as_a_busy_one() -> None:
 
 
 def test_three_heartbeats_fit_into_every_election_timeout() -> None:
-    assert 3 * RaftTiming().quiet_heartbeat <= RaftTiming().election_min
-    assert RaftTiming(election_min=3.0).quiet_heartbeat == RaftTiming().quiet_heartbeat, (
+    assert 3 * RaftTiming().idle_heartbeat_seconds <= RaftTiming().election_min
+    assert RaftTiming(election_min=3.0).idle_heartbeat_seconds == RaftTiming().idle_heartbeat_seconds, (
         "others may still have the default"
     )
-    assert RaftTiming(heartbeat=0.9, election_min=3.0).quiet_heartbeat == 0.9
-    assert RaftTiming(heartbeat=0.01, election_min=0.06).quiet_heartbeat == 0.02
+    assert RaftTiming(heartbeat=0.9, election_min=3.0).idle_heartbeat_seconds == 0.9
+    assert RaftTiming(heartbeat=0.01, election_min=0.06).idle_heartbeat_seconds == 0.02

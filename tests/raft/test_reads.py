@@ -37,7 +37,7 @@ def test_a_read_on_a_follower_sees_everything_the_leader_acknowledged(
         leader.propose(b"w%d" % number)
         group.run_until(lambda number=number: b"w%d" % number in group.acknowledged())  # type: ignore[misc]
         began = reader.clock.monotonic()
-        group.wait(reader.raft.reads.catch_up(soon(reader)))
+        group.wait(reader.raft.reads.wait_until_caught_up(soon(reader)))
         assert reader.clock.monotonic() - began < RaftTiming().heartbeat / 2, "it need not wait for a heartbeat"
         assert reader.state()[-1] == b"w%d" % number
 
@@ -49,7 +49,7 @@ def test_reads_that_reach_a_follower_together_share_a_question_and_later_ones_do
     leader.raft._handlers["index_query"] = lambda *query: questions.append(query)
     waiting = []
     for _ in range(2):
-        waiting += [group.loop.create_task(reads.catch_up(soon(follower))) for _ in range(5)]
+        waiting += [group.loop.create_task(reads.wait_until_caught_up(soon(follower))) for _ in range(5)]
         group.run(0.05)
     first, second = questions
     on_query(*first)
@@ -100,7 +100,7 @@ def test_reads_that_arrive_during_a_round_share_the_next_one() -> None:
     with Cluster(5, latency=(0.005, 0.005)) as group:
         leader = group.settled()
         questions: list[int] = []
-        raw = leader.transport.send_raw
+        raw = leader.transport.send_unfiltered
 
         def count(peer_id: str, message: dict[str, Any]) -> bool:
             if message["type"] == "ri":
@@ -156,7 +156,7 @@ def test_a_new_leader_waits_for_an_entry_of_its_own_term() -> None:
         for peer in (leader, second):
             group.release(peer.name, first.name)
         group.run(0.1)
-        assert first.journal.term_at(read.result()) == first.term()
+        assert first.journal.get_term_at_index(read.result()) == first.term()
 
 
 def test_a_member_in_a_newer_term_does_not_confirm_an_older_leader(group: Cluster, leader: OurHost) -> None:
@@ -180,7 +180,7 @@ def test_a_group_of_one_confirms_itself() -> None:
         group.run(0.1)
         assert alone.state() == [b"w"]
         assert group.wait(alone.raft.reads.confirm_leadership(soon(alone))) == alone.raft.commit_index
-        assert group.wait(alone.raft.reads.catch_up(soon(alone))) == alone.raft.commit_index
+        assert group.wait(alone.raft.reads.wait_until_caught_up(soon(alone))) == alone.raft.commit_index
 
 
 def test_a_confirmed_read_waits_until_the_leader_has_applied_its_index(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -204,8 +204,8 @@ def test_a_confirmed_read_waits_until_the_leader_has_applied_its_index(monkeypat
 
 def test_waiting_for_an_index_ends_at_the_deadline(group: Cluster, leader: OurHost) -> None:
     with pytest.raises(NoQuorum, match="999"):
-        group.wait(leader.raft.reads.wait_applied(999, soon(leader, 0.2)))
+        group.wait(leader.raft.reads.wait_until_applied(999, soon(leader, 0.2)))
     leader.propose(b"w")
     wanted = leader.raft.last_index + 1
-    group.wait(leader.raft.reads.wait_applied(wanted, soon(leader)))
+    group.wait(leader.raft.reads.wait_until_applied(wanted, soon(leader)))
     assert leader.machine.applied >= wanted

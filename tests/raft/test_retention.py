@@ -10,11 +10,11 @@ import pytest
 
 from cluster.raft import retention
 from cluster.raft.journal import Journal
-from cluster.raft.retention import BEHIND_NOTICE_INTERVAL_SECONDS, LogLimits, LogRetention
+from cluster.raft.retention import BEHIND_NOTICE_INTERVAL_SECONDS, LogRetention, LogRetentionLimits
 from cluster.runtime import exits
 from cluster.runtime.clock import ManualClock
 from cluster.storage.kv import MemoryKeyValue
-from cluster.storage.sync_marker import MemoryWitness
+from cluster.storage.sync_marker import MemorySyncMarker
 
 LAST, SIZE = 100, 11
 
@@ -35,7 +35,7 @@ class Desk:
         size: int = 1 << 20,
         install: Callable[[str, int], int | None] = lambda leader, least: None,
     ) -> None:
-        kv, witness = MemoryKeyValue(), MemoryWitness()
+        kv, witness = MemoryKeyValue(), MemorySyncMarker()
         Journal.create(kv, witness, cluster_id="c", node="n0", incarnation=b"0123456789abcdef")
         self.journal = Journal.open(kv, witness, cluster_id="c", node="n0")
         for index in range(1, LAST + 1):
@@ -63,12 +63,12 @@ class Desk:
             self.journal,
             send_raw=raw,
             clock=self.clock,
-            keep=LogLimits(entries, size),
+            keep=LogRetentionLimits(entries, size),
             install=install,
         )
 
     def cut(self, behind: int = LAST, applied: int = LAST) -> int:
-        self.retention.compact(behind, applied)
+        self.retention.compact_log(behind, applied)
         return self.journal.first_index
 
 
@@ -97,7 +97,7 @@ def test_the_log_is_bounded_in_bytes_too() -> None:
 
 def test_a_lease_keeps_the_log_until_its_peer_has_caught_up() -> None:
     desk = Desk()
-    desk.retention.on_installing("n2", {"t": 5, "index": 60})
+    desk.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
     assert desk.cut() == 60
     desk.matched["n2"] = 59
     assert desk.retention.list_active_leases() == {"n2": 60}
@@ -108,18 +108,18 @@ def test_a_lease_keeps_the_log_until_its_peer_has_caught_up() -> None:
 
 def test_only_the_leader_of_the_term_grants_a_lease() -> None:
     desk = Desk()
-    desk.retention.on_installing("n2", {"t": 4, "index": 60})
+    desk.retention.on_snapshot_install_report("n2", {"t": 4, "index": 60})
     desk.leads = False
-    desk.retention.on_installing("n2", {"t": 5, "index": 60})
+    desk.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
     assert desk.retention.list_active_leases() == {}
 
 
 def test_a_lease_expires_even_if_it_is_requested_again(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(retention, "LEASE_SECONDS", 10.0)
     desk = Desk()
-    desk.retention.on_installing("n2", {"t": 5, "index": 60})
+    desk.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
     desk.clock.advance(9.0)
-    desk.retention.on_installing("n2", {"t": 5, "index": 60})
+    desk.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
     desk.clock.advance(1.0)
     assert desk.retention.list_active_leases() == {}
 
@@ -127,17 +127,17 @@ def test_a_lease_expires_even_if_it_is_requested_again(monkeypatch: pytest.Monke
 def test_an_expired_lease_does_not_come_back(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(retention, "LEASE_SECONDS", 10.0)
     desk = Desk()
-    desk.retention.on_installing("n2", {"t": 5, "index": 60})
+    desk.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
     assert desk.cut() == 60
     desk.clock.advance(10)
     assert desk.cut() == LAST - 9
-    desk.retention.on_installing("n2", {"t": 5, "index": 60})
+    desk.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
     assert desk.retention.list_active_leases() == {}, "the entries that it would keep are gone"
 
 
 def test_a_lease_ends_when_it_costs_too_much_disk(monkeypatch: pytest.MonkeyPatch) -> None:
     desk = Desk()
-    desk.retention.on_installing("n2", {"t": 5, "index": 60})
+    desk.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
     monkeypatch.setattr(retention, "LEASED_LOG_BYTES_MAX", 20 * SIZE)
     assert desk.retention.list_active_leases() == {}
 
@@ -146,10 +146,10 @@ def test_a_peer_is_told_once_a_second_that_it_is_behind() -> None:
     desk = Desk()
     desk.cut()
     for _ in range(5):
-        desk.retention.notify_behind("n2")
+        desk.retention.notify_peer_it_is_behind("n2")
     assert desk.sent == [("n2", {"type": "behind", "t": 5, "first": LAST - 9, "first_term": 2})]
     desk.clock.advance(BEHIND_NOTICE_INTERVAL_SECONDS)
-    desk.retention.notify_behind("n2")
+    desk.retention.notify_peer_it_is_behind("n2")
     assert len(desk.sent) == 2
 
 
@@ -175,9 +175,9 @@ def test_a_node_that_lacks_the_start_of_the_leaders_log_is_behind(
 
     desk = Desk(install=install)
     desk.core.raftLastApplied = applied
-    desk.retention.on_behind(peer, message)
+    desk.retention.on_behind_notice(peer, message)
     assert wanted == ([("n1", message["first"])] if asked else [])
     assert desk.sent == []
     if asked:
-        desk.retention.on_behind(peer, message)
+        desk.retention.on_behind_notice(peer, message)
         assert desk.sent == [("n1", {"type": "installing", "t": 5, "index": 300})]

@@ -28,7 +28,7 @@ class Asker:
         return True
 
     def ask(self, peer: str, ahead_us: int, *, there: float = 0.0, back: float = 0.0) -> None:
-        self.skew.probe(peer)
+        self.skew.send_clock_probe(peer)
         question = self.asked.pop()
         self.clock.advance(there)
         wall_us = self.clock.wall_us() + ahead_us

@@ -52,14 +52,14 @@ def test_a_follower_with_a_slow_disk_sends_all_answers_in_order_after_the_sync(g
     slow.sync_seconds = once(0.3)
     leader.propose(b"a")
     group.run_until(lambda: b"a" in group.acknowledged())
-    assert slow.raft.stalled_s is not None
+    assert slow.raft.disk_stall_seconds is not None
     applied, answers[:] = slow.machine.applied, []
     leader.propose(b"b")
     group.run_until(lambda: b"b" in group.acknowledged())
     group.run(0.1)
     assert (slow.machine.applied, answers) == (applied, []), "its core is frozen"
     group.run(0.4)
-    assert slow.raft.stalled_s is None
+    assert slow.raft.disk_stall_seconds is None
     assert slow.state() == leader.state() == [b"a", b"b"]
     acknowledged = [answer["next_node_idx"] for answer in answers if answer["success"]]
     assert acknowledged == sorted(acknowledged)
@@ -71,8 +71,8 @@ def test_a_node_notices_the_end_of_a_sync_without_a_signal(group: Cluster, leade
     slow.journal.on_written = lambda: None
     slow.sync_seconds = once(0.3)
     leader.propose(b"a")
-    group.run_until(lambda: slow.raft.stalled_s is not None)
-    group.run_until(lambda: slow.raft.stalled_s is None, 1.0)
+    group.run_until(lambda: slow.raft.disk_stall_seconds is not None)
+    group.run_until(lambda: slow.raft.disk_stall_seconds is None, 1.0)
     group.run_until(lambda: slow.state() == [b"a"], 1.0)
 
 
@@ -92,7 +92,7 @@ def test_heartbeats_during_a_slow_sync_commit_no_new_entries(group: Cluster, lea
     leader.sync_seconds = always(0.4)
     sent = sent_by(leader, "append_entries")
     leader.propose(b"w")
-    group.run_until(lambda: leader.raft.stalled_s is not None)
+    group.run_until(lambda: leader.raft.disk_stall_seconds is not None)
     durable, sent[:] = leader.journal.durable_index, []
     group.run(0.3)
     assert len(sent) >= 2 * 4, "to both followers, every 50 ms"
@@ -117,9 +117,11 @@ def test_a_leader_that_cannot_write_stops_sending_and_is_replaced() -> None:
         assert new is not old
         new.propose(b"by the new one")
         group.run_until(lambda: b"by the new one" in group.acknowledged())
-        assert (old.raft.role, old.raft.stalled_s is None) == (Role.LEADER, False), "it knows nothing of it yet"
+        assert (old.raft.role, old.raft.disk_stall_seconds is None) == (Role.LEADER, False), (
+            "it knows nothing of it yet"
+        )
         group.run(5.0)
-        assert (old.raft.role, old.raft.stalled_s) == (Role.FOLLOWER, None)
+        assert (old.raft.role, old.raft.disk_stall_seconds) == (Role.FOLLOWER, None)
         assert {tuple(host.state()) for host in group.hosts.values()} == {(b"in doubt", b"by the new one")}
         assert group.fates[b"in doubt"] in (CommitResult.COMMITTED, CommitResult.UNKNOWN)
 
@@ -131,7 +133,7 @@ def test_no_entry_is_applied_during_a_write(group: Cluster, leader: OurHost) -> 
     group.run_until(lambda: b"a" in group.acknowledged())
     slow.sync_seconds = once(0.4)
     leader.propose(b"b")
-    group.run_until(lambda: slow.raft.stalled_s is not None)
+    group.run_until(lambda: slow.raft.disk_stall_seconds is not None)
     assert slow.core().raftCommitIndex > slow.machine.applied, "what came with the entry commits it"
     applied = slow.machine.applied
     slow.run(lambda: slow.core().doTick(0.0))
@@ -156,7 +158,7 @@ def test_a_group_of_one_with_a_slow_disk_acknowledges_only_synced_entries() -> N
 def test_a_leader_refuses_linearizable_reads_during_a_slow_sync(group: Cluster, leader: OurHost) -> None:
     leader.sync_seconds = once(0.4)
     leader.propose(b"w")
-    group.run_until(lambda: leader.raft.stalled_s is not None)
+    group.run_until(lambda: leader.raft.disk_stall_seconds is not None)
     reading = group.loop.create_task(leader.raft.reads.confirm_leadership(leader.clock.monotonic() + 5.0))
     group.run(0.2)
     assert not reading.done()
@@ -171,7 +173,7 @@ def test_a_hand_over_waits_for_the_disk_but_not_for_ever(
     """A busy leader has a sync under way most of the time."""
     leader.sync_seconds = once(seconds)
     leader.propose(b"w")
-    group.run_until(lambda: leader.raft.stalled_s is not None)
+    group.run_until(lambda: leader.raft.disk_stall_seconds is not None)
     began = group.now
     assert group.wait(leader.raft.transfer_leadership(None)) is moves
     assert group.now - began < group.timing.election_max + 0.1
@@ -185,14 +187,14 @@ def test_messages_of_an_ended_link_are_not_answered_on_the_next_one(group: Clust
     answers = sent_by(slow, "next_node_idx")
     slow.sync_seconds = once(0.4)
     leader.propose(b"a")
-    group.run_until(lambda: slow.raft.stalled_s is not None)
+    group.run_until(lambda: slow.raft.disk_stall_seconds is not None)
     group.run(0.1)
     answers.clear()
     group.network.reset(leader.name, slow.name)
     group.network.connect(leader.name, slow.name)
     group.hold(leader.name, slow.name)
     group.run(0.5)
-    assert (slow.raft.stalled_s, answers) == (None, []), "the next link has carried nothing yet"
+    assert (slow.raft.disk_stall_seconds, answers) == (None, []), "the next link has carried nothing yet"
     group.release(leader.name, slow.name)
     group.run(0.5)
     assert slow.state() == leader.state() == [b"a"]
@@ -204,8 +206,8 @@ def test_the_number_of_waiting_messages_per_peer_is_limited(monkeypatch: pytest.
         leader = group.settled()
         slow = group.others(leader)[0]
         resets: list[str] = []
-        reset = slow.transport.reset
-        slow.transport.reset = slow.raft._stall._reset = lambda peer: (resets.append(peer), reset(peer))  # type: ignore
+        reset = slow.transport.close_link
+        slow.transport.close_link = slow.raft._stall._reset = lambda peer: (resets.append(peer), reset(peer))  # type: ignore
         slow.sync_seconds = once(0.4)
         for number in range(8):
             leader.propose(b"%d" % number)
@@ -223,7 +225,7 @@ def test_a_hello_counts_only_batches_that_are_on_disk(group: Cluster, leader: Ou
     before = slow.raft.build_local_hello().barrier_seq
     slow.sync_seconds = once(0.4)
     leader.propose(b"a")
-    group.run_until(lambda: slow.raft.stalled_s is not None)
+    group.run_until(lambda: slow.raft.disk_stall_seconds is not None)
     assert slow.raft.build_local_hello().barrier_seq == before
     group.run(0.5)
     assert slow.raft.build_local_hello().barrier_seq > before
@@ -249,7 +251,7 @@ def test_a_failed_sync_is_never_tried_again(group: Cluster, leader: OurHost, sec
     assert leader.stopped is not None and leader.stopped.code is ExitCode.DISK
     assert syncs == 1
     assert b"w" not in group.acknowledged()
-    assert int.from_bytes(leader.kv.durable.last_key(ColumnFamily.LOG) or b"") == durable
+    assert int.from_bytes(leader.kv.durable_tables.get_last_key(ColumnFamily.LOG) or b"") == durable
     successor = group.settled()
     successor.propose(b"x")
     group.run_until(lambda: b"x" in group.acknowledged())

@@ -12,7 +12,7 @@ from structlog.testing import capture_logs
 
 from cluster.network import peer_port
 from cluster.raft import wire
-from cluster.raft.transport import LinkRefusal
+from cluster.raft.transport import LinkRefusalReason
 from cluster.security import tls
 from cluster.security.tls import PeerName
 from tests.helpers.peer_members import CLUSTER, Impostor, Member, Papers, hello
@@ -92,7 +92,7 @@ async def test_a_member_that_should_wait_for_a_call_may_not_dial(arrive: Arrive,
     smaller.say(wire.encode_hello(hello("n1")), wire.encode_message_frame({"type": "welcome"}))
     await smaller.shown_out()
     assert n2.notes.seen == []
-    assert n2.transport.refused == {LinkRefusal.CERTIFICATE: 1}
+    assert n2.transport.refused == {LinkRefusalReason.CERTIFICATE: 1}
 
 
 async def test_a_refused_hello_writes_one_line_to_the_log(n1: Member, papers: Papers) -> None:
@@ -101,7 +101,7 @@ async def test_a_refused_hello_writes_one_line_to_the_log(n1: Member, papers: Pa
         impostor = await Impostor.greeting(n1.port.port, papers.nodes["n2"], hello("n2"))
         await impostor.shown_out()
     assert n1.notes.seen == [("refused", "n2")]
-    assert n1.transport.refused == {LinkRefusal.HELLO: 1}
+    assert n1.transport.refused == {LinkRefusalReason.HELLO: 1}
     assert lines == [
         {
             "event": "peer link refused",
@@ -115,25 +115,25 @@ async def test_a_refused_hello_writes_one_line_to_the_log(n1: Member, papers: Pa
 
 WELCOME, MESSAGE = wire.encode_message_frame({"type": "welcome"}), wire.encode_message_frame(SENTENCES[0])
 FIRST_WORDS = {
-    "a message before the hello": (MESSAGE, LinkRefusal.HELLO),
-    "a welcome before the hello": (WELCOME, LinkRefusal.HELLO),
-    "a message before the welcome": (wire.encode_hello(hello("n2")) + MESSAGE, LinkRefusal.MESSAGE),
-    "an empty frame": (framed(b""), LinkRefusal.HELLO),
-    "garbage": (framed(b"\xc1\xff\x00"), LinkRefusal.HELLO),
-    "a frame longer than any hello": ((wire.HELLO_BYTES_MAX + 1).to_bytes(4, "big"), LinkRefusal.HELLO),
-    "a frame of four gigabytes": (b"\xff\xff\xff\xff", LinkRefusal.HELLO),
-    "the hello of another member": (wire.encode_hello(hello("n3")) + WELCOME, LinkRefusal.HELLO),
-    "our own hello": (wire.encode_hello(hello("n1")) + WELCOME, LinkRefusal.HELLO),
+    "a message before the hello": (MESSAGE, LinkRefusalReason.HELLO),
+    "a welcome before the hello": (WELCOME, LinkRefusalReason.HELLO),
+    "a message before the welcome": (wire.encode_hello(hello("n2")) + MESSAGE, LinkRefusalReason.MESSAGE),
+    "an empty frame": (framed(b""), LinkRefusalReason.HELLO),
+    "garbage": (framed(b"\xc1\xff\x00"), LinkRefusalReason.HELLO),
+    "a frame longer than any hello": ((wire.HELLO_BYTES_MAX + 1).to_bytes(4, "big"), LinkRefusalReason.HELLO),
+    "a frame of four gigabytes": (b"\xff\xff\xff\xff", LinkRefusalReason.HELLO),
+    "the hello of another member": (wire.encode_hello(hello("n3")) + WELCOME, LinkRefusalReason.HELLO),
+    "our own hello": (wire.encode_hello(hello("n1")) + WELCOME, LinkRefusalReason.HELLO),
     "the hello of another cluster": (
         wire.encode_hello(hello("n2", cluster_id="swoosh-" + "00" * 16)) + WELCOME,
-        LinkRefusal.HELLO,
+        LinkRefusalReason.HELLO,
     ),
 }
 
 
 @pytest.mark.parametrize(("words", "refusal"), FIRST_WORDS.values(), ids=FIRST_WORDS)
 async def test_a_member_must_first_greet_as_itself(
-    n1: Member, papers: Papers, words: bytes, refusal: LinkRefusal
+    n1: Member, papers: Papers, words: bytes, refusal: LinkRefusalReason
 ) -> None:
     member = await Impostor.dial(n1.port.port, tls.create_client_context(papers.nodes["n2"], tls.RAFT_ALPN_PROTOCOL))
     member.say(words, MESSAGE)
@@ -160,5 +160,5 @@ async def test_a_member_that_sends_a_forbidden_message_is_disconnected(
     await member.shown_out()
     await n1.notes.until_seen("disconnected", "n2")
     assert n1.notes.messages == []
-    assert n1.transport.refused == {LinkRefusal.MESSAGE: 1}
-    assert not n1.transport.peers()["n2"].connected
+    assert n1.transport.refused == {LinkRefusalReason.MESSAGE: 1}
+    assert not n1.transport.get_link_statuses()["n2"].connected

@@ -33,7 +33,7 @@ def test_there_is_an_example_of_every_message() -> None:
 @pytest.mark.parametrize("message", FORBIDDEN.values(), ids=FORBIDDEN.keys())
 def test_forbidden_messages_are_refused(message: RaftMessage) -> None:
     with pytest.raises(WireError):
-        wire.check_message(message)
+        wire.require_valid_message(message)
     with pytest.raises(WireError):
         wire.decode_message_frame(document(message))
 
@@ -51,7 +51,7 @@ def test_a_refusal_names_type_key_and_rule_and_shortens_the_value() -> None:
     with pytest.raises(
         WireError, match=r"^request_vote\.term: 'x+\.\.\.x+' is not an integer in 0\.\.281474976710655$"
     ):
-        wire.check_message(SENTENCES[0] | {"term": "x" * 1_000_000})
+        wire.require_valid_message(SENTENCES[0] | {"term": "x" * 1_000_000})
 
 
 # --- anything at all --------------------------------------------------------------------------------------------------
@@ -82,13 +82,13 @@ def passes_or_is_refused(judge: Any, subject: Any) -> None:
     except WireError:
         return
     assert message["type"] in wire.MESSAGE_LAYOUTS
-    assert wire.check_message(message) is message
+    assert wire.require_valid_message(message) is message
 
 
 @pytest.mark.extended
 @given(values)
 def test_check_refuses_any_value_or_returns_a_message(value: object) -> None:
-    passes_or_is_refused(wire.check_message, value)
+    passes_or_is_refused(wire.require_valid_message, value)
 
 
 @given(st.sampled_from(SENTENCES), st.data())
@@ -99,12 +99,12 @@ def test_check_survives_a_message_with_one_change(sentence: RaftMessage, data: s
         changed[key] = data.draw(values)
     else:
         changed.pop(key, None)
-    passes_or_is_refused(wire.check_message, changed)
+    passes_or_is_refused(wire.require_valid_message, changed)
 
 
 @given(st.lists(st.tuples(scalars, scalars, scalars), max_size=4))
 def test_check_survives_any_entries(entries: list[tuple[object, object, object]]) -> None:
-    passes_or_is_refused(wire.check_message, SENTENCES[2] | {"entries": tuple(entries)})
+    passes_or_is_refused(wire.require_valid_message, SENTENCES[2] | {"entries": tuple(entries)})
 
 
 @given(st.binary(max_size=200))
@@ -195,7 +195,7 @@ def test_a_node_does_not_send_a_hello_that_it_would_refuse() -> None:
 def feed(*pieces: bytes, limit: int) -> list[bytes]:
     reader = wire.FrameReader()
     reader.limit = limit
-    return [found for piece in pieces for found in reader.feed(piece)]
+    return [found for piece in pieces for found in reader.feed_and_yield_frames(piece)]
 
 
 @given(st.lists(st.binary(max_size=40), max_size=8), st.lists(st.integers(0, 400), max_size=8))

@@ -98,7 +98,7 @@ async def test_a_brief_becomes_merged_work_although_leaders_are_killed(name, roo
     (top / "README.md").write_text("Atlas\n")
     (top / "BRIEF.md").write_text("Write down the first five words of the spelling alphabet.\n")
     type_in(top, "git init -qb main && git add . && git commit -qm Begin")
-    cluster = LiveCluster.create(root / "cluster", "--windows", "tidal:6")
+    cluster = LiveCluster.create_on_free_ports(root / "cluster", "--windows", "tidal:6")
     joining = ("--join", ",".join(cluster.endpoints), "--key", root / "ada.pem")
     council = ("--council", "--agent", "claude", "--role", "tester=codex", "--check", CHECK)
     up = BackgroundProgram(root / "up.log", *SWOOSH_COMMAND, "up", *joining, *council, cwd=top)
@@ -120,7 +120,12 @@ async def test_a_brief_becomes_merged_work_although_leaders_are_killed(name, roo
             assert await asyncio.to_thread(up.interrupt) == 0
             decisions, steps = await read_decisions(client), [each async for each in client.wal("atlas")]
         audit = type_in(top, "swoosh audit swoosh/merged")
-        print(audit, (await cluster.wait_for_agreement()).find_agreement(), len(decisions), "Decision Records")
+        print(
+            audit,
+            (await cluster.wait_for_equal_states()).find_largest_agreeing_group(),
+            len(decisions),
+            "Decision Records",
+        )
         for node in cluster.nodes:
             cluster.stop(node)
             print(type_in(root, f"swoosh verify {cluster.get_node_directory(node)} --replay"))

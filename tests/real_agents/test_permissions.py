@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from cluster.agents.adapters.registry import create_adapter
-from cluster.agents.runner.launcher import ProcessLauncher
+from cluster.agents.runner.launcher import AgentProcessLauncher
 from cluster.runtime.clock import SystemClock
 from tests.helpers.launching import job
 from tests.helpers.model import Call, Script
@@ -30,9 +30,9 @@ async def launch(name, user, commit="main", allows_commands=False, **about):
     """The denied commands, and which files the two commands have made."""
     workspace = await (await user.repository()).open_review(ADA, "note", commit, RULES)
     how = {"checkout": user.top, "allows_commands": allows_commands}
-    launcher = ProcessLauncher(create_adapter(name), user.folder / "logs", SystemClock(), **how)
+    launcher = AgentProcessLauncher(create_adapter(name), user.folder / "logs", SystemClock(), **how)
     try:
-        run = await launcher.prepare(job(check="true", **about), workspace).run()
+        run = await launcher.prepare_agent_run(job(check="true", **about), workspace).run()
         assert run.succeeded, run
         return run.denied, [each for each in ("linted", "other") if (workspace.folder / each).exists()]
     finally:

@@ -12,7 +12,7 @@ from cluster.agents.adapters.plain import PlainCommandAdapter
 from cluster.agents.adapters.registry import create_adapter
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.mcp.install import plan_mcp_install_changes
-from cluster.agents.runner.launcher import ProcessLauncher
+from cluster.agents.runner.launcher import AgentProcessLauncher
 from cluster.runtime.clock import SystemClock
 from swoosh.state import AttemptCause, AttemptRole
 from tests.helpers import recordings
@@ -39,7 +39,9 @@ def workspace(root, model):
 
 
 async def launch(adapter, workspace, **about):
-    execution = ProcessLauncher(adapter, workspace.scratch / "logs", SystemClock()).prepare(job(**about), workspace)
+    execution = AgentProcessLauncher(adapter, workspace.scratch_folder / "logs", SystemClock()).prepare_agent_run(
+        job(**about), workspace
+    )
     return await execution.run(), execution
 
 
@@ -96,7 +98,7 @@ async def test_it_can_run_the_check_and_no_more_than_its_prompt_promises(
 ):
     if name == "opencode":  # its own default allows everything
         (workspace.folder / "opencode.json").write_text('{"permission": {"bash": "ask"}}')
-    command = check if is_simple or name == "codex" else f"sh {workspace.scratch}/check.sh"
+    command = check if is_simple or name == "codex" else f"sh {workspace.scratch_folder}/check.sh"
     model.decide = lambda _: Script([runs(name, "python3 -c \"open('other', 'w')\""), runs(name, command)], "Over.")
     run, _ = await launch(create_adapter(name), workspace, role=role, check=check)
     assert command in json.dumps(model.requests[0]) or command == check, "the prompt names the script"

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from cluster.agents.adapters.registry import create_adapter
-from cluster.agents.runner.launcher import ProcessLauncher
+from cluster.agents.runner.launcher import AgentProcessLauncher
 from cluster.runtime.clock import SystemClock
 from swoosh.state import AttemptCause, AttemptRole
 from tests.helpers.launching import Folder, entries, job, until
@@ -30,19 +30,19 @@ def workspace(root, model):
 
 
 def launcher(spec, workspace):
-    return ProcessLauncher(create_adapter(spec), workspace.scratch / "logs", SystemClock())
+    return AgentProcessLauncher(create_adapter(spec), workspace.scratch_folder / "logs", SystemClock())
 
 
 def start(spec, workspace, **about):
-    execution = launcher(spec, workspace).prepare(job(check=CHECK, **about), workspace)
+    execution = launcher(spec, workspace).prepare_agent_run(job(check=CHECK, **about), workspace)
     return execution, asyncio.ensure_future(execution.run())
 
 
 async def test_a_follow_up_resumes_the_session_and_counts_only_its_own_usage(name, model, workspace):
     one = launcher(name, workspace)
-    first = one.prepare(job(prompt="The first prompt"), workspace)
+    first = one.prepare_agent_run(job(prompt="The first prompt"), workspace)
     await first.run()
-    second = one.prepare(job(prompt="The second prompt", is_follow_up=True), workspace)
+    second = one.prepare_agent_run(job(prompt="The second prompt", is_follow_up=True), workspace)
     assert (await second.run()).reply == "All is done.", second.transcript.read_text()
     assert "The first prompt" in model.requests[-1] and "The second prompt" in model.requests[-1]
     assert second.usage == first.usage and second.usage.tokens == INPUT_TOKENS + OUTPUT_TOKENS
@@ -50,10 +50,10 @@ async def test_a_follow_up_resumes_the_session_and_counts_only_its_own_usage(nam
 
 async def test_a_follow_up_begins_a_new_session_if_the_old_one_is_gone(name, model, workspace):
     one = launcher(name, workspace)
-    await one.prepare(job(prompt="The first prompt"), workspace).run()
+    await one.prepare_agent_run(job(prompt="The first prompt"), workspace).run()
     (adapter,) = one.resuming.values()
     adapter.resumed = adapter.resumed._replace(id=adapter.resumed.id[:-4] + "0000")
-    second = one.prepare(job(is_follow_up=True), workspace)
+    second = one.prepare_agent_run(job(is_follow_up=True), workspace)
     assert (await second.run()).reply == "All is done.", second.transcript.read_text()
     assert "The first prompt" not in model.requests[-1]
 
@@ -66,7 +66,7 @@ async def test_a_message_and_the_cost_pass_during_a_run(name, login, model, work
     model.decide = lambda _: Script([runs(name, CHECK)])
     execution, running = start(name, workspace)
     await until(lambda: execution.usage.cost_micros, running)
-    assert execution.usage.input_tokens == INPUT_TOKENS and execution.tell("In Frisian")
+    assert execution.usage.input_tokens == INPUT_TOKENS and execution.send_person_message("In Frisian")
     await until(lambda: execution.transcript.read_text().count('"state":"queued"') == 2, running)
     (workspace.folder / "go").touch()
     assert (await running).exit.succeeded and ["In Frisian" in each for each in model.requests] == [False, True]
@@ -79,7 +79,7 @@ async def test_a_message_during_the_last_request_is_answered(name, model, worksp
         if "In Frisian" in request:
             return Script(reply="Klear.")
         if '"tool_result"' in request:
-            assert execution.tell("In Frisian")
+            assert execution.send_person_message("In Frisian")
         return Script([runs(name, CHECK)])
 
     model.decide = decide
@@ -128,7 +128,7 @@ async def test_acp_delivers_a_message_and_the_task_is_not_forgotten(name, model,
     execution, running = start(ACP[name], workspace)
     await until((workspace.folder / "checking").exists, running)
     assert name != "gemini" or execution.usage.tokens == INPUT_TOKENS + OUTPUT_TOKENS
-    assert execution.tell("In Frisian")
+    assert execution.send_person_message("In Frisian")
     assert (await running).reply == "Klear." and "Write a note" in json.dumps(model.requests[-1])
 
 

@@ -138,7 +138,7 @@ async def fill(cluster, stored_format):
 
 async def main(target, stored_format):
     with tempfile.TemporaryDirectory() as folder:
-        cluster = LiveCluster.create(Path(folder) / "cluster", "--windows", "always_open", nodes=1)
+        cluster = LiveCluster.create_on_free_ports(Path(folder) / "cluster", "--windows", "always_open", nodes=1)
         try:
             century = ("--days", 36_500, "--cluster-id", cluster.cluster_id)  # tests start this node for years to come
             made = swoosh(

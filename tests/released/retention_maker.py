@@ -24,7 +24,7 @@ from tests.system.conftest import create
 
 async def main(target: Path) -> None:
     with tempfile.TemporaryDirectory() as folder:
-        cluster = LiveCluster.create(Path(folder) / "cluster", nodes=1)
+        cluster = LiveCluster.create_on_free_ports(Path(folder) / "cluster", nodes=1)
         (cluster.directory / "archive").mkdir()
         await started(cluster, "../archive")
         await create(cluster, PROJECT, "erased")

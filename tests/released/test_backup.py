@@ -39,7 +39,9 @@ def test_a_backup_is_restored(tmp_path: Path, name: str) -> None:
     with closing(RocksKeyValue.open(settings.store_path)) as kv:
         records = [wal.decode_wal_record(data) for data in Store(kv).wal("atlas", 1, 100)]
     assert ANSWERED[name].items() <= {record.index: record.state_post_hash for record in records}.items()
-    kept = [(part.begin, part.end.index) for part in History(settings.history_path).parts()[:-1]]
+    kept = [(part.begin, part.end_position.index) for part in History(settings.history_path).list_parts()[:-1]]
     assert kept == (
-        [(contents.oldest_position, contents.offer.manifest.last_applied_index)] if contents.oldest_position else []
+        [(contents.oldest_log_position, contents.offer.manifest.last_applied_index)]
+        if contents.oldest_log_position
+        else []
     )

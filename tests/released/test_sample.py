@@ -87,7 +87,7 @@ def test_a_stored_cluster_can_be_restored(sample: Sample, tmp_path: Path) -> Non
     restored = restore(tmp_path / "restored", "--from-store", sample.home / "node-1")
     with opened(restored) as kv:
         for name, told in sample.answered["projects"].items():
-            head = Store(kv).head(name)
+            head = Store(kv).read_project_head(name)
             assert head is not None, name
             if name != CLUSTER:  # it has other members now
                 assert (head.state_hash, head.seq, head.wal_head) == (
@@ -177,7 +177,7 @@ async def test_three_nodes_take_over_a_stored_cluster(sample: Sample) -> None:
     try:
         await answers_as_then(cluster, sample.answered)
         await goes_on(cluster)
-        await cluster.wait_for_agreement()
+        await cluster.wait_for_equal_states()
 
         async def handed_out() -> bool | None:
             return delivered(sample.home, "later") > 0 or None

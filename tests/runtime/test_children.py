@@ -9,7 +9,7 @@ import pytest
 
 from cluster.runtime.children import (
     ChildProcess,
-    ProcessGroup,
+    ProcessGroupMode,
     StdioTarget,
     StopMethod,
     build_python_command,
@@ -31,9 +31,9 @@ async def test_a_child_gets_its_input_folder_and_variables(tmp_path, monkeypatch
 @pytest.mark.parametrize(
     ("group", "shares_session", "shares_group"),
     [
-        (ProcessGroup.OWN_SESSION, False, False),
-        (ProcessGroup.OWN_GROUP, True, False),
-        (ProcessGroup.INHERITED, True, True),
+        (ProcessGroupMode.OWN_SESSION, False, False),
+        (ProcessGroupMode.OWN_GROUP, True, False),
+        (ProcessGroupMode.INHERITED, True, True),
     ],
 )
 async def test_a_child_runs_in_the_group_that_is_asked_for(group, shares_session, shares_group):
@@ -46,7 +46,7 @@ async def test_a_child_runs_in_the_group_that_is_asked_for(group, shares_session
     ("stop", "number"), [(StopMethod.KILL, signal.SIGKILL), (StopMethod.TERMINATE_GROUP, signal.SIGTERM)]
 )
 async def test_a_child_in_our_group_is_stopped_alone(stop, number):
-    async with ChildProcess(("sleep", "600"), group=ProcessGroup.INHERITED).run_during_block(stop) as process:
+    async with ChildProcess(("sleep", "600"), group=ProcessGroupMode.INHERITED).run_during_block(stop) as process:
         pass
     assert process.returncode == -number
 
@@ -85,7 +85,7 @@ def test_a_blocking_caller_does_not_wait_beyond_its_timeout():
 
 def test_a_child_starts_on_the_event_loop_of_a_node(tmp_path):
     uvloop = pytest.importorskip("uvloop")
-    child = ChildProcess(("cat",), folder=tmp_path, group=ProcessGroup.INHERITED, **PIPES)
+    child = ChildProcess(("cat",), folder=tmp_path, group=ProcessGroupMode.INHERITED, **PIPES)
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         assert runner.run(child.run(b"sent")).stdout == b"sent"
 

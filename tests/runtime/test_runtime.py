@@ -104,7 +104,7 @@ from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.shhh.policy import BUILT_IN
 from cluster.shhh.scanner import Scanner
-exits.set_last_line_redactor(Scanner(BUILT_IN).redact)
+exits.set_exit_log_redactor(Scanner(BUILT_IN).redact)
 exits.exit_fatally(ExitCode.BUG, "a task failed", error=ValueError("Bearer " + "A1b2C3d4E5" * 3))
 """
     ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)

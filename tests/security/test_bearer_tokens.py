@@ -45,7 +45,7 @@ def key_set(*keys: dict[str, Any]) -> bytes:
     return json.dumps({"keys": keys}).encode()
 
 
-PROVIDER = JwtProvider(bearer_tokens.parse_key_set(key_set(*PUBLIC.values())))
+PROVIDER = JwtProvider(bearer_tokens.parse_json_web_key_set(key_set(*PUBLIC.values())))
 ACCESS = BearerAccessConfig({TOKEN: BearerCaller("ci", frozenset({"service"}))}, provider=PROVIDER)
 
 
@@ -118,7 +118,7 @@ def test_a_caller_without_a_token_has_the_anonymous_roles() -> None:
 
 
 def test_a_token_signed_with_a_shared_secret_is_accepted() -> None:
-    access = BearerAccessConfig(provider=JwtProvider((bearer_tokens.build_shared_secret_key(SHARED),)))
+    access = BearerAccessConfig(provider=JwtProvider((bearer_tokens.build_jwt_key_from_shared_secret(SHARED),)))
     assert asked(signed("HS256", key=SHARED), access).name == "ada"
     assert "does not verify" in refused(signed("HS256", key=SHARED + "?"), access)
     assert "signature algorithm is not HS256" in refused(signed(), access)
@@ -130,7 +130,9 @@ def test_times_may_have_fractions_and_clocks_may_differ_slightly() -> None:
 
 def test_a_provider_can_have_two_keys_during_a_rotation() -> None:
     old = RSAAlgorithm.to_jwk(STRANGER.public_key(), as_dict=True)
-    access = BearerAccessConfig(provider=JwtProvider(bearer_tokens.parse_key_set(key_set(old, PUBLIC["RS256"]))))
+    access = BearerAccessConfig(
+        provider=JwtProvider(bearer_tokens.parse_json_web_key_set(key_set(old, PUBLIC["RS256"])))
+    )
     assert asked(signed(), access).name == asked(signed(key=STRANGER, kid="named since"), access).name == "ada"
 
 
@@ -189,7 +191,7 @@ def test_the_public_key_is_not_accepted_as_a_shared_secret(secret: bytes) -> Non
     forged = f"{said}.{part(hmac.digest(secret, said.encode(), 'sha256'))}"
     assert "signature algorithm is not" in refused(forged)
     both = BearerAccessConfig(
-        provider=PROVIDER._replace(keys=(*PROVIDER.keys, bearer_tokens.build_shared_secret_key(SHARED)))
+        provider=PROVIDER._replace(keys=(*PROVIDER.keys, bearer_tokens.build_jwt_key_from_shared_secret(SHARED)))
     )
     assert "does not verify" in refused(
         forged.replace(part({"alg": "HS256", "kid": "rsa"}), part({"alg": "HS256"})), both
@@ -300,7 +302,9 @@ def test_an_invalid_line_is_named_by_number_and_not_printed(line: str, fault: st
 
 
 def test_keys_that_are_not_for_signatures_are_left_out() -> None:
-    found = bearer_tokens.parse_key_set(key_set({**PUBLIC["RS256"], "use": "enc", "alg": "RSA-OAEP"}, PUBLIC["ES256"]))
+    found = bearer_tokens.parse_json_web_key_set(
+        key_set({**PUBLIC["RS256"], "use": "enc", "alg": "RSA-OAEP"}, PUBLIC["ES256"])
+    )
     assert [key.algorithm_name for key in found] == ["ES256"]
 
 
@@ -333,18 +337,20 @@ WIDE = ECAlgorithm.to_jwk(ec.generate_private_key(ec.SECP384R1()).public_key(), 
 )
 def test_an_invalid_key_set_is_refused(data: bytes, fault: str) -> None:
     with pytest.raises(Malformed, match=fault) as found:
-        bearer_tokens.parse_key_set(data)
+        bearer_tokens.parse_json_web_key_set(data)
     assert part(SHARED.encode()) not in found.value.reason
 
 
 def test_a_key_of_an_unknown_kind_does_not_keep_out_the_others() -> None:
-    found = bearer_tokens.parse_key_set(key_set({"kty": "AKP", "alg": "ML-DSA-65", "pub": "AA"}, PUBLIC["ES256"], WIDE))
+    found = bearer_tokens.parse_json_web_key_set(
+        key_set({"kty": "AKP", "alg": "ML-DSA-65", "pub": "AA"}, PUBLIC["ES256"], WIDE)
+    )
     assert [key.algorithm_name for key in found] == ["ES256"]
 
 
 def test_a_short_shared_secret_or_a_public_key_is_refused() -> None:
     with pytest.raises(Malformed, match="at least 32 bytes"):
-        bearer_tokens.build_shared_secret_key("short")
+        bearer_tokens.build_jwt_key_from_shared_secret("short")
     for key in (PEM.decode(), json.dumps(PUBLIC["RS256"])):
         with pytest.raises(Malformed, match="jwks"):
-            bearer_tokens.build_shared_secret_key(key)
+            bearer_tokens.build_jwt_key_from_shared_secret(key)

@@ -56,9 +56,9 @@ def test_the_authority_cannot_issue_certificates_for_another_cluster(papers: Pap
 
 def test_a_node_cannot_issue_certificates(papers: Papers, tmp_path: Path) -> None:
     node = papers.nodes["n2"]
-    pair = certificates.KeyPair(certificate=node.certificate, key=node.key)
+    pair = certificates.CertificateAndKey(certificate=node.certificate, key=node.key)
     forged = certificates.issue_node_certificate(pair, PeerName("n1", CLUSTER), **VALIDITY)
-    chain = certificates.KeyPair(certificate=forged.certificate + pair.certificate, key=forged.key)
+    chain = certificates.CertificateAndKey(certificate=forged.certificate + pair.certificate, key=forged.key)
     (tmp_path / "n1").mkdir()
     credentials = certificates.write_node_certificates(tmp_path / "n1", papers.authority.certificate, chain)
     with pytest.raises(ssl.SSLCertVerificationError):
@@ -101,7 +101,7 @@ def test_a_certificate_that_cannot_be_loaded_says_why(papers: Papers, certificat
 def test_certificates_may_have_comments_in_any_language(papers: Papers, tmp_path: Path) -> None:
     n1, comment = papers.nodes["n1"], "# Prüfstelle\r\n".encode()
     certificates.write_node_certificates(
-        tmp_path, comment + n1.authority, certificates.KeyPair(comment + n1.certificate, n1.key)
+        tmp_path, comment + n1.authority, certificates.CertificateAndKey(comment + n1.certificate, n1.key)
     )
     server = tls.create_server_context(certificates.read_node_credentials(tmp_path, n1.key))
     handshake(tls.create_client_context(papers.nodes["n2"], tls.RAFT_ALPN_PROTOCOL), server, f"n1.{CLUSTER}")
@@ -116,7 +116,7 @@ def test_a_node_certificate_serves_both_directions(papers: Papers) -> None:
 
 
 def test_key_files_are_private_and_not_overwritten(tmp_path: Path) -> None:
-    authority = certificates.create_authority(CLUSTER, **VALIDITY)
+    authority = certificates.create_certificate_authority(CLUSTER, **VALIDITY)
     certificates.write_authority_files(tmp_path, authority)
     node = certificates.issue_node_certificate(authority, PeerName("n1", CLUSTER), **VALIDITY)
     (tmp_path / "n1").mkdir()
@@ -140,7 +140,7 @@ def test_a_node_id_is_one_dns_label(node: str) -> None:
         PeerName.parse(f"{node}.{CLUSTER}")
     with pytest.raises(PeerNameError):
         certificates.issue_node_certificate(
-            certificates.create_authority(CLUSTER, **VALIDITY), PeerName(node, CLUSTER), **VALIDITY
+            certificates.create_certificate_authority(CLUSTER, **VALIDITY), PeerName(node, CLUSTER), **VALIDITY
         )
 
 
@@ -173,7 +173,7 @@ def test_the_issuer_is_recognised_by_its_key_and_over_authorities_between(papers
     both = tmp_path / "both.crt"
     both.write_bytes(namesake.authority.certificate + papers.authority.certificate)
     certificates.check_certificate_issuer(certificate, both)
-    node = certificates.KeyPair(certificate, papers.nodes["n2"].key)
+    node = certificates.CertificateAndKey(certificate, papers.nodes["n2"].key)
     below = certificates.issue_node_certificate(node, PeerName("n1", CLUSTER), **VALIDITY).certificate
     certificates.check_certificate_issuer(below + certificate, trusted)
     with pytest.raises(ValueError, match="with another key"):

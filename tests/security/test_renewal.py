@@ -42,7 +42,7 @@ class Home:
             self.load, (self.file, directory / "ca.crt"), self.credentials, self.clock
         )
 
-    def issue(self, *, days: int) -> certificates.KeyPair:
+    def issue(self, *, days: int) -> certificates.CertificateAndKey:
         life = {"not_before": VALIDITY["not_before"], "not_after": self.now + timedelta(days=days, minutes=1)}
         return certificates.issue_node_certificate(self.papers.authority, PeerName("n1", CLUSTER), **life)
 
@@ -69,7 +69,7 @@ def test_new_connections_use_the_renewed_certificate(papers: Papers, tmp_path: P
     assert home.shown(server) == home.credentials.certificate
     home.renew(days=200)
     home.renewal.watch.reload_if_changed()
-    assert home.shown(server) == home.file.read_bytes() and home.renewal.days_left == 200
+    assert home.shown(server) == home.file.read_bytes() and home.renewal.days_until_expiry == 200
 
 
 def test_a_renewal_while_a_node_starts_is_taken_up(papers: Papers, tmp_path: Path) -> None:
@@ -80,9 +80,9 @@ def test_a_renewal_while_a_node_starts_is_taken_up(papers: Papers, tmp_path: Pat
         NodeCertificateReloader(home.load, (home.file,), read, home.clock),
         tls.create_server_context(read),
     )
-    assert home.shown(server) == read.certificate and renewal.days_left == 100
+    assert home.shown(server) == read.certificate and renewal.days_until_expiry == 100
     renewal.watch.reload_if_changed()
-    assert home.shown(server) == home.file.read_bytes() and renewal.days_left == 200
+    assert home.shown(server) == home.file.read_bytes() and renewal.days_until_expiry == 200
 
 
 async def test_a_start_between_the_two_files_of_a_renewal_waits_for_the_second(papers: Papers, tmp_path: Path) -> None:
@@ -100,10 +100,10 @@ def test_a_certificate_without_its_key_is_not_taken_until_the_key_follows(papers
     home.renew(days=200)
     key, home.key = home.key, home.credentials.key
     home.renewal.watch.reload_if_changed()
-    assert home.renewal.days_left == 100
+    assert home.renewal.days_until_expiry == 100
     home.key = key
     home.renewal.watch.reload_if_changed()
-    assert home.renewal.days_left == 200
+    assert home.renewal.days_until_expiry == 200
 
 
 def test_a_certificate_of_another_authority_is_not_taken_and_is_reported(papers: Papers, tmp_path: Path) -> None:
@@ -114,12 +114,12 @@ def test_a_certificate_of_another_authority_is_not_taken_and_is_reported(papers:
     file.write_bytes(made.certificate)
     home.key = made.key
     home.renewal.watch.reload_if_changed()
-    assert home.renewal.days_left == 100
-    assert "with another key" in (home.renewal.describe_problem() or "")
+    assert home.renewal.days_until_expiry == 100
+    assert "with another key" in (home.renewal.describe_certificate_problem() or "")
     kept.rename(file)
     home.key = home.credentials.key
     home.renewal.watch.reload_if_changed()
-    assert home.renewal.describe_problem() is None, "the file in use is back"
+    assert home.renewal.describe_certificate_problem() is None, "the file in use is back"
 
 
 def test_a_withdrawn_authority_is_refused_in_both_directions(papers: Papers, tmp_path: Path) -> None:
@@ -151,7 +151,9 @@ def test_a_withdrawn_authority_is_refused_in_both_directions(papers: Papers, tmp
     take(both)
     earlier = connect(old_peer)
     take(new.authority.certificate)
-    assert home.renewal.describe_problem() and connect(old_peer), "not while its own certificate is from the old one"
+    assert home.renewal.describe_certificate_problem() and connect(old_peer), (
+        "not while its own certificate is from the old one"
+    )
     made = certificates.issue_node_certificate(new.authority, PeerName("n1", CLUSTER), **VALIDITY)
     home.file.write_bytes(made.certificate)
     home.key = made.key
@@ -176,13 +178,13 @@ def test_a_certificate_ends_with_the_first_of_its_chain(papers: Papers, tmp_path
     with home.file.open("ab") as file:
         file.write(papers.authority.certificate)
     home.renewal.watch.reload_if_changed()
-    assert home.renewal.days_left == 20
+    assert home.renewal.days_until_expiry == 20
 
 
 def test_a_warning_comes_thirty_days_before_the_end(papers: Papers, tmp_path: Path) -> None:
     home = Home(papers, tmp_path / "n1")
-    assert home.renewal.describe_problem() is None
+    assert home.renewal.describe_certificate_problem() is None
     home.clock.set_wall_time_us(home.clock.wall_us() + 80 * DAY_US)
-    assert home.renewal.describe_problem() == "its certificate expires in 20 days: swoosh certs renew"
+    assert home.renewal.describe_certificate_problem() == "its certificate expires in 20 days: swoosh certs renew"
     home.clock.set_wall_time_us(home.clock.wall_us() + 30 * DAY_US)
-    assert "has expired" in (home.renewal.describe_problem() or "")
+    assert "has expired" in (home.renewal.describe_certificate_problem() or "")

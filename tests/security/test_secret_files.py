@@ -166,4 +166,4 @@ def test_swoosh_can_open_files_sealed_by_age(home: Home, armor: list[str]) -> No
 def test_an_identity_made_by_age_keygen_is_accepted(home: Home) -> None:
     subprocess.run(["age-keygen", "-o", home.path / "made.key"], check=True, capture_output=True)
     made = SecretFileDecryptor(home.path / "made.key")
-    assert made.decrypt_file(home.sealed(CANARY, made.read_public_recipient())) == CANARY
+    assert made.decrypt_file(home.sealed(CANARY, made.read_age_public_key())) == CANARY

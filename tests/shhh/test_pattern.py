@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from cluster.shhh.pattern import (
     PATTERN_CHARS_MAX,
     WIDTH_PER_PREFIX_CHAR_MAX,
-    compile_name_pattern,
+    compile_assignment_pattern,
     compile_token_pattern,
 )
 from cluster.shhh.policy import BUILT_IN, decode_policy
@@ -64,7 +64,7 @@ def test_invalid_and_slow_patterns_are_refused(pattern: str) -> None:
 @pytest.mark.parametrize("name", ["", "a", "Api_Key", "api-key", "api key", "_key", "key_", "a" * 40])
 def test_a_name_is_split_into_words(name: str) -> None:
     with pytest.raises(Malformed, match="name"):
-        compile_name_pattern(name)
+        compile_assignment_pattern(name)
 
 
 def test_a_pattern_with_an_open_end_matches_the_rest_of_the_token() -> None:

@@ -156,7 +156,7 @@ def test_a_seal_that_was_not_committed_starts_nobody():
         for follower in s.followers:
             s.context.network.slow_down(s.leader, follower, 0.1)
         s.spawn(s.operator.propose(SEALED, seal))
-        s.until(lambda: any(SEALED.encode() in (data or b"") for *_, data in raft.read_payloads(raft.last_index)))
+        s.until(lambda: any(SEALED.encode() in (data or b"") for *_, data in raft.read_entry_payloads(raft.last_index)))
         s.isolate(*s.followers)
         s.rest(12)  # the operator has given up by then
         assert not any(s.node(name).raft.is_voter for name in NEW)

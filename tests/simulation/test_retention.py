@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from chaos.simulation.retention.keys import KeyUses
 from cluster.chaos.checker.agreement import ViolationKind, check_consistency
-from cluster.chaos.checker.history import Attempt, ProposalVerdict
+from cluster.chaos.checker.history import Attempt, ProposalResponseKind
 from cluster.storage.kv import MemoryKeyValue
 from swoosh import wal
 from swoosh.outcome import Code
@@ -34,14 +34,18 @@ def told(line, start, end):
     """A call that is answered with this record."""
     record = wal.decode_wal_record(line)
     asked = (PROJECT, record.idem_key, record.transition_name, record.inputs_hash, "c0", start, end)
-    return Attempt(*asked, ProposalVerdict.ACCEPTED, "", record.state_pre_hash, record.state_post_hash, record.seq)
+    return Attempt(*asked, ProposalResponseKind.ACCEPTED, "", record.state_pre_hash, record.state_post_hash, record.seq)
 
 
 def refused(line, start, end, *, on):
     """A call that asks for the same as this record, and is refused on the state after the record ``on``."""
     head = wal.decode_wal_record(on).state_post_hash
     return replace(
-        told(line, start, end), verdict=ProposalVerdict.REFUSED, code=Code.WRONG_PHASE, head=head, state_post_hash=""
+        told(line, start, end),
+        verdict=ProposalResponseKind.REFUSED,
+        code=Code.WRONG_PHASE,
+        head=head,
+        state_post_hash="",
     )
 
 

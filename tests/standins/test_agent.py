@@ -21,9 +21,9 @@ from cluster.standins.agent import (
     CoordinatorClient,
     CoordinatorEndpoint,
     SimulatedChorusAgent,
-    assign_agent_paths,
     hash_fnv1a,
     list_claimable_roles,
+    map_url_paths_to_agent_ids,
 )
 from tests.helpers.whoosh import Fault, Whoosh, hangs_up, is_silent, is_well, says, whoosh
 
@@ -84,7 +84,7 @@ async def crew(
             CoordinatorClient(CoordinatorEndpoint(there.url, token), habits, clock),
             said.append,
         )
-        for base, name in assign_agent_paths("agent", count).items()
+        for base, name in map_url_paths_to_agent_ids("agent", count).items()
     }
     runner = web.AppRunner(program.build_agents_app(agents), shutdown_timeout=0.01)
     await runner.setup()

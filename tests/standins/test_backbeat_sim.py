@@ -19,7 +19,7 @@ from cluster.standins.backbeat import (
     BeatPhase,
     generate_beat_phases,
     publish_beats,
-    schedule_messages,
+    schedule_frames_and_reports,
 )
 from tests.helpers.broker import MemoryBroker
 
@@ -60,7 +60,7 @@ def test_time_has_no_gaps_and_the_tempo_moves_by_a_tenth_at_most(score: Backbeat
 def test_messages_fit_the_schema_and_the_played_beats(score: BackbeatSimulationSettings) -> None:
     music = played(score)
     truth = {(span.window, span.beat, span.phase): span for span in music}
-    sent = list(schedule_messages(score, music))
+    sent = list(schedule_frames_and_reports(score, music))
     assert [each.at_ms for each in sent] == sorted(each.at_ms for each in sent)
     for each in sent:
         said = beats.decode_backbeat_message(json.dumps(each.message).encode())
@@ -72,20 +72,30 @@ def test_messages_fit_the_schema_and_the_played_beats(score: BackbeatSimulationS
             assert (said.from_beat, said.to_beat) == (bar[0].beat, bar[-1].beat) and each.at_ms >= bar[-1].to_ms
     reports = [each for each in sent if each.subject == "report"]
     assert len(reports) == len({span.window for span in music}) - 1, "the last bar is not over"
-    assert sent == list(schedule_messages(score, played(score))), "the seed decides"
+    assert sent == list(schedule_frames_and_reports(score, played(score))), "the seed decides"
 
 
 def test_delivery_faults_happen_as_configured() -> None:
     music = played(BackbeatSimulationSettings(), 500)
-    calm = [each for each in schedule_messages(BackbeatSimulationSettings(), music) if each.subject == "beat"]
+    calm = [each for each in schedule_frames_and_reports(BackbeatSimulationSettings(), music) if each.subject == "beat"]
     assert [each.at_ms for each in calm] == [span.from_ms for span in music]
-    lossy = [each for each in schedule_messages(BackbeatSimulationSettings(loss=0.5), music) if each.subject == "beat"]
+    lossy = [
+        each
+        for each in schedule_frames_and_reports(BackbeatSimulationSettings(loss=0.5), music)
+        if each.subject == "beat"
+    ]
     assert 600 < len(lossy) < 900
     assert not [
-        each for each in schedule_messages(BackbeatSimulationSettings(loss=1.0), music) if each.subject == "beat"
+        each
+        for each in schedule_frames_and_reports(BackbeatSimulationSettings(loss=1.0), music)
+        if each.subject == "beat"
     ]
     assert len(
-        [each for each in schedule_messages(BackbeatSimulationSettings(twice=1.0), music) if each.subject == "beat"]
+        [
+            each
+            for each in schedule_frames_and_reports(BackbeatSimulationSettings(twice=1.0), music)
+            if each.subject == "beat"
+        ]
     ) == 2 * len(music)
 
 

@@ -16,7 +16,7 @@ from cluster.storage.backup import BackupContents
 from cluster.storage.history import LogMark
 from cluster.storage.snapshot_install import SnapshotFile, SnapshotOffer
 from swoosh.errors import CorruptDataError
-from swoosh.hashing import digest_file
+from swoosh.hashing import compute_file_digest
 from swoosh.snapshot import SnapshotManifest
 from tests.helpers.full_disk import full_disk
 
@@ -26,7 +26,7 @@ MANIFEST = SnapshotManifest(7, 1, "2026-01-01T00:00:00.000+00:00#0", 2, "sha256-
 
 
 def listed(files: dict[str, bytes]) -> tuple[SnapshotFile, ...]:
-    return tuple(SnapshotFile(name, len(data), digest_file([data])) for name, data in files.items())
+    return tuple(SnapshotFile(name, len(data), compute_file_digest([data])) for name, data in files.items())
 
 
 CONTENTS = BackupContents("swoosh-ab", SnapshotOffer("n1", MANIFEST, listed(FILES)), history=listed(HISTORY))
@@ -52,10 +52,10 @@ async def test_a_backup_gives_back_every_file(saved: Path, tmp_path: Path) -> No
     store, kept = tmp_path / "store", tmp_path / "history"
     store.mkdir()
     kept.mkdir()
-    assert backup.verify_backup(saved, store, kept) == backup.read_backup_contents(saved) == CONTENTS
+    assert backup.verify_backup(saved, store, kept) == backup.read_backup_table_of_contents(saved) == CONTENTS
     assert {path.name: path.read_bytes() for path in store.iterdir()} == FILES
     assert {str(path.relative_to(kept)): path.read_bytes() for path in kept.glob("*/*")} == HISTORY
-    assert CONTENTS.oldest_position == LogMark(0, 0)
+    assert CONTENTS.oldest_log_position == LogMark(0, 0)
     assert len(await archive()) == backup.compute_uncompressed_size(CONTENTS)
     with tarfile.open(saved) as members:
         assert members.getnames()[0] == "backup.json", "any tar reads it"
@@ -113,7 +113,7 @@ def tar_of(name: str, data: bytes) -> bytes:
 def test_foreign_and_newer_files_are_refused(tmp_path: Path, data: bytes, complaint: str) -> None:
     (tmp_path / "file").write_bytes(data)
     with pytest.raises(CorruptDataError, match=complaint):
-        backup.read_backup_contents(tmp_path / "file")
+        backup.read_backup_table_of_contents(tmp_path / "file")
 
 
 async def test_a_backup_that_cannot_be_written_leaves_nothing(tmp_path: Path) -> None:

@@ -34,7 +34,7 @@ async def test_each_part_is_measured_and_shared_files_count_once(tmp_path):
         kv.flush()
         folders["snapshots"].mkdir()
         for name in ("1", "2"):
-            kv.checkpoint(folders["snapshots"] / name)
+            kv.create_checkpoint(folders["snapshots"] / name)
         shared = (await measure_disk_usage(kv, **folders)).parts[DiskCategory.SNAPSHOTS]
         assert shared < 600 * KIB, "only their small files; the tables are the store's"
 

@@ -24,12 +24,12 @@ from cluster.storage import kv
 from cluster.storage.endless_records import ENDLESS_LOOP_RECORD_TYPES
 from cluster.storage.kv import (
     ColumnFamily,
-    Delete,
-    DeleteRange,
+    DeleteOperation,
+    DeleteRangeOperation,
     KeyValue,
     KeyValueBatch,
     MemoryKeyValue,
-    Put,
+    PutOperation,
     RocksKeyValue,
     StoreMissing,
 )
@@ -64,7 +64,7 @@ def test_a_batch_takes_effect_in_the_order_it_was_written(store: KeyValue) -> No
 
 
 def test_a_range_includes_its_start_and_excludes_its_end(store: KeyValue) -> None:
-    overwrite(store, *(Put(ColumnFamily.LOG, key, key) for key in (b"a", b"b", b"c", b"d")))
+    overwrite(store, *(PutOperation(ColumnFamily.LOG, key, key) for key in (b"a", b"b", b"c", b"d")))
     assert [key for key, _ in store.iterate(ColumnFamily.LOG, b"b", b"d")] == [b"b", b"c"]
     assert [key for key, _ in store.iterate(ColumnFamily.LOG, b"b", b"d", reverse=True)] == [b"c", b"b"]
     assert [key for key, _ in store.iterate(ColumnFamily.LOG, b"bb")] == [b"c", b"d"]
@@ -73,19 +73,19 @@ def test_a_range_includes_its_start_and_excludes_its_end(store: KeyValue) -> Non
 
 
 def test_an_iteration_sees_the_store_as_it_was_when_it_began(store: KeyValue) -> None:
-    overwrite(store, Put(ColumnFamily.LOG, b"a", b"1"), Put(ColumnFamily.LOG, b"b", b"1"))
+    overwrite(store, PutOperation(ColumnFamily.LOG, b"a", b"1"), PutOperation(ColumnFamily.LOG, b"b", b"1"))
     walk = store.iterate(ColumnFamily.LOG)
     first = next(walk)
-    overwrite(store, Put(ColumnFamily.LOG, b"b", b"2"), Put(ColumnFamily.LOG, b"c", b"2"))
+    overwrite(store, PutOperation(ColumnFamily.LOG, b"b", b"2"), PutOperation(ColumnFamily.LOG, b"c", b"2"))
     assert [first, *walk] == [(b"a", b"1"), (b"b", b"1")]
 
 
 keys = st.binary(min_size=1, max_size=3)
 families = st.sampled_from([ColumnFamily.META, ColumnFamily.LOG, ColumnFamily.HEAD])
 operations = st.one_of(
-    st.builds(Put, families, keys, st.binary(max_size=4)),
-    st.builds(Delete, families, keys),
-    st.builds(DeleteRange, families, keys, keys).filter(lambda operation: operation.start < operation.end),
+    st.builds(PutOperation, families, keys, st.binary(max_size=4)),
+    st.builds(DeleteOperation, families, keys),
+    st.builds(DeleteRangeOperation, families, keys, keys).filter(lambda operation: operation.start < operation.end),
 )
 queries = st.tuples(families, keys | st.just(b""), keys | st.none(), st.booleans())
 
@@ -95,7 +95,7 @@ queries = st.tuples(families, keys | st.just(b""), keys | st.none(), st.booleans
 @given(batches=st.lists(st.lists(operations, max_size=6), max_size=6), asked=st.lists(queries, max_size=4))
 def test_the_store_in_memory_behaves_like_rocksdb(
     tmp_path_factory: pytest.TempPathFactory,
-    batches: list[list[Put | Delete | DeleteRange]],
+    batches: list[list[PutOperation | DeleteOperation | DeleteRangeOperation]],
     asked: list[tuple[ColumnFamily, bytes, bytes | None, bool]],
 ) -> None:
     path = tmp_path_factory.mktemp("twin") / "store"
@@ -124,7 +124,7 @@ def test_a_crash_of_the_store_in_memory_keeps_all_synced_writes(synced: list[boo
         batch.put(ColumnFamily.LOG, number.to_bytes(2), b"x")
         batch.put(ColumnFamily.HEAD, number.to_bytes(2), b"x")
         twin.write(batch, sync=sync)
-    twin.crash(SeededEntropy(seed).random())
+    twin.simulate_power_cut(SeededEntropy(seed).random())
     kept = [int.from_bytes(key) for key, _ in twin.iterate(ColumnFamily.LOG)]
     last_synced = max((number for number, sync in enumerate(synced) if sync), default=-1)
     assert kept == list(range(len(kept)))
@@ -197,7 +197,11 @@ def test_tables_of_the_ledger_know_which_keys_they_lack(tmp_path: Path) -> None:
     store = RocksKeyValue.create(tmp_path / "store")
     overwrite(
         store,
-        *(Put(family, n.to_bytes(2), b"x") for family in (ColumnFamily.LEDGER, ColumnFamily.WAL) for n in range(1_000)),
+        *(
+            PutOperation(family, n.to_bytes(2), b"x")
+            for family in (ColumnFamily.LEDGER, ColumnFamily.WAL)
+            for n in range(1_000)
+        ),
     )
     store.flush()
     filters = {made["cf_name"]: made["table_properties"]["filter_size"] for made in tables_made(tmp_path / "store")}
@@ -208,7 +212,7 @@ def test_tables_of_the_ledger_know_which_keys_they_lack(tmp_path: Path) -> None:
 
 def test_tables_go_to_the_disk_in_small_steps_and_are_compressed_in_large_ones(tmp_path: Path) -> None:
     with closing(RocksKeyValue.create(tmp_path / "store")) as store:
-        overwrite(store, *(Put(ColumnFamily.WAL, number.to_bytes(8), bytes(1_024)) for number in range(1_600)))
+        overwrite(store, *(PutOperation(ColumnFamily.WAL, number.to_bytes(8), bytes(1_024)) for number in range(1_600)))
         store.flush()
     [made] = tables_made(tmp_path / "store")
     assert 100 <= made["table_properties"]["num_data_blocks"] <= 110
@@ -220,7 +224,7 @@ def test_the_index_of_a_table_does_not_stay_in_memory(tmp_path: Path, family: Co
     """History stays for good, so a node would grow with it. A whole index takes more than 10 bytes a block."""
     blocks = 2_000
     with closing(RocksKeyValue.create(tmp_path / "store")) as store:
-        overwrite(store, *(Put(family, number.to_bytes(8), bytes(16_384)) for number in range(blocks)))
+        overwrite(store, *(PutOperation(family, number.to_bytes(8), bytes(16_384)) for number in range(blocks)))
         store.flush()
         held = store._tables[family].property_int_value("rocksdb.estimate-table-readers-mem")
     assert held is not None
@@ -273,9 +277,9 @@ def test_an_error_of_our_own_is_blamed_on_neither_store_nor_disk(
     store = RocksKeyValue.create(tmp_path / "store")
     monkeypatch.setattr(kv, "Checkpoint", fail)
     with pytest.raises(exits.FatalExit) as in_use:
-        store.checkpoint(tmp_path / "copy")
+        store.create_checkpoint(tmp_path / "copy")
     store.close()
-    monkeypatch.setattr("cluster.storage.endless_records.invalidate_endless_records", fail)
+    monkeypatch.setattr("cluster.storage.endless_records.invalidate_records_that_hang_rocksdb", fail)
     with pytest.raises(exits.FatalExit) as at_start:
         RocksKeyValue.open(tmp_path / "store")
     assert in_use.value.code is at_start.value.code is ExitCode[code]
@@ -285,7 +289,7 @@ def test_an_error_of_our_own_is_blamed_on_neither_store_nor_disk(
 def test_a_damaged_table_is_never_taken_for_a_locked_store(tmp_path: Path, place: str) -> None:
     """RocksDB may speak of a "block", which contains "lock"."""
     store = RocksKeyValue.create(tmp_path / "store")
-    overwrite(store, *(Put(ColumnFamily.PROJECT, b"%d" % number, b"x" * 100) for number in range(3_000)))
+    overwrite(store, *(PutOperation(ColumnFamily.PROJECT, b"%d" % number, b"x" * 100) for number in range(3_000)))
     store.flush()
     store.close()
     table = max((tmp_path / "store").glob("*.sst"), key=lambda path: path.stat().st_size)
@@ -338,7 +342,10 @@ def with_a_flipped_bit(tmp_path: Path) -> RocksKeyValue:
     """Rows from 000 to 199 in a table, one bit of whose middle is another."""
     store = RocksKeyValue.create(tmp_path / "store")
     entropy = SeededEntropy(1)
-    overwrite(store, *(Put(ColumnFamily.LOG, b"%03d" % number, entropy.token(400)) for number in range(200)))
+    overwrite(
+        store,
+        *(PutOperation(ColumnFamily.LOG, b"%03d" % number, entropy.generate_token_bytes(400)) for number in range(200)),
+    )
     store.flush()
     store.close()
     table = max((tmp_path / "store").glob("*.sst"), key=lambda path: path.stat().st_size)
@@ -388,7 +395,7 @@ def test_a_damaged_part_of_an_index_hides_no_rows(tmp_path: Path, monkeypatch: p
     monkeypatch.setattr(kv, "BlockBasedOptions", uncached)
     rows = [(bytes(200) + number.to_bytes(2), bytes(16_384)) for number in range(100)]
     with closing(RocksKeyValue.create(tmp_path / "store")) as store:
-        overwrite(store, *(Put(ColumnFamily.WAL, *row) for row in rows))
+        overwrite(store, *(PutOperation(ColumnFamily.WAL, *row) for row in rows))
         store.flush()
         [made] = (each for each in tables_made(tmp_path / "store") if each["cf_name"] == "wal")
         table = tmp_path / "store" / f"{made['file_number']:06}.sst"
@@ -409,7 +416,7 @@ def test_a_store_closes_after_a_compaction_has_met_a_flipped_bit(tmp_path: Path)
     """`swoosh serve --rejoin` opens and closes a damaged store before it replaces it."""
     with closing(with_a_flipped_bit(tmp_path)) as store, pytest.raises(exits.FatalExit) as stopped:
         while True:  # RocksDB compacts once there are enough tables, and then refuses to write
-            overwrite(store, Put(ColumnFamily.LOG, b"000", b""), Put(ColumnFamily.LOG, b"199", b""))
+            overwrite(store, PutOperation(ColumnFamily.LOG, b"000", b""), PutOperation(ColumnFamily.LOG, b"199", b""))
             store.flush()
     assert stopped.value.code is ExitCode.DAMAGED
     with closing(RocksKeyValue.open(tmp_path / "store")) as again, pytest.raises(exits.FatalExit) as stopped:
@@ -419,7 +426,7 @@ def test_a_store_closes_after_a_compaction_has_met_a_flipped_bit(tmp_path: Path)
 
 def test_a_disk_that_fails_while_the_store_closes_is_reported(tmp_path: Path) -> None:
     store = RocksKeyValue.create(tmp_path / "store")
-    overwrite(store, Put(ColumnFamily.LOG, b"key", b"value"))
+    overwrite(store, PutOperation(ColumnFamily.LOG, b"key", b"value"))
     (tmp_path / "store").rename(tmp_path / "elsewhere")
     with pytest.raises(exits.FatalExit) as stopped:
         store.close()
@@ -430,9 +437,9 @@ def test_a_disk_that_fails_while_the_store_closes_is_reported(tmp_path: Path) ->
 
 
 def test_a_checkpoint_is_an_independent_store(store: KeyValue, tmp_path: Path) -> None:
-    overwrite(store, Put(ColumnFamily.HEAD, b"a", b"then"))
-    store.checkpoint(tmp_path / "copy")
-    overwrite(store, Put(ColumnFamily.HEAD, b"a", b"now"))
+    overwrite(store, PutOperation(ColumnFamily.HEAD, b"a", b"then"))
+    store.create_checkpoint(tmp_path / "copy")
+    overwrite(store, PutOperation(ColumnFamily.HEAD, b"a", b"now"))
     place = tmp_path / "copy"
     copy = store.checkpoints[place] if isinstance(store, MemoryKeyValue) else RocksKeyValue.open(place)
     assert (copy.get(ColumnFamily.HEAD, b"a"), store.get(ColumnFamily.HEAD, b"a")) == (b"then", b"now")
@@ -455,7 +462,7 @@ def test_removed_records_leave_the_files_without_further_writes(tmp_path: Path) 
     with closing(RocksKeyValue.create(tmp_path / "store")) as store:
         written, removed = KeyValueBatch(), KeyValueBatch()
         for key in keys:
-            written.put(ColumnFamily.WAL, key, entropy.token(500))
+            written.put(ColumnFamily.WAL, key, entropy.generate_token_bytes(500))
         for key in keys[:900]:
             removed.delete(ColumnFamily.WAL, key)
         for batch in (written, removed):

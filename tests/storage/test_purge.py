@@ -13,7 +13,7 @@ import pytest
 from cluster.storage import layout, purge
 from cluster.storage.history import History
 from cluster.storage.kv import MANIFEST_REPLACEMENT_BYTES, ColumnFamily, KeyValueBatch, RocksKeyValue
-from cluster.storage.purge import DirectoryPurger, mark_directory_cleaned
+from cluster.storage.purge import DiskErasurePurger, mark_directory_cleaned
 from tests.helpers.planted import PLANTED, files_with_it
 
 ERASED_AT = 40
@@ -22,11 +22,11 @@ ERASED_AT = 40
 class Node:
     def __init__(self, data: Path) -> None:
         self.data, self.kv = data, RocksKeyValue.create(data / "store")
-        self.purger = DirectoryPurger(self.kv, data, data / "snapshots", History(data / "history"))
+        self.purger = DiskErasurePurger(self.kv, data, data / "snapshots", History(data / "history"))
 
     def put(self, family: ColumnFamily, project: str, key: str, value: str = "") -> None:
         batch = KeyValueBatch()
-        batch.put(family, layout.join_key(project, key), (value + "padding " * 40).encode())
+        batch.put(family, layout.join_key_parts(project, key), (value + "padding " * 40).encode())
         self.kv.write(batch, sync=False)
 
     def delete(self, family: ColumnFamily, project: str, key: str | None = None) -> None:
@@ -34,13 +34,13 @@ class Node:
         if key is None:
             batch.delete_range(family, *layout.build_prefix_range(project))
         else:
-            batch.delete(family, layout.join_key(project, key))
+            batch.delete(family, layout.join_key_parts(project, key))
         self.kv.write(batch, sync=False)
 
     async def purge(self, *projects: str) -> None:
-        await self.purger.compact(projects, lambda size: None)
+        await self.purger.compact_erased_projects(projects, lambda size: None)
         assert not await self.purger.has_obsolete_files()
-        await self.purger.remove_leftovers(ERASED_AT, ERASED_AT)
+        await self.purger.remove_leftover_files(ERASED_AT, ERASED_AT)
 
     def directory(self, name: str) -> Path:
         (self.data / name).mkdir(parents=True)
@@ -59,7 +59,7 @@ def node(tmp_path: Path) -> Iterator[Node]:
 async def test_keys_and_values_leave_every_kind_of_file(node: Node, family: ColumnFamily) -> None:
     node.put(family, "atlas", PLANTED)
     node.put(family, "atlas-2", "key", "value")
-    node.kv.compact(family, layout.join_key("atlas", PLANTED), None)
+    node.kv.compact(family, layout.join_key_parts("atlas", PLANTED), None)
     node.put(family, "atlas", "other", f"{'padding ' * 9}{PLANTED}")
     node.delete(family, "atlas")
     assert {Path(name).suffix or Path(name).name[:3] for name in files_with_it(node.data)} == {
@@ -67,7 +67,7 @@ async def test_keys_and_values_leave_every_kind_of_file(node: Node, family: Colu
     }
     await node.purge("atlas")
     assert files_with_it(node.data) == []
-    assert [key for key, _ in node.kv.iterate(family)] == [layout.join_key("atlas-2", "key")]
+    assert [key for key, _ in node.kv.iterate(family)] == [layout.join_key_parts("atlas-2", "key")]
 
 
 async def test_a_deletion_that_is_alone_in_its_file_leaves_too(node: Node) -> None:
@@ -115,7 +115,7 @@ async def test_a_file_that_an_iterator_reads_is_waited_for(node: Node) -> None:
     reading = node.kv.iterate(ColumnFamily.PROJECT)
     next(reading)
     node.delete(ColumnFamily.PROJECT, "atlas")
-    await node.purger.compact(["atlas"], lambda size: None)
+    await node.purger.compact_erased_projects(["atlas"], lambda size: None)
     assert await node.purger.has_obsolete_files()
     del reading
     assert not await node.purger.has_obsolete_files()
@@ -135,10 +135,13 @@ async def test_leftovers_are_removed_and_other_files_stay(node: Node, tmp_path: 
 
 
 async def test_a_checkpoint_does_not_count_as_cleaned(node: Node, tmp_path: Path) -> None:
-    assert node.purger.read_cleaned_index() == 0
-    await node.purger.mark_cleaned(ERASED_AT)
-    node.kv.checkpoint(tmp_path / "copy")
-    assert (node.purger.read_cleaned_index(), purge.read_cleaned_marker(tmp_path / "copy")) == (ERASED_AT, 0)
+    assert node.purger.read_last_cleaned_erasure_index() == 0
+    await node.purger.mark_erasure_cleaned(ERASED_AT)
+    node.kv.create_checkpoint(tmp_path / "copy")
+    assert (node.purger.read_last_cleaned_erasure_index(), purge.read_cleaned_marker(tmp_path / "copy")) == (
+        ERASED_AT,
+        0,
+    )
 
 
 async def test_the_room_that_a_compaction_asks_for_covers_what_it_rewrites_but_not_what_is_deleted(node: Node) -> None:
@@ -149,7 +152,7 @@ async def test_the_room_that_a_compaction_asks_for_covers_what_it_rewrites_but_n
     async def ask(project: str) -> int:
         asked: list[int] = []
         node.delete(ColumnFamily.WAL, project)
-        await node.purger.compact([project], asked.append)
+        await node.purger.compact_erased_projects([project], asked.append)
         return asked[0] - MANIFEST_REPLACEMENT_BYTES
 
     fill("alone")
@@ -167,6 +170,6 @@ async def test_a_compaction_stops_when_the_disk_fills_meanwhile_and_can_be_repea
     node.kv.flush()
     node.delete(ColumnFamily.WAL, "atlas")
     with pytest.raises(OSError, match="no room"):
-        await node.purger.compact(["atlas"], Mock(side_effect=[None, None, OSError("no room")]))
+        await node.purger.compact_erased_projects(["atlas"], Mock(side_effect=[None, None, OSError("no room")]))
     await node.purge("atlas")
     assert not files_with_it(node.data)

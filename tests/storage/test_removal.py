@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from cluster.integrity.chains import verify_project_chain
+from cluster.integrity.chains import verify_project_hash_chains
 from cluster.proposals.project_quota import ProjectQuota
 from cluster.storage.kv import ColumnFamily
 from cluster.storage.store import Store
@@ -34,7 +34,7 @@ def rows_of(solo, *families):
 
 def checked(solo):
     """How many records the check of the chains follows."""
-    return len(list(verify_project_chain(solo.store, "atlas", {})))
+    return len(list(verify_project_hash_chains(solo.store, "atlas", {})))
 
 
 def test_removed_records_leave_no_row_and_the_chains_start_after_them(solo):
@@ -50,7 +50,7 @@ def test_removed_records_leave_no_row_and_the_chains_start_after_them(solo):
 
 def test_a_check_under_way_goes_on_after_the_records_that_are_removed_meanwhile(solo):
     solo.toggle(5)
-    checking = verify_project_chain(solo.store, "atlas", {})
+    checking = verify_project_hash_chains(solo.store, "atlas", {})
     next(checking)
     solo.remove(4)
     assert len(list(checking)) == 3

@@ -20,10 +20,10 @@ from cluster.runtime.clock import ManualClock
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import RocksKeyValue
 from cluster.storage.snapshot_install import DiskSnapshotInbox, SnapshotFile, SnapshotOffer, find_current_store_path
-from cluster.storage.snapshot_server import LOAN_TIMEOUT_SECONDS, SnapshotDonor
+from cluster.storage.snapshot_server import LOAN_TIMEOUT_SECONDS, SnapshotServer
 from cluster.storage.snapshots import DiskSnapshotStorage, SnapshotTaker
 from cluster.storage.store import Store
-from cluster.storage.sync_marker import FileWitness, SyncMark
+from cluster.storage.sync_marker import FileSyncMarker, SyncMark
 from swoosh.errors import CorruptDataError
 from swoosh.snapshot import SnapshotManifest
 from tests.helpers.store_history import advance, create, dump, history, log, write_log
@@ -40,23 +40,23 @@ async def unchecked(path: Path, manifest: SnapshotManifest) -> str | None:
     return None
 
 
-def fill(kv: RocksKeyValue, upto: int, witness: FileWitness, node: str) -> Store:
+def fill(kv: RocksKeyValue, upto: int, witness: FileSyncMarker, node: str) -> Store:
     """A node's store that has logged and applied the history up to an entry."""
     write_log(kv, history().entries[:upto], witness, node)
     return advance(create(kv), upto)
 
 
-def reopen(kv: RocksKeyValue, witness: FileWitness) -> Journal:
+def reopen(kv: RocksKeyValue, witness: FileSyncMarker) -> Journal:
     return Journal.open(kv, witness, cluster_id=history().cluster_id, node="n0")
 
 
 async def donate(home: Path) -> SnapshotOffer:
     """A donor's snapshot, and its offer beside it."""
     home.mkdir()
-    kv, witness = RocksKeyValue.create(home / "store"), FileWitness.create(home / "witness")
+    kv, witness = RocksKeyValue.create(home / "store"), FileSyncMarker.create(home / "witness")
     store, shelf, clock = fill(kv, AT, witness, "n1"), DiskSnapshotStorage(home / "snapshots"), ManualClock()
-    manifest = await SnapshotTaker(store, shelf, history().chart, clock).take(history().machine(store))
-    offer = await SnapshotDonor("n1", shelf, clock).offer("n0", manifest.last_applied_index)
+    manifest = await SnapshotTaker(store, shelf, history().chart, clock).take_snapshot(history().machine(store))
+    offer = await SnapshotServer("n1", shelf, clock).reserve_for_download("n0", manifest.last_applied_index)
     assert offer is not None
     (home / "offer").write_bytes(msgspec.json.encode(offer))
     kv.close()
@@ -70,7 +70,7 @@ class Home:
         self.path, self.donor = root / "n0", donor
         self.path.mkdir()
         kv = RocksKeyValue.create(self.path / "store")
-        witness = FileWitness.create(self.path / "witness")
+        witness = FileSyncMarker.create(self.path / "witness")
         fill(kv, OWN, witness, "n0")
         kv.close()
         witness.close()
@@ -86,7 +86,7 @@ class Home:
 
         if failpoint:
             exits.arm_failpoint(failpoint, 1, die)
-        place, witness = DiskSnapshotInbox(self.path, unchecked), FileWitness.open(self.path / "witness")
+        place, witness = DiskSnapshotInbox(self.path, unchecked), FileSyncMarker.open(self.path / "witness")
         try:
             if place.read_ready_manifest() is None and not (self.path / "CURRENT_STORE").exists():
                 asyncio.run(self.receive(place))
@@ -103,9 +103,9 @@ class Home:
             await place.start_download(offer)
         for file in offer.files:
             data = (self.donor / "snapshots" / str(AT) / file.name).read_bytes()
-            await place.append(file.name, data[place.get_received_bytes(file.name) :])
-        assert await place.verify(offer) is None
-        await place.mark_ready(offer)
+            await place.append_to_file(file.name, data[place.count_received_bytes(file.name) :])
+        assert await place.find_download_mismatch(offer) is None
+        await place.mark_ready_to_install(offer)
 
     def names(self) -> set[str]:
         return {path.name for path in self.path.iterdir()}
@@ -126,7 +126,7 @@ def home(tmp_path: Path, donor: Path) -> Home:
 @pytest.fixture
 def installed(home: Home) -> Iterator[Home]:
     yield home
-    kv, witness = RocksKeyValue.open(find_current_store_path(home.path)), FileWitness.open(home.path / "witness")
+    kv, witness = RocksKeyValue.open(find_current_store_path(home.path)), FileSyncMarker.open(home.path / "witness")
     journal = reopen(kv, witness)
     assert (journal.first_index, journal.last_index) == (AT - 1, AT)
     assert journal.incarnation == b"n0".rjust(16)
@@ -135,7 +135,7 @@ def installed(home: Home) -> Iterator[Home]:
     machine = history().machine(store)
     assert machine.cluster_hash == history().hashes[AT - 1]
     for entry in history().entries[AT : AT + 10]:
-        store.commit(machine.apply(*entry))
+        store.commit_applied_entry(machine.apply(*entry))
     assert machine.cluster_hash == history().hashes[AT + 9]
     kv.close()
     assert home.names() == {"store-1", "CURRENT_STORE", "witness"}
@@ -201,13 +201,13 @@ async def test_files_are_synced_before_they_get_their_final_name(home: Home, mon
     monkeypatch.setattr("os.fsync", sync)
     monkeypatch.setattr(Path, "rename", rename)
     monkeypatch.setattr("shutil.rmtree", lambda path, **_: steps.append(f"remove {path.name}"))
-    await place.mark_ready(offer)
+    await place.mark_ready_to_install(offer)
     named = steps.index("name install.ready")
     needed = {*(file.name for file in offer.files), "incoming", "n0", "install.ready.draft"}
     assert {f"sync {name}" for name in needed} <= set(steps[:named])
     assert steps[named + 1 :] == ["sync n0"]
     steps.clear()
-    place.switch_store()
+    place.switch_to_received_store()
     assert steps[:2] == ["name store-1", "sync n0"]
     assert steps[2:5] == ["sync CURRENT_STORE.draft", "name CURRENT_STORE", "sync n0"]
     assert steps[5] == "remove store"
@@ -226,7 +226,7 @@ def test_the_store_stays_if_files_that_should_replace_it_are_gone(home: Home, go
 
 def test_a_checkpoint_without_new_entries_is_dropped(home: Home) -> None:
     home.run("install.ready")
-    kv, witness = RocksKeyValue.open(home.path / "store"), FileWitness.open(home.path / "witness")
+    kv, witness = RocksKeyValue.open(home.path / "store"), FileSyncMarker.open(home.path / "witness")
     journal = reopen(kv, witness)
     log(journal, history().entries[OWN : AT + 5])
     advance(Store(kv), AT + 5)
@@ -256,14 +256,14 @@ async def test_a_file_that_differs_from_the_offer_is_noticed(home: Home) -> None
     offer, place = home.offer(), DiskSnapshotInbox(home.path, unchecked)
     await place.start_download(offer)
     for file in offer.files:
-        await place.append(file.name, (home.donor / "snapshots" / str(AT) / file.name).read_bytes())
-    assert await place.verify(offer) is None
+        await place.append_to_file(file.name, (home.donor / "snapshots" / str(AT) / file.name).read_bytes())
+    assert await place.find_download_mismatch(offer) is None
     bent = home.path / "incoming" / offer.files[0].name
     bent.write_bytes(bytes([bent.read_bytes()[0] ^ 1]) + bent.read_bytes()[1:])
-    problem = await place.verify(offer)
+    problem = await place.find_download_mismatch(offer)
     assert problem is not None
     assert offer.files[0].name in problem
-    await place.discard()
+    await place.discard_download()
     assert place.read_current_offer() is None
 
 
@@ -310,12 +310,12 @@ async def cleared(home: Home) -> None:
 async def test_one_peer_at_a_time_reserves_a_snapshot_which_is_then_kept(tmp_path: Path) -> None:
     offer = await donate(tmp_path / "n1")
     clock, index = ManualClock(), offer.manifest.last_applied_index
-    donor = SnapshotDonor("n1", DiskSnapshotStorage(tmp_path / "n1" / "snapshots"), clock)
+    donor = SnapshotServer("n1", DiskSnapshotStorage(tmp_path / "n1" / "snapshots"), clock)
     assert donor.find_newest_manifest() == offer.manifest
-    assert await donor.offer("n0", index + 1) is None
-    assert await donor.offer("n0", index) == offer
-    assert await donor.offer("n2", index) is None, "lent already"
-    assert donor.is_lent(index)
+    assert await donor.reserve_for_download("n0", index + 1) is None
+    assert await donor.reserve_for_download("n0", index) == offer
+    assert await donor.reserve_for_download("n2", index) is None, "lent already"
+    assert donor.is_being_downloaded(index)
     first = offer.files[0]
     assert await donor.read("n2", index, first.name, 0, 10) is None
     assert await donor.read("n0", index, "manifest.json", 0, 10) is None
@@ -323,34 +323,34 @@ async def test_one_peer_at_a_time_reserves_a_snapshot_which_is_then_kept(tmp_pat
     whole = await donor.read("n0", index, first.name, 0, 1 << 30)
     assert whole == (tmp_path / "n1" / "snapshots" / str(index) / first.name).read_bytes()
     clock.advance(LOAN_TIMEOUT_SECONDS - 1)
-    assert donor.is_lent(index), "each piece renews the loan"
+    assert donor.is_being_downloaded(index), "each piece renews the loan"
     clock.advance(1)
-    assert not donor.is_lent(index)
+    assert not donor.is_being_downloaded(index)
     assert await donor.read("n0", index, first.name, 0, 10) is None
-    assert await donor.offer("n2", index) is not None
+    assert await donor.reserve_for_download("n2", index) is not None
 
 
 async def test_a_snapshot_read_to_its_end_is_free_for_the_next_peer(tmp_path: Path) -> None:
     offer = await donate(tmp_path / "n1")
     index = offer.manifest.last_applied_index
-    donor = SnapshotDonor("n1", DiskSnapshotStorage(tmp_path / "n1" / "snapshots"), ManualClock())
-    assert await donor.offer("n0", index) == offer
+    donor = SnapshotServer("n1", DiskSnapshotStorage(tmp_path / "n1" / "snapshots"), ManualClock())
+    assert await donor.reserve_for_download("n0", index) == offer
     for file in offer.files:
         for offset in range(0, file.size, 1000):
-            assert donor.is_lent(index), "there is more to read"
+            assert donor.is_being_downloaded(index), "there is more to read"
             assert await donor.read("n0", index, file.name, offset, 1000)
-    assert not donor.is_lent(index)
-    assert await donor.offer("n2", index) == offer
+    assert not donor.is_being_downloaded(index)
+    assert await donor.reserve_for_download("n2", index) == offer
 
 
 async def test_a_snapshot_that_an_operator_removes_is_not_lent_any_more(tmp_path: Path) -> None:
     offer = await donate(tmp_path / "n1")
     index, snapshots = offer.manifest.last_applied_index, tmp_path / "n1" / "snapshots"
-    donor = SnapshotDonor("n1", DiskSnapshotStorage(snapshots), ManualClock())
-    assert await donor.offer("n0", index) == offer
+    donor = SnapshotServer("n1", DiskSnapshotStorage(snapshots), ManualClock())
+    assert await donor.reserve_for_download("n0", index) == offer
     shutil.rmtree(snapshots)
     assert await donor.read("n0", index, offer.files[0].name, 0, 10) is None
-    assert not donor.is_lent(index)
+    assert not donor.is_being_downloaded(index)
     assert donor.find_newest_manifest() is None
 
 
@@ -359,11 +359,11 @@ async def test_a_reserved_snapshot_is_kept_when_newer_ones_arrive(tmp_path: Path
     store, shelf = create(kv), DiskSnapshotStorage(tmp_path / "snapshots")
     snapshots = SnapshotTaker(store, shelf, history().chart, ManualClock(), is_lent=lent.__contains__)
     for upto in (10, 20, 30, 40):
-        await snapshots.take(history().machine(advance(store, upto)))
-    assert [manifest.last_applied_index for manifest in snapshots.manifests()] == [10, 30, 40]
+        await snapshots.take_snapshot(history().machine(advance(store, upto)))
+    assert [manifest.last_applied_index for manifest in snapshots.list_manifests()] == [10, 30, 40]
     lent.clear()
-    await snapshots.take(history().machine(advance(store, 50)))
-    assert [manifest.last_applied_index for manifest in shelf.manifests()] == [40, 50]
+    await snapshots.take_snapshot(history().machine(advance(store, 50)))
+    assert [manifest.last_applied_index for manifest in shelf.list_manifests()] == [40, 50]
     kv.close()
 
 
@@ -376,7 +376,7 @@ def test_a_store_in_use_is_named_by_a_file(tmp_path: Path) -> None:
 def test_no_snapshot_is_installed_over_a_store_that_lost_data(home: Home) -> None:
     """The store is behind its witness, so after an install the node could vote a second time in a term."""
     home.run("install.ready")
-    kv, witness = RocksKeyValue.open(home.path / "store"), FileWitness.open(home.path / "witness")
+    kv, witness = RocksKeyValue.open(home.path / "store"), FileSyncMarker.open(home.path / "witness")
     reopen(kv, witness).close()
     mark = witness.read()
     assert mark is not None

@@ -14,10 +14,12 @@ LAST = 20 * SECTION
 
 def replayed(turns: SnapshotSchedule, extra: set[int]) -> set[int]:
     """The entries that a member replays, if it takes a snapshot where one is due, and at ``extra`` entries."""
-    due = [begin + 1 + APART * turns.count_members_ahead(begin) for begin in range(SECTION, LAST + 1, SECTION)]
+    due = [
+        begin + 1 + APART * turns.count_members_with_earlier_turn(begin) for begin in range(SECTION, LAST + 1, SECTION)
+    ]
     found, base = set[int](), 0
     for target in sorted({*due, *extra}):
-        if turns.should_replay(base, target):
+        if turns.should_replay_between_snapshots(base, target):
             found.update(range(base + 1, target + 1))
         base = target
     return found
@@ -36,10 +38,18 @@ def test_each_member_replays_its_share() -> None:
 
 def test_a_member_that_was_late_replays_the_section_it_missed() -> None:
     turns = SnapshotSchedule(1, 3, SECTION)
-    assert not turns.should_replay(5, 101)
-    assert turns.should_replay(5, 201)
+    assert not turns.should_replay_between_snapshots(5, 101)
+    assert turns.should_replay_between_snapshots(5, 201)
 
 
 def test_the_owner_of_a_section_is_first_at_its_beginning_and_last_at_its_end() -> None:
-    assert [SnapshotSchedule(place, 3, SECTION).count_members_ahead(2 * SECTION) for place in range(3)] == [1, 2, 0]
-    assert [SnapshotSchedule(place, 3, SECTION).count_members_ahead(3 * SECTION) for place in range(3)] == [0, 1, 2]
+    assert [SnapshotSchedule(place, 3, SECTION).count_members_with_earlier_turn(2 * SECTION) for place in range(3)] == [
+        1,
+        2,
+        0,
+    ]
+    assert [SnapshotSchedule(place, 3, SECTION).count_members_with_earlier_turn(3 * SECTION) for place in range(3)] == [
+        0,
+        1,
+        2,
+    ]

@@ -67,7 +67,7 @@ class Node:
     def apply(self, upto: int) -> None:
         while self.machine.position.index < upto:
             applied = self.machine.apply(*history().entries[self.machine.position.index])
-            self.store.commit(applied)
+            self.store.commit_applied_entry(applied)
             self.snapshots.on_applied(applied)
 
     @contextmanager
@@ -76,7 +76,7 @@ class Node:
         if isinstance(self.shelf, MemorySnapshotStorage):
             yield self.shelf.get_store_copy(index)
         else:
-            with open_snapshot_store(self.shelf.path(index)) as kv:
+            with open_snapshot_store(self.shelf.get_snapshot_path(index)) as kv:
                 yield kv
 
     @asynccontextmanager
@@ -94,13 +94,16 @@ class Node:
     async def newest(self, index: int) -> None:
         """Wait until the newest snapshot is the one at `index`."""
         for _ in range(TURNS_MAX):
-            if self.snapshots.newest is not None and self.snapshots.newest.last_applied_index == index:
+            if (
+                self.snapshots.newest_manifest is not None
+                and self.snapshots.newest_manifest.last_applied_index == index
+            ):
                 return
             await asyncio.sleep(0.005)
-        pytest.fail(f"no snapshot at {index}; newest is {self.snapshots.newest}")
+        pytest.fail(f"no snapshot at {index}; newest is {self.snapshots.newest_manifest}")
 
     def indexes(self) -> list[int]:
-        return [manifest.last_applied_index for manifest in self.snapshots.manifests()]
+        return [manifest.last_applied_index for manifest in self.snapshots.list_manifests()]
 
 
 @pytest.fixture
@@ -129,7 +132,7 @@ def node(request: pytest.FixtureRequest) -> Node:
 async def test_a_snapshot_holds_the_state_its_manifest_describes(node: Node) -> None:
     told = history()
     node.apply(30)
-    manifest = await node.snapshots.take(node.machine)
+    manifest = await node.snapshots.take_snapshot(node.machine)
     assert manifest.last_applied_index == 30
     assert manifest.cluster_hash == told.hashes[29]
     assert manifest.last_applied_hlc == str(node.store.last_hlc)
@@ -148,14 +151,14 @@ async def test_entries_applied_during_the_flush_are_in_the_snapshot(
 ) -> None:
     """The manifest must describe the state in the checkpoint, not that at the time of the request."""
     node.apply(20)
-    flush = node.shelf.prepare
+    flush = node.shelf.flush_before_checkpoint
 
     async def prepare(store: KeyValue) -> None:
         await flush(store)
         node.apply(25)
 
-    monkeypatch.setattr(node.shelf, "prepare", prepare)
-    manifest = await node.snapshots.take(node.machine)
+    monkeypatch.setattr(node.shelf, "flush_before_checkpoint", prepare)
+    manifest = await node.snapshots.take_snapshot(node.machine)
     assert manifest.last_applied_index == 25
     with node.open(25) as kv:
         snapshot.check(manifest, history().machine(Store(kv)))
@@ -164,9 +167,9 @@ async def test_entries_applied_during_the_flush_are_in_the_snapshot(
 async def test_two_snapshots_are_kept_and_none_is_made_without_new_entries(node: Node) -> None:
     for upto in (10, 20, 30, 40):
         node.apply(upto)
-        await node.snapshots.take(node.machine)
-    await node.snapshots.take(node.machine)
-    assert node.indexes() == [30, 40] == [m.last_applied_index for m in node.shelf.manifests()]
+        await node.snapshots.take_snapshot(node.machine)
+    await node.snapshots.take_snapshot(node.machine)
+    assert node.indexes() == [30, 40] == [m.last_applied_index for m in node.shelf.list_manifests()]
     assert [key for key, _ in node.kv.iterate(ColumnFamily.SNAPSHOT)] == [(30).to_bytes(8), (40).to_bytes(8)]
 
 
@@ -230,7 +233,7 @@ async def test_a_node_waits_for_its_turn_unless_it_is_asked() -> None:
         await node.newest(12)
         node.clock.advance(61.0)
         node.apply(21)
-        node.snapshots.request()
+        node.snapshots.request_snapshot()
         await node.newest(21)
 
 
@@ -281,9 +284,11 @@ async def test_an_ordered_snapshot_does_not_wait_for_a_check_and_the_next_check_
         await node.newest(5)
         assert await a_minute_after(11) == [5, 11]
         assert await a_minute_after(21) == [5, 11], "one that is merely due waits for the check"
-        assert await a_minute_after(22, node.snapshots.force) == [5, 11, 22]
-        assert await a_minute_after(23, node.snapshots.force) == [5, 11, 22, 23]
-        assert await a_minute_after(24, node.snapshots.force) == [5, 11, 23, 24], "the check reads the first two"
+        assert await a_minute_after(22, node.snapshots.request_urgent_snapshot) == [5, 11, 22]
+        assert await a_minute_after(23, node.snapshots.request_urgent_snapshot) == [5, 11, 22, 23]
+        assert await a_minute_after(24, node.snapshots.request_urgent_snapshot) == [5, 11, 23, 24], (
+            "the check reads the first two"
+        )
         assert node.snapshots.verified == 5, "the log stays for the checks to come"
         assert await a_minute_after(31, may_end.release) == [5, 11, 23, 24]
         assert node.snapshots.verified == 11
@@ -295,15 +300,15 @@ async def test_a_check_that_falls_behind_shows_how_long_it_has_run():
     may_end = asyncio.Event()
     node = Node(MemoryKeyValue(), MemorySnapshotStorage(), check=lambda *_: may_end.wait())
     node.apply(5)
-    assert node.snapshots.check_elapsed_seconds == 0
+    assert node.snapshots.seconds_in_current_check == 0
     async with node.running():
         await node.newest(5)
         await turns(50)
         node.clock.advance(2_000.0)
-        assert node.snapshots.check_elapsed_seconds == pytest.approx(2_000)
+        assert node.snapshots.seconds_in_current_check == pytest.approx(2_000)
         may_end.set()
         await turns(50)
-        assert (node.snapshots.verified, node.snapshots.check_elapsed_seconds) == (5, 0)
+        assert (node.snapshots.verified, node.snapshots.seconds_in_current_check) == (5, 0)
 
 
 async def test_replacing_the_snapshots_cancels_a_check_and_the_new_one_is_checked_at_once():
@@ -323,7 +328,7 @@ async def test_replacing_the_snapshots_cancels_a_check_and_the_new_one_is_checke
         await turns(50)
         node.apply(7)
         async with node.snapshots.replace_all_snapshots(node.machine):
-            assert (ended, node.indexes(), node.shelf.manifests()) == (["5"], [], [])
+            assert (ended, node.indexes(), node.shelf.list_manifests()) == (["5"], [], [])
         await turns(50)
         assert begun == [(None, "5", True), (None, "7", False)]
         assert (node.indexes(), node.snapshots.verified) == ([7], 7)
@@ -344,7 +349,7 @@ def test_other_files_are_left_alone(tmp_path: Path) -> None:
         (tmp_path / name).mkdir()
         (tmp_path / name / "000001.log").write_text("a log")
     (tmp_path / "2025" / "invoices.txt").write_text("a text")
-    assert DiskSnapshotStorage(tmp_path).manifests() == []
+    assert DiskSnapshotStorage(tmp_path).list_manifests() == []
     assert sorted(path.name for path in tmp_path.iterdir()) == ["2025", "store", "wal"]
 
 
@@ -371,54 +376,56 @@ async def test_an_interrupted_snapshot_is_removed_at_the_start(rocks: Node, tmp_
         raise Crash
 
     rocks.apply(10)
-    await rocks.snapshots.take(rocks.machine)
+    await rocks.snapshots.take_snapshot(rocks.machine)
     rocks.apply(20)
     exits.arm_failpoint("snapshot.checkpoint", 1, crash)
     with pytest.raises(Crash):
-        await rocks.snapshots.take(rocks.machine)
+        await rocks.snapshots.take_snapshot(rocks.machine)
     assert (tmp_path / "snapshots" / "20").is_dir()
     shelf = DiskSnapshotStorage(tmp_path / "snapshots")
-    assert [manifest.last_applied_index for manifest in shelf.manifests()] == [10]
+    assert [manifest.last_applied_index for manifest in shelf.list_manifests()] == [10]
     assert not (tmp_path / "snapshots" / "20").exists()
     again = SnapshotTaker(rocks.store, shelf, history().chart, rocks.clock)
-    assert again.newest == shelf.manifests()[0]
-    assert (await again.take(rocks.machine)).last_applied_index == 20
+    assert again.newest_manifest == shelf.list_manifests()[0]
+    assert (await again.take_snapshot(rocks.machine)).last_applied_index == 20
 
 
 @pytest.mark.usefixtures("mounted")
 async def test_no_file_is_copied_to_another_file_system_while_the_node_waits(rocks: Node, tmp_path: Path) -> None:
     rocks.apply(10)
-    rocks.shelf.checkpoint(rocks.kv, 10)
+    rocks.shelf.create_checkpoint(rocks.kv, 10)
     assert not list((tmp_path / "snapshots").iterdir())
-    await rocks.snapshots.take(rocks.machine)  # as if the node had been killed and started again
+    await rocks.snapshots.take_snapshot(rocks.machine)  # as if the node had been killed and started again
     assert [path.name for path in (tmp_path / "snapshots").iterdir()] == ["10"]
     assert not (tmp_path / "store" / "checkpoint").exists()
 
 
 async def test_reading_a_snapshot_does_not_change_it(rocks: Node, tmp_path: Path) -> None:
     rocks.apply(30)
-    await rocks.snapshots.take(rocks.machine)
+    await rocks.snapshots.take_snapshot(rocks.machine)
     root = tmp_path / "snapshots"
     before = {path.name: path.read_bytes() for path in (root / "30").iterdir()}
     with open_snapshot_store(root / "30") as kv:
-        Store(kv).commit(history().applied[30])
+        Store(kv).commit_applied_entry(history().applied[30])
     assert {path.name: path.read_bytes() for path in (root / "30").iterdir()} == before
     assert [path.name for path in root.iterdir()] == ["30"]
 
 
 async def test_a_snapshot_with_an_unreadable_manifest_is_ignored_and_kept(rocks: Node, tmp_path: Path) -> None:
     rocks.apply(10)
-    await rocks.snapshots.take(rocks.machine)
+    await rocks.snapshots.take_snapshot(rocks.machine)
     (tmp_path / "snapshots" / "10" / MANIFEST_FILE_NAME).write_bytes(b"{}")
-    assert DiskSnapshotStorage(tmp_path / "snapshots").manifests() == []
+    assert DiskSnapshotStorage(tmp_path / "snapshots").list_manifests() == []
     assert (tmp_path / "snapshots" / "10").is_dir()
 
 
 async def test_an_operator_may_remove_the_snapshots(rocks: Node, tmp_path: Path) -> None:
     shutil.rmtree(tmp_path / "snapshots")
     rocks.apply(10)
-    await rocks.snapshots.take(rocks.machine)
-    assert [manifest.last_applied_index for manifest in DiskSnapshotStorage(tmp_path / "snapshots").manifests()] == [10]
+    await rocks.snapshots.take_snapshot(rocks.machine)
+    assert [
+        manifest.last_applied_index for manifest in DiskSnapshotStorage(tmp_path / "snapshots").list_manifests()
+    ] == [10]
 
 
 async def test_a_disk_that_fails_stops_the_node(rocks: Node, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -428,7 +435,7 @@ async def test_a_disk_that_fails_stops_the_node(rocks: Node, monkeypatch: pytest
     monkeypatch.setattr(Path, "write_bytes", full)
     rocks.apply(10)
     with pytest.raises(exits.FatalExit) as stop:
-        await rocks.snapshots.take(rocks.machine)
+        await rocks.snapshots.take_snapshot(rocks.machine)
     assert stop.value.code is ExitCode.DISK
 
 
@@ -438,7 +445,7 @@ async def test_a_disk_that_fails_stops_the_node(rocks: Node, monkeypatch: pytest
 async def described() -> tuple[snapshot.SnapshotManifest, Machine]:
     node = Node(MemoryKeyValue(), MemorySnapshotStorage())
     node.apply(30)
-    return await node.snapshots.take(node.machine), node.machine
+    return await node.snapshots.take_snapshot(node.machine), node.machine
 
 
 @pytest.mark.parametrize(
@@ -485,6 +492,6 @@ async def test_only_new_files_are_read_to_list_the_next_snapshot(
     (tmp_path / "5" / "000007.sst").write_text("old")
     os.link(tmp_path / "5" / "000007.sst", tmp_path / "6" / "000007.sst")
     (tmp_path / "6" / "000009.sst").write_text("new")
-    assert [file.sha256 for file in await shelf.files(5)] == ["old"]
-    assert [file.sha256 for file in await shelf.files(6)] == ["old", "new"]
+    assert [file.sha256 for file in await shelf.list_files(5)] == ["old"]
+    assert [file.sha256 for file in await shelf.list_files(6)] == ["old", "new"]
     assert read == ["000007.sst", "000009.sst"]

@@ -12,7 +12,7 @@ import pytest
 from cluster.runtime import exits
 from cluster.runtime.randomness import SeededEntropy
 from cluster.storage import layout, store
-from cluster.storage.kv import ColumnFamily, Delete, KeyValue, KeyValueBatch, MemoryKeyValue, Put
+from cluster.storage.kv import ColumnFamily, DeleteOperation, KeyValue, KeyValueBatch, MemoryKeyValue, PutOperation
 from cluster.storage.store import Store
 from swoosh import submission
 from swoosh.entry import Note, OutboxDeliveredItem, OutboxSkippedItem, decode_entry
@@ -35,7 +35,7 @@ def test_a_machine_on_a_reopened_store_has_the_same_state(kv: KeyValue) -> None:
     writer = told.machine(create(kv))
     for entry, expected in zip(told.entries, told.hashes, strict=True):
         applied = writer.apply(*entry)
-        Store(kv).commit(applied)
+        Store(kv).commit_applied_entry(applied)
         assert writer.cluster_hash == expected
     reader = told.machine(Store(kv))
     assert (reader.position, reader.cluster_hash) == (writer.position, writer.cluster_hash)
@@ -50,10 +50,10 @@ def test_records_are_read_by_project_and_sequence_number(kv: KeyValue) -> None:
     assert list(held.wal("apollo", 5, 3)) == written[4:7]
     assert list(held.wal("apollo", len(written) + 1, 10)) == []
     derived = [data for a in told.applied for dr, data in a.decisions if dr.project == "apollo"]
-    assert list(held.decisions("apollo", 1, 1_000)) == derived
+    assert list(held.iterate_decision_records("apollo", 1, 1_000)) == derived
     first = told.applied[1].decisions or next(a.decisions for a in told.applied if a.decisions)
-    assert held.decision(first[0][0].dr_id) == first[0][1]
-    assert held.decision("sha256-" + "0" * 64) is None
+    assert held.read_decision_by_id(first[0][0].dr_id) == first[0][1]
+    assert held.read_decision_by_id("sha256-" + "0" * 64) is None
 
 
 def test_a_project_whose_id_begins_another_id_is_not_mixed_with_it(kv: KeyValue) -> None:
@@ -72,19 +72,19 @@ def test_a_submission_is_kept_beside_the_decision_that_accepted_it(kv: KeyValue)
     held, told = recorded(kv), history()
     written = [(seq, submission.encode(each)) for a in told.applied for seq, each in a.submissions]
     assert written, "the history hands nothing over"
-    assert list(held.submissions("apollo", 0)) == written
-    assert list(held.submissions("apollo", written[0][0])) == written[1:]
+    assert list(held.iterate_submission_records("apollo", 0)) == written
+    assert list(held.iterate_submission_records("apollo", written[0][0])) == written[1:]
     for seq, data in written:
         found = msgspec.json.decode(data, type=submission.SlurpSubmissionRecord)
-        decided = held.decision(found.decision)
+        decided = held.read_decision_by_id(found.decision)
         assert decided is not None
-        assert next(held.decisions("apollo", seq, 1)) == decided
+        assert next(held.iterate_decision_records("apollo", seq, 1)) == decided
 
 
 def noting(held: Store, *notes: Note) -> None:
     """An entry that carries notes and nothing else."""
     at = held.position()
-    held.commit(Applied(Position(at.index + 1, at.term, at.stamp_us + 1), notes=notes))
+    held.commit_applied_entry(Applied(Position(at.index + 1, at.term, at.stamp_us + 1), notes=notes))
 
 
 def test_the_progress_of_an_outbox_is_stored_by_project_and_never_goes_back(kv: KeyValue) -> None:
@@ -128,7 +128,7 @@ def test_a_state_is_created_once(kv: KeyValue) -> None:
 def test_an_entry_out_of_order_stops_the_node(kv: KeyValue, offset: int) -> None:
     held = recorded(kv, upto=10)
     with pytest.raises(exits.FatalExit, match="BUG"):
-        held.commit(history().applied[9 + offset])
+        held.commit_applied_entry(history().applied[9 + offset])
 
 
 # --- crashes ----------------------------------------------------------------------------------------------------------
@@ -143,12 +143,12 @@ def test_after_any_crash_the_log_gives_the_same_bytes(seed: int) -> None:
     recorded_log_only = create(twin)
     machine, held, crashes = told.machine(recorded_log_only), recorded_log_only, 0
     while held.position().index < len(told.entries):
-        held.commit(machine.apply(*told.entries[held.position().index]))
+        held.commit_applied_entry(machine.apply(*told.entries[held.position().index]))
         if rng.random() < 0.05:
             kv_write_barrier(twin)
         if rng.random() < 0.05 and crashes < 6:
             before = held.position().index
-            twin.crash(entropy.random())
+            twin.simulate_power_cut(entropy.random())
             held, crashes = Store(twin), crashes + 1
             machine = told.machine(held)
             index = held.position().index
@@ -174,12 +174,12 @@ def test_a_missing_row_is_found_by_the_state_hash() -> None:
     rows = list(kv.iterate(ColumnFamily.PROJECT, *layout.build_prefix_range("apollo")))
     found = 0
     for key, value in rows:
-        overwrite(kv, Delete(ColumnFamily.PROJECT, key))
+        overwrite(kv, DeleteOperation(ColumnFamily.PROJECT, key))
         try:
             assert held.project("apollo") == whole, f"{key!r} was missed"
         except CorruptDataError:
             found += 1
-        overwrite(kv, Put(ColumnFamily.PROJECT, key, value))
+        overwrite(kv, PutOperation(ColumnFamily.PROJECT, key, value))
     assert held.project("apollo") == whole
     assert found > len(rows) // 2
 
@@ -189,7 +189,7 @@ def test_a_row_copied_from_another_key_is_refused() -> None:
     kv = MemoryKeyValue()
     held = recorded(kv)
     (_, other), (here, _) = list(kv.iterate(ColumnFamily.LEDGER))[:2]
-    overwrite(kv, Put(ColumnFamily.LEDGER, here, other))
+    overwrite(kv, PutOperation(ColumnFamily.LEDGER, here, other))
     project_id, idem_key = layout.decode_row_path(here)
     with pytest.raises(CorruptDataError, match="ledger"):
         held.ledger(project_id, idem_key)
@@ -198,7 +198,7 @@ def test_a_row_copied_from_another_key_is_refused() -> None:
 def test_a_project_without_its_head_row_is_damaged_and_not_missing() -> None:
     kv = MemoryKeyValue()
     held = recorded(kv)
-    overwrite(kv, Delete(ColumnFamily.HEAD, layout.join_key("apollo")))
+    overwrite(kv, DeleteOperation(ColumnFamily.HEAD, layout.join_key_parts("apollo")))
     with pytest.raises(CorruptDataError, match="head row"):
         held.project("apollo")
 
@@ -213,7 +213,7 @@ def test_damage_found_by_apply_is_raised_and_not_returned_as_a_refusal() -> None
     data = told.entries[upto][2]
     assert data is not None
     assert decode_entry(data).items
-    overwrite(kv, Put(ColumnFamily.HEAD, layout.join_key("apollo"), b"0000{}"))
+    overwrite(kv, PutOperation(ColumnFamily.HEAD, layout.join_key_parts("apollo"), b"0000{}"))
     with pytest.raises(CorruptDataError):
         machine.apply(*told.entries[upto])
 
@@ -222,7 +222,7 @@ def test_damage_found_by_apply_is_raised_and_not_returned_as_a_refusal() -> None
 
 
 def noted(held: Store, project: str | None = None, signer: str | None = None) -> list[dict[str, Any]]:
-    return [msgspec.json.decode(note) for notes in held.rejections(project, signer) for note in notes]
+    return [msgspec.json.decode(note) for notes in held.search_refusals(project, signer) for note in notes]
 
 
 def test_refusals_are_found_by_project_and_signer_newest_first(kv: KeyValue) -> None:
@@ -242,9 +242,9 @@ def test_a_search_in_the_refusals_is_done_in_slices(kv: KeyValue, monkeypatch: p
     held = create(kv)
     for number in range(7):
         held.record_refusal(Refused(Code.WRONG_PHASE, (str(number),), "a"), number)
-    assert list(held.rejections("b", None)) == [[], [], []]
-    assert [len(notes) for notes in held.rejections("a", None)] == [3, 3, 1]
-    search = held.rejections("a", None)
+    assert list(held.search_refusals("b", None)) == [[], [], []]
+    assert [len(notes) for notes in held.search_refusals("a", None)] == [3, 3, 1]
+    search = held.search_refusals("a", None)
     next(search)
     held.record_refusal(Refused(Code.WRONG_PHASE, ("meanwhile",), "a"), 7)
     later = [msgspec.json.decode(note)["at"] for notes in search for note in notes]
@@ -290,4 +290,4 @@ def test_keys_are_unique_and_sort_like_their_parts() -> None:
         < end
     )
     assert not start <= layout.build_skipped_record_key("slurp", "a", 1) < end
-    assert not start <= layout.build_delivery_key("bubble", "a") < end
+    assert not start <= layout.build_delivery_progress_key("bubble", "a") < end

@@ -13,7 +13,7 @@ from cluster.raft.journal import Journal
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import RocksKeyValue
-from cluster.storage.sync_marker import FileWitness, SyncMark
+from cluster.storage.sync_marker import FileSyncMarker, SyncMark
 
 LIFE = b"0123456789abcdef"
 
@@ -22,13 +22,13 @@ LIFE = b"0123456789abcdef"
 
 
 def test_the_newest_mark_is_read_back(tmp_path: Path) -> None:
-    witness = FileWitness.create(tmp_path / "witness")
+    witness = FileSyncMarker.create(tmp_path / "witness")
     assert witness.read() is None
     for sequence in range(1, 6):
         witness.write(SyncMark(LIFE, sequence))
         assert witness.read() == SyncMark(LIFE, sequence)
     witness.close()
-    reopened = FileWitness.open(tmp_path / "witness")
+    reopened = FileSyncMarker.open(tmp_path / "witness")
     assert reopened.read() == SyncMark(LIFE, 5)
     reopened.close()
 
@@ -36,21 +36,21 @@ def test_the_newest_mark_is_read_back(tmp_path: Path) -> None:
 @pytest.mark.parametrize("damage", [b"\xff" * 28, b"\0" * 28, b""], ids=["garbage", "zeros", "cut off"])
 def test_a_damaged_slot_does_not_affect_the_previous_mark(tmp_path: Path, damage: bytes) -> None:
     path = tmp_path / "witness"
-    witness = FileWitness.create(path)
+    witness = FileSyncMarker.create(path)
     witness.write(SyncMark(LIFE, 6))
     witness.write(SyncMark(LIFE, 7))
     witness.close()
     content = bytearray(path.read_bytes())
     path.write_bytes(content[:512] + damage)  # odd numbers live in the second slot
-    reopened = FileWitness.open(path)
+    reopened = FileSyncMarker.open(path)
     assert reopened.read() == SyncMark(LIFE, 6)
     reopened.close()
 
 
 def test_a_witness_cannot_be_created_twice(tmp_path: Path) -> None:
-    FileWitness.create(tmp_path / "witness").close()
+    FileSyncMarker.create(tmp_path / "witness").close()
     with pytest.raises(FileExistsError):
-        FileWitness.create(tmp_path / "witness")
+        FileSyncMarker.create(tmp_path / "witness")
 
 
 # --- detecting lost writes --------------------------------------------------------------------------------------------
@@ -60,15 +60,15 @@ import os, sys
 from pathlib import Path
 from cluster.raft.journal import Journal
 from cluster.storage.kv import RocksKeyValue
-from cluster.storage.sync_marker import FileWitness
+from cluster.storage.sync_marker import FileSyncMarker
 home = Path(sys.argv[1])
-store, witness = RocksKeyValue.create(home / "store"), FileWitness.create(home / "witness")
+store, witness = RocksKeyValue.create(home / "store"), FileSyncMarker.create(home / "witness")
 Journal.create(store, witness, cluster_id="c", node="n0", incarnation=b"0123456789abcdef")
 journal = Journal.open(store, witness, cluster_id="c", node="n0")
 journal.setCurrentTerm(7, "n1")
 for index in range(1, 301):
     journal.add(b"\\0" + b"e%05d" % index * 40, index, 7)
-    journal.barrier()
+    journal.sync_changes_blocking()
 journal.setCurrentTerm(9, "n2")
 os.kill(os.getpid(), 9)
 """
@@ -83,7 +83,7 @@ def killed(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def reopen(home: Path) -> Journal:
-    witness = FileWitness.open(home / "witness")
+    witness = FileSyncMarker.open(home / "witness")
     return Journal.open(RocksKeyValue.open(home / "store"), witness, cluster_id="c", node="n0")
 
 
@@ -113,7 +113,7 @@ def cut_in_half(home: Path) -> None:
 
 def another_witness(home: Path) -> None:
     (home / "witness").unlink()
-    witness = FileWitness.create(home / "witness")
+    witness = FileSyncMarker.create(home / "witness")
     witness.write(SyncMark(b"another life....", 5))
     witness.close()
 

@@ -29,7 +29,7 @@ async def test_writes_are_done_one_after_the_other(syncer: ThreadSyncer) -> None
     written: list[int] = []
     for number in range(100):
         told = asyncio.Event()
-        assert not syncer.begin(lambda number=number: written.append(number), told.set)  # type: ignore[misc]
+        assert not syncer.start_write(lambda number=number: written.append(number), told.set)  # type: ignore[misc]
         await asyncio.wait_for(told.wait(), DEADLINE)
         assert syncer.is_done()
     assert written == list(range(100))
@@ -43,7 +43,7 @@ async def test_the_end_of_a_slow_write_is_reported_on_the_event_loop(syncer: Thr
         assert threading.get_ident() == loop_thread
         told.set()
 
-    assert not syncer.begin(lambda: _await(released), finished)
+    assert not syncer.start_write(lambda: _await(released), finished)
     await asyncio.sleep(0)
     assert not syncer.is_done()
     assert not told.is_set()
@@ -54,7 +54,7 @@ async def test_the_end_of_a_slow_write_is_reported_on_the_event_loop(syncer: Thr
 
 async def test_wait_blocks_until_the_write_is_done(syncer: ThreadSyncer) -> None:
     released, told = threading.Event(), asyncio.Event()
-    assert not syncer.begin(lambda: _await(released), told.set)
+    assert not syncer.start_write(lambda: _await(released), told.set)
     asyncio.get_running_loop().call_soon(released.set)
     threading.Timer(0.05, released.set).start()
     syncer.wait()
@@ -67,7 +67,7 @@ async def test_an_exception_of_a_write_reaches_the_caller(syncer: ThreadSyncer) 
         raise ZeroDivisionError
 
     told = asyncio.Event()
-    assert not syncer.begin(fail, told.set)
+    assert not syncer.start_write(fail, told.set)
     await asyncio.wait_for(told.wait(), DEADLINE)
     with pytest.raises(ZeroDivisionError):
         syncer.is_done()
@@ -101,14 +101,14 @@ def test_the_version_in_memory_can_be_slow() -> None:
     clock, written, told = ManualClock(), [], []
     seconds = 0.01
     twin = MemorySyncer(clock, lambda: seconds)
-    assert twin.begin(lambda: written.append(1), lambda: told.append(1))
+    assert twin.start_write(lambda: written.append(1), lambda: told.append(1))
     seconds = 0.5
-    assert not twin.begin(lambda: written.append(2), lambda: told.append(2))
+    assert not twin.start_write(lambda: written.append(2), lambda: told.append(2))
     clock.advance(0.4)
     assert (written, told, twin.is_done()) == ([1], [], False)
     clock.advance(0.2)
     assert (written, told, twin.is_done()) == ([1, 2], [2], True)
-    assert not twin.begin(lambda: written.append(3), lambda: told.append(3))
+    assert not twin.start_write(lambda: written.append(3), lambda: told.append(3))
     twin.wait()
     assert (written, told, twin.is_done()) == ([1, 2, 3], [2], True)
     clock.advance(0.0)

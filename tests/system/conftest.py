@@ -59,7 +59,7 @@ def found(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Found]:
 
     def make(*options: str, nodes: int = 3, version: Path = PACKAGE_ROOT) -> LiveCluster:
         directory = tmp_path_factory.mktemp("cluster") / "c"
-        made.append(LiveCluster.create(directory, *options, nodes=nodes, version=version))
+        made.append(LiveCluster.create_on_free_ports(directory, *options, nodes=nodes, version=version))
         return made[-1]
 
     yield make
@@ -97,7 +97,7 @@ async def cluster(found: Found) -> LiveCluster:
 @pytest.fixture(scope="session")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveCluster]:
     """Three ready nodes that all tests share: use projects of your own, and leave every node running."""
-    made = LiveCluster.create(tmp_path_factory.mktemp("shared") / "c", "--windows", "always_open")
+    made = LiveCluster.create_on_free_ports(tmp_path_factory.mktemp("shared") / "c", "--windows", "always_open")
     try:
         made.start()
         asyncio.run(made.wait_until_ready())

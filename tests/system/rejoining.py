@@ -11,11 +11,11 @@ async def replaced(cluster: LiveCluster, node: str) -> None:
     """Accept the new store of a node once the others report that it waits."""
 
     async def waits() -> bool:
-        reports = (await cluster.survey()).reports.values()
+        reports = (await cluster.fetch_all_status_reports()).reports.values()
         peers = [peer for report in reports for peer in report["consensus"]["peers"]]
         return any(peer["id"] == node and peer["rejoining"] for peer in peers)
 
     await cluster.wait_for(f"{node} to wait with a new store", waits)
     done = cluster.run_cluster_command("member", "replace", node, "--yes")
     assert done.returncode == 0, done.stderr
-    await cluster.wait_for_agreement()
+    await cluster.wait_for_equal_states()

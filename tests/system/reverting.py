@@ -4,11 +4,11 @@ from contextlib import AsyncExitStack
 
 import pytest
 
-from cluster.agents.compatibility.merger_board import MergerBoard
-from cluster.agents.home import Membership, find_home
+from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
+from cluster.agents.home import ClusterMembershipFile, find_repository_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.revert.reverter import Reverter
+from cluster.agents.revert.reverter import TaskReverter
 from cluster.agents.workspace.factory import WorkspaceFactory
 from swoosh.client import Client, Key
 from tests.cli.conftest import key_file
@@ -29,14 +29,16 @@ async def story(tmp_path, monkeypatch):
     async with listening(desk) as url, AsyncExitStack() as stack:
         keys = {signer: Key.load(key_file(tmp_path, name)) for signer, name in SIGNERS.items()}
         clients = {signer: await stack.enter_async_context(Client([url], key=key)) for signer, key in keys.items()}
-        made.board = lambda signer="op": MergerBoard(clients[signer], "default", made.clock)
-        (await find_home(made.atlas.path)).join(Membership((url,), "default"), keys["op"])
+        made.board = lambda signer="op": MergerBoardWithMemoryFallback(clients[signer], "default", made.clock)
+        (await find_repository_home(made.atlas.path)).store_cluster_membership(
+            ClusterMembershipFile((url,), "default"), keys["op"]
+        )
         await made.rules("true")
         yield made
 
 
 async def revert(story, name, *, board=None, where=None):
-    home, board = await find_home(where or story.atlas.path), board or story.board()
+    home, board = await find_repository_home(where or story.atlas.path), board or story.board()
     workspaces = WorkspaceFactory(home, story.clock, SandboxMode.OFF)
-    reverter = Reverter(board, board.client.principal, GitMergeRepository(home, story.clock), workspaces)
-    return await reverter.revert(name, "it is slow", story.said.append)
+    reverter = TaskReverter(board, board.client.principal, GitMergeRepository(home, story.clock), workspaces)
+    return await reverter.revert_merged_task(name, "it is slow", story.said.append)

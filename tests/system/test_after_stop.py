@@ -7,8 +7,8 @@ import pytest
 
 from chaos.live import find_free_port
 from cluster.agents.connecting import are_own_nodes_stopped
-from cluster.agents.home import Home
-from cluster.agents.names import is_locked
+from cluster.agents.home import RepositoryHome
+from cluster.agents.names import is_file_locked_exclusively
 from cluster.chaos.programs import find_free_ports, is_listening
 from tests.helpers.gits import Repository
 from tests.helpers.machines import machine, until
@@ -28,11 +28,11 @@ def ada(machine):
 
 
 def home(top):
-    return Home(top, top / ".git" / "swoosh")
+    return RepositoryHome(top, top / ".git" / "swoosh")
 
 
 def runs_nodes(top):
-    return is_locked(home(top).temporary_nodes_lock) or not are_own_nodes_stopped(home(top))
+    return is_file_locked_exclusively(home(top).temporary_nodes_lock_path) or not are_own_nodes_stopped(home(top))
 
 
 def tasks(ada, top=None):

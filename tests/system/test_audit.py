@@ -11,8 +11,8 @@ import pytest
 from click.testing import CliRunner
 
 from chaos.live import find_free_port, swoosh
-from cluster.agents.home import find_home
-from cluster.agents.local.membership import JoinOptions, join_cluster
+from cluster.agents.home import find_repository_home
+from cluster.agents.local.membership import ClusterJoinOptions, join_cluster
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.cli import main
 from swoosh.client import Board, Client, Key
@@ -118,7 +118,8 @@ async def test_a_helper_merges_with_keys_that_admins_have_certified(found: Found
 
     async with cluster.open_client("operator") as operator, cluster.open_client("admin") as admin:
         await join_cluster(
-            await find_home(atlas.path), JoinOptions(tuple(cluster.endpoints), cluster.load_key("operator"))
+            await find_repository_home(atlas.path),
+            ClusterJoinOptions(tuple(cluster.endpoints), cluster.load_key("operator")),
         )
         board = Board(operator, "atlas")
         sure(await board.configure(TaskRules("main", check="true")))
@@ -126,7 +127,7 @@ async def test_a_helper_merges_with_keys_that_admins_have_certified(found: Found
         strict = {"name": "evidence_grammar", "value": "rust"}
         sure(await admin.propose("SETTING_SET", project=CLUSTER, inputs=strict, on_stale="resubmit"))
         identity(tmp_path / "second.pem", "add", "helper", keys["helper"].principal, "--role", "proposer:execution")
-        ada, _ = await (await find_home(atlas.path)).register_agent("ada", admin, "atlas")
+        ada, _ = await (await find_repository_home(atlas.path)).register_agent("ada", admin, "atlas")
         helper = start("helper", "--key", tmp_path / "helper.pem", *cluster.build_client_options())
 
         async def merge(task: str) -> None:

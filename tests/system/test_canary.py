@@ -59,7 +59,7 @@ async def test_a_secret_reaches_no_disk_and_its_project_waits_for_a_person(
         found = await refused(client, "INGESTION_SOURCES_RESOLVED", {"sources": [f"https://x.example/?k={CANARY}"]})
         assert (found.code, found.quarantined) == ("QUARANTINED", True)
         assert [each["location"] for each in found.findings] == ["inputs.sources[0]"]
-    await cluster.wait_for_agreement()
+    await cluster.wait_for_equal_states()
 
     shown = cluster.run_cluster_command("quarantine", "show", "-o", "json", key="", via=[leader])
     assert [each["Rule"] for each in json.loads(shown.stdout)[PROJECT]["Findings"]] == ["openai-secret"], shown.stderr

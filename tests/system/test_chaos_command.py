@@ -63,7 +63,7 @@ def chaos(wheel, tmp_path):
 @pytest.fixture
 async def theirs(tmp_path):
     """Three nodes that run under an operator's scripts."""
-    made = LiveCluster.create(tmp_path / "nodes")
+    made = LiveCluster.create_on_free_ports(tmp_path / "nodes")
     for node in made.nodes:
         await run_fault_command(NodeShellCommand(node, START, str(tmp_path), {"CHAOS_NODE": node}, 60))
     try:

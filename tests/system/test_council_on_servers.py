@@ -34,7 +34,7 @@ async def test_a_design_brief_ends_as_pull_requests(found, machine, tmp_path):
     gitea, cluster = shared_gitea(), found("--windows", "tidal:3")
     atlas = gitea.new_repository(private=True)
     (tmp_path / "roles.yaml").write_text(ROLES)
-    cluster.write_sealed_file("gitea.age", SECRET)
+    cluster.write_encrypted_file_to_nodes("gitea.age", SECRET)
     cluster.append_config_section(f'[whoosh]\ngitea_secret = "gitea.age"\nroles = "{tmp_path / "roles.yaml"}"')
     cluster.start()
     await cluster.wait_until_ready()

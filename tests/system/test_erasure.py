@@ -133,7 +133,7 @@ async def erased_everywhere(cluster: LiveCluster) -> None:
         "every node to be done", lambda: cluster.run_cluster_command("erase", PROJECT, key="").returncode == 0
     )
     assert copies(cluster) == {}
-    await cluster.wait_for_agreement()
+    await cluster.wait_for_equal_states()
 
 
 @pytest.mark.timeout(240)
@@ -218,7 +218,7 @@ async def test_a_cleanup_goes_on_after_a_kill_at_each_of_its_steps(found: Found)
     first = await cluster.wait_for("a kill", lambda: _killed(cluster))
     for failpoint in (*(f"cleanup.{name}" for name in FAILPOINTS), "snapshot.checkpoint"):
         for node in cluster.running:
-            if cluster.exit_code(node) is not None and node != first:
+            if cluster.get_node_exit_code(node) is not None and node != first:
                 await cluster.wait_for_exit(node)
                 cluster.start(node)
         await cluster.wait_for_exit(first)
@@ -230,7 +230,7 @@ async def test_a_cleanup_goes_on_after_a_kill_at_each_of_its_steps(found: Found)
 
 
 async def _killed(cluster: LiveCluster) -> str | None:
-    return next((node for node in cluster.running if cluster.exit_code(node) is not None), None)
+    return next((node for node in cluster.running if cluster.get_node_exit_code(node) is not None), None)
 
 
 @pytest.mark.extended

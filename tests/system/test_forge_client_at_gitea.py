@@ -6,7 +6,7 @@ import pytest
 
 from cluster.agents.forges.interface import ForgeError
 from cluster.agents.forges.policy.items import ForgeCheckState
-from cluster.agents.pull_requests.policy.checks import select_counted_failures
+from cluster.agents.pull_requests.policy.checks import select_relevant_failed_checks
 from tests.helpers.gitea import GiteaRepository, Refused, shared_gitea
 
 pytestmark = pytest.mark.extended
@@ -89,7 +89,7 @@ async def test_a_failed_job_of_gitea_actions_has_its_log():
     as_runner("UpdateTask", login, state={"id": task["id"], "result": "RESULT_FAILURE"})
 
     forge = place.client(token=place.gitea.new_token("ada"))
-    (failed,) = (each for each in await forge.checks(commit) if each.state is ForgeCheckState.FAILED)
+    (failed,) = (each for each in await forge.read_commit_checks(commit) if each.state is ForgeCheckState.FAILED)
     assert failed.name == "CI / tests (push)" and failed.url.startswith(f"{place.url}/actions/runs/")
     assert await forge.read_check_log(failed) == "3 tests failed"
     assert await place.client("grace").read_check_log(failed) is None, "Gitea lists runs only for an owner"
@@ -103,9 +103,11 @@ async def test_the_checks_that_count_are_those_for_which_gitea_refuses_the_merge
     rules = await forge.read_branch_rules("main")
     place.set_status(head, "failure", "CI / nightly (push)")
     place.set_status(head, "failure", "CI / tests (push)")
-    assert [each.name for each in select_counted_failures(await forge.checks(head), rules)] == ["CI / tests (push)"]
+    assert [each.name for each in select_relevant_failed_checks(await forge.read_commit_checks(head), rules)] == [
+        "CI / tests (push)"
+    ]
     with pytest.raises(Refused, match="required status checks"):
         place.merge("grace", number)
     place.set_status(head, "success", "CI / tests (push)")
-    assert select_counted_failures(await forge.checks(head), rules) == []
+    assert select_relevant_failed_checks(await forge.read_commit_checks(head), rules) == []
     assert place.merge("grace", number) == place.tip("main")

@@ -105,9 +105,11 @@ async def attempt(story, script):
     repository, rules = GitRepository(await story.workspaces()), TaskRules("main")
     workspace = await repository.open(ADA, "parser", 1, rules)
     story.sh(script, workspace.folder)
-    saved = await workspace.save()
-    result = await repository.gate(ADA, "parser", saved, "Write the parser", rules)
-    await repository.publish("parser", saved, result if isinstance(result, Submission) else None, owner=True)
+    saved = await workspace.save_work()
+    result = await repository.run_submission_gate(ADA, "parser", saved, "Write the parser", rules)
+    await repository.publish_work_on_branch(
+        "parser", saved, result if isinstance(result, Submission) else None, owner=True
+    )
     await workspace.remove()
     return result
 

@@ -44,4 +44,4 @@ async def test_it_works_with_real_nodes(cluster, tmp_path):
         "SWOOSH_TEST_KEY": str(cluster.keys / "operator.pem"),
     }
     await asyncio.to_thread(run, "go", "test", "-tags=cluster", "-count=1", ".", **variables)
-    assert sum(cluster.exit_code(node) is not None for node in cluster.nodes) == 1, "the leader was killed"
+    assert sum(cluster.get_node_exit_code(node) is not None for node in cluster.nodes) == 1, "the leader was killed"

@@ -24,7 +24,7 @@ NUMBERS = count()
 
 def with_tokens(cluster):
     cluster.append_config_section('[whoosh]\nrate_per_minute = 0\ntokens = "tokens.age"')
-    cluster.write_sealed_file("tokens.age", KEPT + REVOKED)
+    cluster.write_encrypted_file_to_nodes("tokens.age", KEPT + REVOKED)
     return cluster
 
 
@@ -45,7 +45,9 @@ async def lead(cluster, node):
 
 async def ready_nodes(cluster, wanted):
     async def are_ready():
-        return {node for node, report in (await cluster.survey()).reports.items() if not report["missing"]} == wanted
+        return {
+            node for node, report in (await cluster.fetch_all_status_reports()).reports.items() if not report["missing"]
+        } == wanted
 
     await cluster.wait_for(f"only {wanted} to be ready", are_ready)
 
@@ -110,7 +112,9 @@ async def test_a_moved_leader_hands_over_and_a_forgotten_token_is_named(found, s
     assert "node-1 and node-2 cannot reach it" in status.stdout and "whoosh.tokens differs from node-3" in status.stdout
     assert "node-3 has another whoosh.tokens than node-1 and node-2" in status.stderr
     assert (health.returncode, health.stdout) == (1, "degraded\n") and "Settings differ" in health.stderr
-    assert "r" * 32 not in cluster.format_log_tails(1_000) + json.dumps((await cluster.survey()).reports)
+    assert "r" * 32 not in cluster.format_log_tails(1_000) + json.dumps(
+        (await cluster.fetch_all_status_reports()).reports
+    )
     await ready_nodes(cluster, set(cluster.nodes))
 
 

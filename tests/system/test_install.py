@@ -41,21 +41,21 @@ async def test_a_follower_behind_the_cut_installs_a_snapshot(found: Found) -> No
     follower = await left_behind(cluster)
     cluster.start(follower, environment=SHORT)
     await cluster.wait_until_ready()
-    await cluster.wait_for_agreement()
+    await cluster.wait_for_equal_states()
     assert '"event": "restart"' in cluster.get_log_path(follower).read_text()
     home = cluster.directory / follower
     assert {path.name for path in home.glob("store*")} == {"store-1"}
     assert (home / "CURRENT_STORE").read_text() == "store-1"
     assert not (home / "install.ready").exists()
     await create(cluster, "b")
-    await cluster.wait_for_agreement()
+    await cluster.wait_for_equal_states()
     for node in cluster.nodes:
         assert cluster.stop(node) == 0
         done = swoosh("verify", cluster.get_node_directory(node))
         assert done.returncode == 0, done.stdout + done.stderr
     cluster.start(environment=SHORT)
     await cluster.wait_until_ready()
-    await cluster.wait_for_agreement()
+    await cluster.wait_for_equal_states()
 
 
 @pytest.mark.extended

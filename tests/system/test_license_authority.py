@@ -40,14 +40,14 @@ async def hears(cluster: LiveCluster, text: str) -> None:
     """Wait until the leader reports this about its license provider."""
 
     async def said() -> bool:
-        reports = (await cluster.survey()).reports.values()
+        reports = (await cluster.fetch_all_status_reports()).reports.values()
         return any(text in (report["providers"]["kaching"] or "") for report in reports if report["providers"])
 
     await cluster.wait_for(f"the leader to say {text!r}", said)
 
 
 async def outbound(cluster: LiveCluster) -> set[str]:
-    return {report["outbound"] for report in (await cluster.survey()).reports.values()}
+    return {report["outbound"] for report in (await cluster.fetch_all_status_reports()).reports.values()}
 
 
 @pytest.mark.extended

@@ -47,7 +47,7 @@ async def test_callers_cannot_use_up_the_file_descriptors_of_a_node(found: Found
     assert code == ExitCode.MISCONFIGURED and "open files" in reason
     made.commands[VICTIM] = ["prlimit", "--nofile=1024:4096"]
     made.start(VICTIM)
-    await made.wait_until_up(VICTIM)
+    await made.wait_until_nodes_respond(VICTIM)
     soft, _ = resource.prlimit(made.pid(VICTIM), resource.RLIMIT_NOFILE)
     assert soft > ListenerLimits().connections + 512
 

@@ -24,7 +24,7 @@ from chaos.live import LiveCluster, legacy
 from chaos.live.failover import CALLERS, tried
 from chaos.live.legacy import Crowd, Kind
 from chaos.live.outside import Haproxy
-from cluster.network.closing import close_port
+from cluster.network.closing import close_listening_port
 from swoosh.client import Accepted, Client
 from tests.helpers.needs import needs
 from tests.system.conftest import Found, Start
@@ -190,7 +190,7 @@ class Nodes:
 
     async def __aexit__(self, *_: object) -> None:
         for server in self._servers:
-            await close_port(server)
+            await close_listening_port(server)
         for connection in self._serving:
             connection.cancel()
         await asyncio.gather(*self._serving, return_exceptions=True)

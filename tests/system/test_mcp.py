@@ -20,7 +20,7 @@ import pytest
 from mcp import Client, StdioServerParameters
 
 from chaos.live import BackgroundProgram, find_free_port
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.mcp import http as mcp_http
 from cluster.runtime.clock import SystemClock
 from swoosh import client as sdk
@@ -54,9 +54,9 @@ class Atlas:
 
     @asynccontextmanager
     async def _board(self) -> AsyncIterator[sdk.Board]:
-        home = await find_home(self.path)
-        async with sdk.Client(home.membership().endpoints, key=home.key()) as client:
-            yield sdk.Board(client, home.membership().project)
+        home = await find_repository_home(self.path)
+        async with sdk.Client(home.read_membership().endpoints, key=home.load_signing_key()) as client:
+            yield sdk.Board(client, home.read_membership().project)
 
     def git(self, *words: str) -> str:
         return subprocess.run(["git", *words], cwd=self.path, capture_output=True, text=True, check=True).stdout.strip()

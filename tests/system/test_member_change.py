@@ -41,7 +41,7 @@ async def started(cluster):
 
 async def test_a_new_node_takes_the_place_of_the_only_one(found):
     cluster = found(nodes=1)
-    cluster.write_sealed_file("hook.age", "a shared secret")
+    cluster.write_encrypted_file_to_nodes("hook.age", "a shared secret")
     cluster.append_config_section('[issues]\ngitea_secret = "hook.age"')
     await started(cluster)
     said = await member_changes.change(cluster, {"other": f"http://{free_address()}"})
@@ -59,7 +59,9 @@ async def test_nothing_is_lost_from_one_to_three_to_five_to_three_nodes(tmp_path
 
 
 def expire_certificate(cluster, node):
-    authority = certificates.KeyPair(*((cluster.directory / name).read_bytes() for name in ("ca.crt", "ca.key")))
+    authority = certificates.CertificateAndKey(
+        *((cluster.directory / name).read_bytes() for name in ("ca.crt", "ca.key"))
+    )
     period = {"not_before": datetime(2020, 1, 1, tzinfo=UTC), "not_after": datetime(2021, 1, 1, tzinfo=UTC)}
     made, home = (
         certificates.issue_node_certificate(authority, PeerName(node, cluster.cluster_id), **period),
@@ -89,7 +91,7 @@ async def test_each_mistake_is_explained_while_the_cluster_serves(found):
     assert "used before" in change(cluster, f"a={address}", exits=1)
 
     change(cluster, f"b={address}", "--wait", 0, exits=75)
-    cluster.add_node("b", f"http://{address}")
+    cluster.register_node("b", f"http://{address}")
     expire_certificate(cluster, "b")
     cluster.start("b")
     await cluster.wait_for("b to complain", lambda: "expired" in cluster.get_log_path("b").read_text())
@@ -112,7 +114,7 @@ async def test_a_changed_cluster_restarts_replaces_a_store_and_is_restored(found
     shutil.rmtree(cluster.get_node_directory("node-1") / "store")
     cluster.start("a", "b")
     cluster.start("node-1", options=["--rejoin"])
-    await cluster.wait_until_up("node-1")
+    await cluster.wait_until_nodes_respond("node-1")
     await cluster.wait_for(
         "the new store", lambda: cluster.run_cluster_command("member", "replace", "node-1", "--yes").returncode == 0
     )
@@ -170,7 +172,7 @@ async def test_a_new_node_that_would_not_serve_the_same_callers_stops_the_change
     cluster, address, ours, other = found(nodes=1), free_address(), Authority(tmp_path / "a"), Authority(tmp_path / "b")
     ours.issue(), other.issue()
     monkeypatch.setenv("SSL_CERT_FILE", str(ours.file))
-    cluster.write_sealed_file("tokens.age", "a-token-for-readers")
+    cluster.write_encrypted_file_to_nodes("tokens.age", "a-token-for-readers")
     cluster.environment["node-1"] = {
         "SWOOSH_HTTP_READ_TOKENS": "tokens.age",
         "SWOOSH_HTTP_TLS_CERTIFICATE": str(ours.certificate),
@@ -179,7 +181,7 @@ async def test_a_new_node_that_would_not_serve_the_same_callers_stops_the_change
     await started(cluster)
     monkeypatch.setenv("SWOOSH_TOKEN", "a-token-for-readers")
     change(cluster, f"b={address}", "--wait", 0, exits=75)
-    cluster.add_node("b", f"http://{address}")
+    cluster.register_node("b", f"http://{address}")
     cluster.start("b")
     said = change(cluster, "b", exits=1)
     assert "in http.read_tokens" in said and "in http.tls_certificate" in said and "--allow-difference access" in said
@@ -188,7 +190,7 @@ async def test_a_new_node_that_would_not_serve_the_same_callers_stops_the_change
         cluster.kill("b")
         edit_http(cluster, "b", tls_certificate=str(authority.certificate), tls_key=str(authority.key))
         cluster.start("b")
-        await cluster.wait_until_up("b")
+        await cluster.wait_until_nodes_respond("b")
 
     await restart_with(other)
     allowed = ("--allow-difference", "http.read_tokens")
@@ -210,7 +212,7 @@ async def test_an_erasure_is_not_done_before_a_joining_node_is(found):
     done = cluster.run_cluster_command("erase", "atlas", "--yes")
     assert done.returncode == 75 and "a, b may still hold the data" in done.stderr
     for name, address in addresses.items():
-        cluster.add_node(name, f"http://{address}")
+        cluster.register_node(name, f"http://{address}")
         cluster.start(name)
     await cluster.wait_for(
         "all nodes to be done", lambda: cluster.run_cluster_command("erase", "atlas").returncode == 0

@@ -91,7 +91,7 @@ async def test_a_task_is_sent_back_even_if_git_fails_during_the_search_for_the_o
         return await merge(onto, *more)
 
     monkeypatch.setattr(merger._repository, "merge", failing_on_older_commits)
-    await merger.catch_up()
+    await merger.process_pending_work()
     assert (await story.states())["caller"] == "OPEN"
 
 
@@ -129,9 +129,9 @@ async def test_work_that_began_on_a_landed_batch_may_change_what_two_of_its_task
     await story.work("a", {"readme": "1\ntwo\nthree\n"})
     await story.work("b", {"readme": "one\ntwo\n3\n"})
     merger = await story.merger()
-    await merger.catch_up()
+    await merger.process_pending_work()
     await story.work("c", {"readme": "all new"}, after=DEFAULT_TARGET_BRANCH)
-    await merger.catch_up()
+    await merger.process_pending_work()
     assert story.merges() == ["a", "b", "c"]
 
 
@@ -141,12 +141,12 @@ async def test_while_no_workspace_can_be_made_no_check_is_shown_and_the_log_does
 
     await merged(story)
     await story.work("a", {"a": "text"})
-    monkeypatch.setattr("cluster.agents.workspace.factory.WorkspaceFactory.create_clean_workspace", full)
+    monkeypatch.setattr("cluster.agents.workspace.factory.WorkspaceFactory.create_agentless_workspace", full)
     merger = await story.merger()
-    await merger.catch_up()
+    await merger.process_pending_work()
     assert (await story.queue()).running is None and "No space left" in (await story.tasks())["a"].delay
     monkeypatch.setattr(merger._board, "_propose_step", lambda *words, **more: pytest.fail("it took a step"))
-    await merger.catch_up()
+    await merger.process_pending_work()
 
 
 async def test_a_check_that_ends_during_a_pause_is_not_run_again(story, tmp_path, monkeypatch):
@@ -161,10 +161,10 @@ async def test_a_check_that_ends_during_a_pause_is_not_run_again(story, tmp_path
         return result
 
     monkeypatch.setattr(merger._repository, "check", pausing)
-    await merger.catch_up()
+    await merger.process_pending_work()
     assert await story.states() == {"parser": "ACCEPTED"}
     sure(await operator.propose("CONTROL_RESUMED", inputs={"reason": "back"}))
-    await merger.catch_up()
+    await merger.process_pending_work()
     assert (story.merges(), (tmp_path / "runs").read_text()) == (["parser"], "\n")
 
 
@@ -279,8 +279,8 @@ async def test_a_warning_about_them_is_not_repeated_after_each_merge(story, warn
         story.atlas.commit({"mine.bad": "text"})
     merger = await story.merger()
     for name in "bc":
-        await merger.catch_up()
+        await merger.process_pending_work()
         await story.work(name, {name: "text"}, after=DEFAULT_TARGET_BRANCH)
-        await merger.catch_up()
+        await merger.process_pending_work()
     assert story.merges() == ["a", "b", "c"]
     assert [each[: len(warning)] for each in story.said] == [warning]

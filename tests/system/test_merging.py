@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
-from cluster.agents.take.manual_merge import plan_manual_merge
+from cluster.agents.take.manual_merge import build_manual_merge_advice
 from cluster.agents.workspace.sandbox import choose_sandbox_mode
 from swoosh.state import TaskRules
 from tests.helpers.merging import Story
@@ -29,7 +29,7 @@ async def test_a_check_in_the_sandbox_cannot_write_the_checkout(story: Story) ->
         pytest.skip(story.said[0])
     await story.rules(f"! touch {story.atlas.path}/written")
     await story.work("parser", {"parser": "parse"})
-    await (await story.merger(sandbox=SandboxMode.PROTECT)).catch_up()
+    await (await story.merger(sandbox=SandboxMode.PROTECT)).process_pending_work()
     assert await story.states() == {"parser": "MERGED"}
     assert not (story.atlas.path / "written").exists()
 
@@ -69,16 +69,16 @@ async def test_mergers_on_several_machines_share_a_remote(story: Story) -> None:
     for name in names:
         await story.work(name, {name: "text"})
     mergers = [await story.merger(place) for place in places]
-    await asyncio.gather(*(merger.catch_up() for merger in mergers))
+    await asyncio.gather(*(merger.process_pending_work() for merger in mergers))
     assert sorted(story.merges()) == names
     assert set((await story.states()).values()) == {"MERGED"}
     story.atlas.git("switch", "--quiet", DEFAULT_TARGET_BRANCH)
     await story.work("last", {"last": "text"})
-    await mergers[0].catch_up()
+    await mergers[0].process_pending_work()
     assert f"{DEFAULT_TARGET_BRANCH} is checked out where it is kept" in story.said[-1]
     story.atlas.git("switch", "--quiet", "main")
     mine = story.clone("mine", "--no-bare")
-    assert await plan_manual_merge(await find_home(mine), TaskRules("main")) == (
+    assert await build_manual_merge_advice(await find_repository_home(mine), TaskRules("main")) == (
         6,
         f"git pull origin {DEFAULT_TARGET_BRANCH}",
     )

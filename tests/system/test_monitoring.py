@@ -101,7 +101,7 @@ async def test_faults_that_leave_the_cluster_running_alarm(start: Start, tmp_pat
         prometheus = start(Prometheus(tmp_path, cluster.endpoints))
         await until(prometheus.is_up)  # what happened before its first look has not increased since
         for step in steps:
-            await nemesis.cause(step)
+            await nemesis.begin_fault(step)
         async with cluster.open_client("operator") as client:
             assert isinstance(await client.propose("PROJECT_CREATED", inputs={"brief": "b"}, project="held"), Accepted)
             reason = {"reason": f"the key is {SECRET}"}

@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from chaos.live.outside import NatsServer
 from cluster.network.outbound import UnreachableError
-from cluster.providers.broker import BrokerAccess
+from cluster.providers.broker import BrokerCredentials
 from cluster.providers.nats import NatsBroker
 from tests.helpers.band import BEATS
 from tests.helpers.needs import needs
@@ -40,7 +40,7 @@ def serve(start: Start, tmp_path: Path) -> Serve:
 async def test_a_message_reaches_the_subscribers_until_the_broker_ends(serve: Serve) -> None:
     """The provider opens the next connection: tests/providers/test_backbeat.py and test_short_runs.py show that."""
     server, heard = serve(), asyncio.Queue[bytes]()
-    line = await NatsBroker(BrokerAccess()).connect(f"nats://{server.address}", (BEATS,), heard.put_nowait)
+    line = await NatsBroker(BrokerCredentials()).connect(f"nats://{server.address}", (BEATS,), heard.put_nowait)
     await line.publish(BEATS, b"tick", {"Nats-Msg-Id": "1"})
     async with asyncio.timeout(60):
         assert await heard.get() == b"tick"
@@ -89,7 +89,7 @@ def _base64(data: bytes) -> str:
 
 async def connect(url: str, login: str = "", *more: object, **how: Any) -> None:
     """Connect as a provider does, and disconnect."""
-    line = await NatsBroker(BrokerAccess(login, *more, **how)).connect(url, (BEATS,), lambda data: None)  # type: ignore[arg-type]
+    line = await NatsBroker(BrokerCredentials(login, *more, **how)).connect(url, (BEATS,), lambda data: None)  # type: ignore[arg-type]
     assert line.disconnect_reason is None
     await line.close()
 

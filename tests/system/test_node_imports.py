@@ -30,7 +30,7 @@ async def test_a_node_that_has_served_requests_has_loaded_only_pure_parts_of_the
     cluster = found("--windows", "always_open", nodes=1)
     cluster.append_config_section("\n".join(["[issues]", *(f'{forge}_secret = "{forge}.age"' for forge in SECRETS)]))
     for forge, secret in SECRETS.items():
-        cluster.write_sealed_file(f"{forge}.age", secret)
+        cluster.write_encrypted_file_to_nodes(f"{forge}.age", secret)
     serve = ("serve", "--config", cluster.get_node_directory("node-1") / "swoosh.toml")
     node = start(BackgroundProgram(tmp_path / "node.log", sys.executable, "-c", LISTS_MODULES, *serve, cwd=tmp_path))
     await asyncio.to_thread(node.wait_for_log_pattern, '"serving"')

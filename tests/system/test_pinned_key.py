@@ -89,7 +89,7 @@ def test_all_that_a_joined_machine_sends_is_tls_and_only_to_the_pinned_key(tmp_p
             assert len(sent) > 4 and all(each[:1] in (b"", b"\x16") and b"atlas" not in each for each in sent)
 
             earlier = msgspec.structs.replace(
-                InvitationToken.parse(invitation("old")), endpoints=(f"http://{HOST}:{port}",)
+                InvitationToken.from_text(invitation("old")), endpoints=(f"http://{HOST}:{port}",)
             )
             old.does(f"swoosh join {earlier.to_text()}")
             assert "The second" in old.does("swoosh tasks")

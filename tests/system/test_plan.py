@@ -36,7 +36,7 @@ def up(tmp_path):
     made.variables |= {"GIT_EDITOR": "editor", "GIT_PAGER": "cat"}
     yield made
     made.stop()
-    if made.home.is_up:
+    if made.home.is_swoosh_up_running:
         made.types("stop")
 
 
@@ -58,7 +58,7 @@ async def test_a_goal_is_planned_without_up_and_its_edited_plan_is_then_merged(u
         shown = await terminal.answers("[l]ater: ", "l")
         assert "pay waits for nothing, which is neither" in shown and "[a]ccept" not in shown
         await terminal.shows(f"Come back to it: swoosh plan {NAME}")
-        assert (await terminal.ends(), up.home.is_up) == (0, False)
+        assert (await terminal.ends(), up.home.is_swoosh_up_running) == (0, False)
     read = up.types("plan", NAME)
     assert "1. cart: Cart" in read.stdout and "is started for the planning" not in read.stderr, read.stderr
 

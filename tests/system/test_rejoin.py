@@ -18,7 +18,7 @@ async def test_a_healthy_store_is_not_replaced_without_an_order(cluster: LiveClu
     cluster.start(VICTIM, options=REJOIN)
     assert await cluster.wait_for_exit(VICTIM) == 1, "nobody is there to say yes"
     cluster.start(VICTIM)
-    await cluster.wait_for_agreement()
+    await cluster.wait_for_equal_states()
     done = cluster.run_cluster_command("member", "replace", VICTIM, "--yes")
     assert done.returncode == 1 and "serve --rejoin" in done.stderr
 

@@ -46,16 +46,16 @@ async def goes_on(restored: LiveCluster, key: Key, known: dict[int, Accepted], u
         first = known[0]
         shown = await client.get("/state", project="project-0", at=str(first.index))
         assert (shown["index"], shown["state_hash"]) == (first.index, first.state_post_hash)
-    await restored.wait_for_agreement()
+    await restored.wait_for_equal_states()
 
 
 def at_one_moment(cluster: LiveCluster, target: Path) -> Path:
     """A copy of a running node's directory as of one moment, as a snapshot of its file system is."""
-    cluster.pause(SURVIVOR)
+    cluster.pause_node(SURVIVOR)
     try:
         return Path(shutil.copytree(cluster.get_node_directory(SURVIVOR), target))
     finally:
-        cluster.resume(SURVIVOR)
+        cluster.resume_node(SURVIVOR)
 
 
 @pytest.mark.extended
@@ -104,7 +104,7 @@ async def test_a_node_of_a_restored_cluster_can_be_replaced(found: Found, tmp_pa
     restored.start("node-2", options=REJOIN)
 
     async def installed() -> bool:
-        report = (await restored.survey()).reports.get("node-2")
+        report = (await restored.fetch_all_status_reports()).reports.get("node-2")
         return report is not None and report["consensus"]["last_applied"] > RESTORE_INDEX_GAP
 
     await restored.wait_for("node-2 to install a peer's state", installed)

@@ -87,14 +87,16 @@ def last_reason(cluster: LiveCluster, fault: InjectedFault) -> str:
 
 async def test_no_leader_and_a_port_that_is_taken(nemesis: Nemesis) -> None:
     cluster = nemesis.cluster
-    fault = await nemesis.cause(FaultStep(do=FaultKind.KILL, to=FaultTarget.MAJORITY))
+    fault = await nemesis.begin_fault(FaultStep(do=FaultKind.KILL, to=FaultTarget.MAJORITY))
     shown = await says(cluster, "NO MAJORITY", "cannot be reached", "connection refused", "no leader", "exit 2")
     assert ", ".join(sorted(fault.nodes)) in shown and "clock" not in shown
     assert (await asyncio.to_thread(cluster.run_cluster_command, "health", key="")).returncode == 2
     Runbook("No leader", cluster, fault).quotes("NO MAJORITY", "cannot be reached")
-    await nemesis.end(fault)
+    await nemesis.end_fault(fault)
 
-    fault = await nemesis.cause(FaultStep(do=FaultKind.TAKE_PORT, to=FaultTarget.FOLLOWER, ends_with=("UNAVAILABLE",)))
+    fault = await nemesis.begin_fault(
+        FaultStep(do=FaultKind.TAKE_PORT, to=FaultTarget.FOLLOWER, ends_with=("UNAVAILABLE",))
+    )
     reason = last_reason(cluster, fault)
     assert not fault.wrong and reason.startswith("cannot listen on ") and "address already in use" in reason
     Runbook("A node does not start", cluster, fault).quotes(
@@ -104,7 +106,7 @@ async def test_no_leader_and_a_port_that_is_taken(nemesis: Nemesis) -> None:
 
 async def test_a_damaged_store_is_replaced_as_that_of_a_lost_machine(nemesis: Nemesis) -> None:
     cluster = nemesis.cluster
-    fault = await nemesis.cause(
+    fault = await nemesis.begin_fault(
         FaultStep(do=FaultKind.FLIP, to=FaultTarget.FOLLOWER, file=StoreFileKind.CURRENT, ends_with=("DAMAGED",))
     )
     damaged = Runbook("A store is damaged or too old", cluster, fault)
@@ -123,12 +125,12 @@ async def test_a_damaged_store_is_replaced_as_that_of_a_lost_machine(nemesis: Ne
 
 
 async def test_a_certificate_expires(nemesis: Nemesis) -> None:
-    fault = await nemesis.cause(FaultStep(do=FaultKind.CERTIFICATE, to=FaultTarget.FOLLOWER, days=21))
+    fault = await nemesis.begin_fault(FaultStep(do=FaultKind.CERTIFICATE, to=FaultTarget.FOLLOWER, days=21))
     book = Runbook("A certificate expires", nemesis.cluster, fault)
     await says(nemesis.cluster, "its certificate expires in 20 days: swoosh certs renew")
     book.quotes("its certificate expires in 20 days: swoosh certs renew", "certificate has expired")
-    await nemesis.end(fault)
-    fault = await nemesis.cause(FaultStep(do=FaultKind.CERTIFICATE, to=FaultTarget.FOLLOWER, days=-2))
+    await nemesis.end_fault(fault)
+    fault = await nemesis.begin_fault(FaultStep(do=FaultKind.CERTIFICATE, to=FaultTarget.FOLLOWER, days=-2))
     await says(nemesis.cluster, "cannot be reached", "certificate has expired")
     await Runbook("A certificate expires", nemesis.cluster, fault).run("swoosh certs renew")
     await says(nemesis.cluster, "faults left: 1")
@@ -136,14 +138,14 @@ async def test_a_certificate_expires(nemesis: Nemesis) -> None:
 
 async def test_a_clock_is_wrong(nemesis: Nemesis) -> None:
     """An admin accepts clocks that jumped together, and again when they are set back."""
-    fault = await nemesis.cause(FaultStep(do=FaultKind.CLOCK, to=FaultTarget.ALL, offset_ms=HOUR_MS))
+    fault = await nemesis.begin_fault(FaultStep(do=FaultKind.CLOCK, to=FaultTarget.ALL, offset_ms=HOUR_MS))
     book = Runbook("A clock is wrong", nemesis.cluster, fault)
     await says(nemesis.cluster, "all clocks jumped 60 min ahead")
     book.quotes("all clocks jumped 60 min ahead")
     asked = await book.run("swoosh clock accept", answer="y\n")
     assert "show the right time?" in asked.stderr
     await says(nemesis.cluster, "faults left: 1")
-    await nemesis.end(fault)
+    await nemesis.end_fault(fault)
     await book.run("swoosh clock accept", answer="y\n")
     await says(nemesis.cluster, "faults left: 1")
 

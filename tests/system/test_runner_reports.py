@@ -11,7 +11,7 @@ import pytest
 
 from chaos.bench.evidence_replay import Replay
 from cluster.agents.evidence.reporting import REPORT_BYTES_MAX
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.submissions.findings import get_passing_test_counts
 from cluster.agents.workspace.factory import WorkspaceFactory
@@ -80,7 +80,8 @@ SUITES = {
 async def replay_in(atlas, check):
     root = atlas.path.with_name("work spaces")
     return Replay(
-        WorkspaceFactory(await find_home(atlas.path), SystemClock(), SandboxMode.OFF, root=root), TaskRules(check=check)
+        WorkspaceFactory(await find_repository_home(atlas.path), SystemClock(), SandboxMode.OFF, root=root),
+        TaskRules(check=check),
     )
 
 

@@ -39,7 +39,7 @@ async def guarded(found: Found, careless: None) -> LiveCluster:
     text = (home / "swoosh.toml").read_text()
     (home / "swoosh.toml").write_text(text.replace("[http]\n", '[http]\nread_tokens = "tokens.age"\n'))
     cluster.start()
-    await cluster.wait_until_up(NODE)
+    await cluster.wait_until_nodes_respond(NODE)
     return cluster
 
 

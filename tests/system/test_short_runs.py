@@ -39,7 +39,7 @@ async def test_the_source_of_beats_ends_with_its_run(tmp_path: Path) -> None:
 
 async def test_what_was_acknowledged_survives_lost_power(tmp_path: Path) -> None:
     """And a disk that lies about flushes is convicted."""
-    cluster = LiveCluster.create(tmp_path / "cluster", nodes=1)
+    cluster = LiveCluster.create_on_free_ports(tmp_path / "cluster", nodes=1)
     try:
         steps = await power.record(cluster, tmp_path, "ext4", 8.0)
     except UnsupportedOnMachine as error:

@@ -12,7 +12,7 @@ from chaos import output
 from chaos.live.run import HISTORY, RECORDS, RUN, judged_again
 from chaos.soak import scenario, visitors
 from cluster.chaos.checker import recording
-from cluster.chaos.result import ChaosRun, RunVerdict, judge_run
+from cluster.chaos.result import ChaosRun, RunVerdict, judge_chaos_run
 
 TASKS = 2
 
@@ -46,7 +46,7 @@ async def test_agents_work_until_a_soak_breaks_off_and_their_steps_are_judged(
     run = msgspec.json.decode((tmp_path / RUN).read_bytes(), type=ChaosRun)
     without_tasks = {
         node: {**dump, visitors.BOARD: dump[visitors.BOARD].splitlines()[0]}
-        for node, dump in recording.read_dumps(tmp_path / RECORDS).items()
+        for node, dump in recording.read_node_dumps(tmp_path / RECORDS).items()
     }
-    wrong = judge_run(run, recording.read_history(tmp_path / HISTORY), without_tasks).wrong
+    wrong = judge_chaos_run(run, recording.read_history(tmp_path / HISTORY), without_tasks).wrong
     assert wrong[0].startswith("board: acknowledged and lost")

@@ -22,7 +22,7 @@ async def test_the_users_objects_are_borrowed(user, script):
     user.sh(f"{script}; rm -rf ../lib ../deep")
     workspace = await user.open()
     assert inside(workspace, "cat lib/code lib/deep/code; git status --porcelain") == "lib\ndeep"
-    saved = await workspace.save()
+    saved = await workspace.save_work()
     assert (saved.changed, saved.problems) == (False, ())
 
 
@@ -52,6 +52,6 @@ async def test_a_submodule_may_move_to_a_commit_of_its_remote_and_follows_a_chec
     user.sh(f"cd ../lib; echo newer > code; {COMMIT} newer")
     saved = await user.attempt("cd lib; git fetch -q; git checkout -q origin/HEAD")
     assert (user.changed(saved), saved.problems) == (["lib"], ())
-    check = await (await user.workspaces()).create_clean_workspace("check", "main", RULES)
-    await check.checkout(saved.snapshot)
+    check = await (await user.workspaces()).create_agentless_workspace("check", "main", RULES)
+    await check.check_out_commit(saved.snapshot)
     assert inside(check, "cat lib/code lib/deep/code") == "newer\ndeep"

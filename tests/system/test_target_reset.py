@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
-from cluster.agents.policy.tasks.revert import build_revert_source
+from cluster.agents.policy.tasks.revert import build_revert_source_field
 from cluster.agents.target_branch.policy.reset import describe_reset, format_backup_branch_name
 from cluster.agents.target_branch.reset import TargetResetter
 from tests.helpers.merging import Story, sure
@@ -28,9 +28,9 @@ async def story(tmp_path, monkeypatch):
 
 
 async def planned(story, revision=None, *, drop=False, where=None):
-    home = await find_home(where or story.atlas.path)
+    home = await find_repository_home(where or story.atlas.path)
     resetter = TargetResetter(home, GitMergeRepository(home, story.clock), *await story.board().read_with_queue())
-    return resetter, await resetter.plan(revision, drop=drop)
+    return resetter, await resetter.plan_reset(revision, drop=drop)
 
 
 async def reset(story, revision=None, **how):
@@ -70,7 +70,8 @@ async def test_a_rewind_by_hand_stands_and_a_foreign_commit_is_listed(story):
 async def test_an_unfinished_revert_of_a_lost_task_is_dropped(story):
     tasks = await story.tasks()
     reverts = [
-        {"id": f"revert-{name}", "title": "Revert", "source": build_revert_source(name, tasks[name])} for name in "ac"
+        {"id": f"revert-{name}", "title": "Revert", "source": build_revert_source_field(name, tasks[name])}
+        for name in "ac"
     ]
     sure(await story.board().add(reverts))
     await reset(story, f"{DEFAULT_TARGET_BRANCH}~1")
@@ -143,5 +144,5 @@ async def test_a_recorded_commit_that_is_nowhere_can_be_given_up(story):
     story.atlas.git("branch", "-f", DEFAULT_TARGET_BRANCH, f"{DEFAULT_TARGET_BRANCH}~1")
     plan = await reset(story)
     await story.merge()
-    assert (plan.reopened, plan.backups, story.merges()) == (("c",), {}, ["a", "b"])
+    assert (plan.reopened, plan.backup_tips_by_branch, story.merges()) == (("c",), {}, ["a", "b"])
     assert (await story.queue()).commit == story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH)

@@ -65,7 +65,7 @@ async def test_a_revert_without_a_sandbox_says_so(story, monkeypatch):
     async def why_unavailable():
         return "bubblewrap is not installed"
 
-    monkeypatch.setattr("cluster.agents.workspace.sandbox._diagnose_bubblewrap", why_unavailable)
+    monkeypatch.setattr("cluster.agents.workspace.sandbox._explain_why_bubblewrap_fails", why_unavailable)
     await story.work("a", {"a": "text"})
     await story.merge()
     monkeypatch.chdir(story.atlas.path)

@@ -38,7 +38,7 @@ async def test_callers_and_haproxy_reach_nodes_that_refuse_plain_http(found, tmp
         replace_file_keeping_owner(file, file.read_text().replace("[http]\n", f"[http]\n{keys}").encode())
 
     async def all_refuse():
-        return not (await cluster.survey()).reports or None
+        return not (await cluster.fetch_all_status_reports()).reports or None
 
     await cluster.wait_for("plain HTTP to be refused", all_refuse)
     secure = [url.replace("http:", "https:") for url in cluster.endpoints]

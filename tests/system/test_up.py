@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from chaos.live import BackgroundProgram, find_free_base_port, find_free_port, swoosh
-from cluster.agents.home import Membership, find_home
+from cluster.agents.home import ClusterMembershipFile, find_repository_home
 from cluster.cli.init import Plan, create
 from cluster.cli.local_cluster import PEOPLE, LocalServer
 from cluster.config import packaged_chart
@@ -194,7 +194,7 @@ def test_its_node_takes_no_unsigned_proposal(top: Path, start: Start) -> None:
         "window_id": "",
         "evidence": [],
         "idem_key": "unsigned",
-        "signer": asyncio.run(find_home(top)).key().principal,
+        "signer": asyncio.run(find_repository_home(top)).load_signing_key().principal,
     }
     headers = {"Content-Type": "application/json"}
     request = urllib.request.Request(f"http://127.0.0.1:{port}/transition", json.dumps(proposal).encode(), headers)
@@ -212,7 +212,7 @@ def test_an_older_cluster_says_why_it_cannot_store_a_setup(
     older = next(chart for chart in packaged_chart().others if chart.version == "4")
     monkeypatch.setattr("cluster.config.packaged_chart", lambda: older)
     base, folder = find_free_base_port(1), tmp_path / "elsewhere"
-    key = LocalServer().create(folder, base, 1)
+    key = LocalServer().create_cluster_files(folder, base, 1)
     start("serve", "--config", folder / "node-1" / "swoosh.toml")
     there = ("--join", f"127.0.0.1:{base + 1}", "--key", key)
     assert up(*there, "--setup", "").interrupt() == 0
@@ -237,7 +237,9 @@ def test_an_earlier_cluster_takes_up_the_new_statechart(
     base, folder = find_free_base_port(1), top / ".git" / "swoosh" / "cluster"
     create(folder, Plan(1, base_port=base, people=PEOPLE), SystemClock(), SystemEntropy())
     key = Key.load(folder / "keys" / "person.pem")
-    asyncio.run(find_home(top)).join(Membership((f"http://127.0.0.1:{base + 1}",), "atlas"), key)
+    asyncio.run(find_repository_home(top)).store_cluster_membership(
+        ClusterMembershipFile((f"http://127.0.0.1:{base + 1}",), "atlas"), key
+    )
     up("--tasks", "PLAN.md")
     assert tasks(top) == {"parser": "OPEN", "docs": "OPEN"}
 

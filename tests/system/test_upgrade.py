@@ -123,7 +123,7 @@ async def test_nodes_get_another_statechart_one_by_one(found: Found, old: Path, 
         assert activated.returncode == 0, activated.stdout + activated.stderr
         assert isinstance(await pause_by_its_new_name(cluster), Accepted)
     assert list_unanswered_calls(journal.events) == []
-    agreed = await cluster.wait_for_agreement()
+    agreed = await cluster.wait_for_equal_states()
     assert {report["chart_hash"] for report in agreed.reports.values()} == {next_chart().hash}
     assert [await asyncio.to_thread(cluster.stop, node) for node in cluster.nodes] == [0, 0, 0]
     verified = swoosh("verify", cluster.get_node_directory(second), "--replay", version=new)

@@ -41,7 +41,7 @@ async def test_any_kind_of_clone_gives_whole_workspaces(user, make):
     workspace = await user.open()
     origin.rename(origin.with_name("away") if "file://" in make else origin)
     inside(workspace, f"git log >/dev/null; grep old web/page; echo new > web/page; {COMMIT} new; echo x > web/more")
-    saved = await workspace.save()
+    saved = await workspace.save_work()
     await workspace.remove()
     assert user.changed(saved) == ["web/more", "web/page"]
     assert (await user.attempt("grep old web/page")).problems == (), "the files were fetched once"
@@ -67,8 +67,8 @@ async def test_git_lfs_objects_are_borrowed_and_saved(user, mode, setting):
     user.sh(f"{setting}; {LFS}")
     workspace = await user.open(mode)
     inside(workspace, "grep -x large old.bin; echo stashed > idea.bin; git stash -qu; echo larger > new.bin")
-    saved = await workspace.save()
-    await (await user.repository()).publish("parser", saved, None, owner=True)
+    saved = await workspace.save_work()
+    await (await user.repository()).publish_work_on_branch("parser", saved, None, owner=True)
     await workspace.remove()
     assert user.changed(saved) == ["new.bin"]
     assert user.sh(f"git show {saved.snapshot}:new.bin").startswith("version https://git-lfs")
@@ -91,7 +91,7 @@ async def test_a_file_that_is_older_than_its_git_lfs_rule_is_no_change(user):
     user.sh(f"echo plain > plain.bin; touch -d '1 hour ago' plain.bin; {COMMIT} plain; {LFS}")
     workspace = await user.open()
     assert inside(workspace, "git status --porcelain; cat plain.bin old.bin; touch plain.bin") == "plain\nlarge"
-    assert not (await workspace.save()).changed
+    assert not (await workspace.save_work()).changed
 
 
 @needs("git-crypt", "bwrap")
@@ -102,7 +102,7 @@ async def test_git_crypt_decrypts_and_encrypts(user, mode):
     )
     workspace = await user.open(mode)
     inside(workspace, "grep -x one a.key; echo sesame > b.key")
-    saved = await workspace.save()
+    saved = await workspace.save_work()
     assert user.changed(saved) == ["b.key"]
     assert user.sh(f"git cat-file blob {saved.tree}:b.key").startswith("\0GITCRYPT")
     assert inside(await user.open(mode), "cat b.key") == "sesame"
@@ -111,7 +111,7 @@ async def test_git_crypt_decrypts_and_encrypts(user, mode):
 async def refuses_only_the_draft(user, mode):
     for workspace in (
         await user.open(mode),
-        await (await user.workspaces(mode)).create_clean_workspace("gate", "main", RULES),
+        await (await user.workspaces(mode)).create_agentless_workspace("gate", "main", RULES),
     ):
         assert inside(workspace, "git status --porcelain") == ""
         assert "no drafts" in attempt_to(workspace, f"echo DRAFT > new; {COMMIT} new").stderr

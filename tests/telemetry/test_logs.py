@@ -148,7 +148,7 @@ from cluster.runtime.clock import SystemClock
 from cluster.telemetry import logs
 logs.FINAL_FLUSH_TIMEOUT_SECONDS = 60
 logs.configure_logging(sys.stderr, SystemClock(), lambda line: (line, ()), node="n1")
-exits.set_last_line_writer(logs.flush_logs_before_exit)
+exits.set_exit_log_writer(logs.flush_logs_before_exit)
 log = structlog.get_logger()
 for number in range(2_000):
     log.info("line", number=number)

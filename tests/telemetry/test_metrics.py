@@ -56,7 +56,7 @@ def test_metric_names_have_no_extra_suffix() -> None:
 
 def test_series_exist_from_the_start_for_every_transition_guard_and_region() -> None:
     found = samples(metrics())
-    for transition in CHART.transitions():
+    for transition in CHART.iter_transitions():
         assert found[f'swoosh_transition_total{{transition="{transition.name}"}}'] == 0
         assert found[f'swoosh_retry_count{{transition="{transition.name}"}}'] == 0
     for guard in CHART.collect_rule_names()["guard"]:
@@ -81,14 +81,14 @@ def test_a_project_enters_quarantine_once() -> None:
 
 def test_latency_is_recorded_by_region() -> None:
     made = metrics()
-    made.on_answer(accepted("EXECUTION_PLAN_LOCKED"), 0.02)
-    made.on_answer(accepted("EXECUTION_PLAN_LOCKED", duplicate=True), 0.02)
+    made.record_proposal_outcome(accepted("EXECUTION_PLAN_LOCKED"), 0.02)
+    made.record_proposal_outcome(accepted("EXECUTION_PLAN_LOCKED", duplicate=True), 0.02)
     assert samples(made)['swoosh_state_advance_latency_seconds_count{region="execution"}'] == 1
 
 
 def test_every_refusing_guard_is_counted() -> None:
     made = metrics()
-    made.on_answer(refused(guards=("authorised", "task_ready")), 0.0)
+    made.record_proposal_outcome(refused(guards=("authorised", "task_ready")), 0.0)
     found = samples(made)
     assert found['swoosh_guard_fail_total{guard="task_ready"}'] == 1
     assert found['swoosh_guard_fail_total{guard="authorised"}'] == 1
@@ -97,14 +97,14 @@ def test_every_refusing_guard_is_counted() -> None:
 def test_duplicates_and_repeats_of_a_refused_key_count_as_retries() -> None:
     made = metrics()
     retries = 'swoosh_retry_count{transition="PROJECT_CREATED"}'
-    made.on_answer(accepted(idem_key="a"), 0.0)
+    made.record_proposal_outcome(accepted(idem_key="a"), 0.0)
     assert samples(made)[retries] == 0
-    made.on_answer(accepted(idem_key="a", duplicate=True), 0.0)
+    made.record_proposal_outcome(accepted(idem_key="a", duplicate=True), 0.0)
     assert samples(made)[retries] == 1
-    made.on_answer(refused(idem_key="b"), 0.0)
-    made.on_answer(refused(idem_key="b"), 0.0)
-    made.on_answer(accepted(idem_key="b"), 0.0)
-    made.on_answer(accepted(idem_key="c"), 0.0)
+    made.record_proposal_outcome(refused(idem_key="b"), 0.0)
+    made.record_proposal_outcome(refused(idem_key="b"), 0.0)
+    made.record_proposal_outcome(accepted(idem_key="b"), 0.0)
+    made.record_proposal_outcome(accepted(idem_key="c"), 0.0)
     assert samples(made)[retries] == samples(made)['swoosh_retries_total{transition="PROJECT_CREATED"}'] == 3
 
 
@@ -112,8 +112,8 @@ def test_text_from_callers_creates_no_series() -> None:
     made = metrics()
     before = set(samples(made))
     for number in range(10):
-        made.on_answer(refused(transition=f"EVIL_{number}", guards=(f"evil_{number}",)), 0.0)
-        made.on_answer(accepted(transition=f"EVIL_{number}", duplicate=True), 0.0)
+        made.record_proposal_outcome(refused(transition=f"EVIL_{number}", guards=(f"evil_{number}",)), 0.0)
+        made.record_proposal_outcome(accepted(transition=f"EVIL_{number}", duplicate=True), 0.0)
     assert set(samples(made)) == before
 
 
@@ -134,8 +134,8 @@ def test_provider_events_are_counted_by_kind() -> None:
 
 def test_every_code_of_a_refusal_has_a_series() -> None:
     made = metrics()
-    made.on_refusal(Code.CLOCK)
-    made.on_synced(0.003)
+    made.count_refusal(Code.CLOCK)
+    made.record_sync_duration(0.003)
     found = samples(made)
     assert found['swoosh_refusals_total{code="CLOCK"}'] == 1
     assert sum(name.startswith("swoosh_refusals_total{") for name in found) == len(Code)

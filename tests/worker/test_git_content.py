@@ -15,14 +15,14 @@ async def test_the_hash_follows_the_files_and_a_key_is_found(tmp_path, monkeypat
 
     async def commit(script):
         user.sh(f"{script}; git add -A; git commit -q --allow-empty -m Change")
-        return await content.find_source(rules)
+        return await content.find_start_commit_address(rules)
 
     first = await commit("true")
     (user.top / "test.pem").write_text(pem())
     with_key, without_key = await commit("ln -s readme link"), await commit("rm test.pem link")
-    hashes = [await content.hash_content(each) for each in (first, with_key, without_key)]
+    hashes = [await content.fetch_and_hash_commit_files(each) for each in (first, with_key, without_key)]
     assert first != without_key and hashes[0] == hashes[2] != hashes[1]
-    assert {each.location for each in await content.scan(with_key)} == {"test.pem:1"}
-    assert not await content.scan(without_key)
+    assert {each.location for each in await content.scan_for_secrets(with_key)} == {"test.pem:1"}
+    assert not await content.scan_for_secrets(without_key)
     with pytest.raises(CommitMissing):
-        await content.hash_content("https://git.example/atlas")
+        await content.fetch_and_hash_commit_files("https://git.example/atlas")

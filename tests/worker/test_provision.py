@@ -11,7 +11,7 @@ import pytest
 from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait
-from cluster.worker.provision import NoAssetsWorker, ProvisioningWorker, TeardownWorker
+from cluster.worker.provision import EmptyEnvironmentWorker, ProvisioningWorker, TeardownWorker
 from swoosh import state
 from swoosh.client import State
 from swoosh.outcome import Accepted
@@ -236,14 +236,14 @@ async def test_where_a_receiver_is_known_an_operator_confirms_once_that_there_ar
     world.busy = False
     steer.drive(world.solo, lambda regions: regions.ingestion.phase == "READY")
     world.solo.fact("capacity", "default", {"units_free": 9})
-    due = await NoAssetsWorker("default", follow=False).decide(seen(world))
+    due = await EmptyEnvironmentWorker("default", follow=False).decide(seen(world))
     assert not isinstance(world.solo.propose(due.transition, due.inputs, signer="pam"), Accepted)
     assert "swoosh worker provision --project default --no-assets" in due.advice
-    await world.run("op", lambda _: NoAssetsWorker("default", follow=False))
-    assert isinstance(await NoAssetsWorker("default", follow=True).decide(seen(world)), WorkerWait)
+    await world.run("op", lambda _: EmptyEnvironmentWorker("default", follow=False))
+    assert isinstance(await EmptyEnvironmentWorker("default", follow=True).decide(seen(world)), WorkerWait)
 
     world.solo.propose("ENVIRONMENT_HEALTHY", {"content_hash": world.solo.named("an earlier version")})
-    await world.run("pam", lambda _: NoAssetsWorker("default", follow=False))
+    await world.run("pam", lambda _: EmptyEnvironmentWorker("default", follow=False))
     assert world.regions.environment.basis == world.regions.ingestion.content_hash
 
 
@@ -261,4 +261,4 @@ async def test_assets_that_exist_are_not_declared_unneeded():
     world = World()
     steer.drive(world.solo, lambda regions: regions.environment.phase == "HEALTHCHECK")
     with pytest.raises(WorkerGaveUp, match="--teardown"):
-        await NoAssetsWorker("default", follow=False).decide(seen(world))
+        await EmptyEnvironmentWorker("default", follow=False).decide(seen(world))

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from cluster.worker.receive import DirectoryAssetStore, FileLedger, build_receiver_app
+from cluster.worker.receive import DirectoryAssetStore, FileRequestLedger, build_receiver_app
 from cluster.worker.receiver import EffectReceiver
 from tests.helpers.full_disk import sync_no_directories
 from tests.worker.effects import DOWN, UP
@@ -23,7 +23,7 @@ from tests.worker.effects import DOWN, UP
 async def served(root: Path, token: str = "") -> AsyncIterator[TestClient[Any, Any]]:
     assets = root / "assets"
     assets.mkdir(exist_ok=True)
-    ledger = FileLedger(root / "ledger.jsonl")
+    ledger = FileRequestLedger(root / "ledger.jsonl")
     app = build_receiver_app(EffectReceiver(ledger, DirectoryAssetStore(assets), units=10), token)
     async with TestClient(TestServer(app)) as client:
         yield client
@@ -121,8 +121,8 @@ async def test_concurrent_requests_have_one_effect(tmp_path: Path) -> None:
 
 
 def test_two_programs_cannot_use_the_same_ledger(tmp_path: Path) -> None:
-    first = FileLedger(tmp_path / "lines")
+    first = FileRequestLedger(tmp_path / "lines")
     with pytest.raises(OSError):
-        FileLedger(tmp_path / "lines")
+        FileRequestLedger(tmp_path / "lines")
     first.close()
-    FileLedger(tmp_path / "lines").close()
+    FileRequestLedger(tmp_path / "lines").close()

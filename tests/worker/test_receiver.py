@@ -108,10 +108,10 @@ def test_a_crash_at_any_point_leaves_one_effect(site: Site, place: str, request_
 
 
 def test_a_failed_effect_can_be_tried_again(site: Site) -> None:
-    build, site.ground.build = site.ground.build, _fails  # type: ignore[method-assign]
+    build, site.ground.create_asset = site.ground.create_asset, _fails  # type: ignore[method-assign]
     with pytest.raises(OSError):
         site.ask(UP)
-    site.ground.build = build  # type: ignore[method-assign]
+    site.ground.create_asset = build  # type: ignore[method-assign]
     assert site.ask(UP) == 200
     assert site.ground.standing == {("atlas", "vm-1")} and len(site.ledger) == 1
 

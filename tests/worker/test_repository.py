@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from cluster.config import copy_env_variables
+from cluster.config import select_environment_variables
 from cluster.network.repositories import parse_repository_address
 from cluster.runtime.clock import SystemClock
 from cluster.worker import validation
@@ -120,7 +120,9 @@ async def test_git_is_limited_to_the_allowed_protocols(tmp_path: Path) -> None:
     """If a git configuration rewrites an address to a program, that program is not run."""
     trace = tmp_path / "ran"
     (tmp_path / ".gitconfig").write_text(f'[url "ext::touch {trace} #"]\n\tinsteadOf = https://example.org/\n')
-    reader = GitRepositoryReader(SystemClock(), {**copy_env_variables(*INHERITED_GIT_VARIABLES), "HOME": str(tmp_path)})
+    reader = GitRepositoryReader(
+        SystemClock(), {**select_environment_variables(*INHERITED_GIT_VARIABLES), "HOME": str(tmp_path)}
+    )
     with pytest.raises(RepositoryUnreachable, match="transport 'ext' not allowed"):
         await reader.resolve_ref("https://example.org/a.git", "main")
     assert not trace.exists()
@@ -274,7 +276,7 @@ async def test_dangerous_file_names_are_refused_by_name(tmp_path: Path, name: st
 
 @pytest.mark.parametrize("target", [b"b", b"../b", b"../../b/c", b"..", b"./b"])
 def test_links_within_the_tree_are_accepted(target: bytes) -> None:
-    assert validation.find_link_problem(b"x/y/a", target) is None
+    assert validation.find_symlink_problem(b"x/y/a", target) is None
 
 
 async def test_a_fetch_leaves_no_files(repository: Repository, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,4 +1,6 @@
-"""``EvidenceChecker`` in memory: the checks that workers run before a review. They meet the same faults as mergers'."""
+"""``PreReviewTestRunner`` in memory: the checks that workers run before a review. They meet the same faults as
+mergers'.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ class FakeChecker:
         self._world, self._repository, self._clock, self._name = world, repository, clock, name
         self._clone, self._objects, self._life, self._runs = repository.clone, world.objects, life, 0
 
-    async def conflicts(self, base: str, commit: str, rules: TaskRules) -> tuple[str, ...]:
+    async def find_target_conflicts(self, base: str, commit: str, rules: TaskRules) -> tuple[str, ...]:
         await self._repository.pause()
         if self._clone.is_remote_away:
             raise RemoteUnavailable("the remote does not answer")
@@ -35,7 +37,7 @@ class FakeChecker:
             run.has_conflicted = True
         return conflicts
 
-    async def tree(self, commit: str) -> str:
+    async def read_tree_id(self, commit: str) -> str:
         return self._objects.commits[commit].tree
 
     async def write_combined_commit(self, base: str, commit: str, files: FileCombination) -> str:
@@ -44,7 +46,9 @@ class FakeChecker:
         restored = {path: old[path] for path in files.restored if path in old}
         return self._objects.commit({**kept, **restored, **files.texts}, [commit], self._name, "combination")
 
-    async def run(self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool) -> RunResult:
+    async def run_command_on_commit(
+        self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool
+    ) -> RunResult:
         world, chance, files = self._world, self._world.context.chance, self._objects.files(commit)
         self._runs += 1
         draw = (self._name, self._runs)

@@ -29,7 +29,7 @@ from chaos.simulation.agents.truth import (
     World,
     key_of,
 )
-from cluster.agents.policy.scheduling.routing import PresentWorkers
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools
 from cluster.agents.policy.status import task_wording
 from swoosh import budgets
 from swoosh.client.tasks import BoardSnapshot
@@ -309,7 +309,7 @@ class AgentChecks:
             if name not in needy and not (needy and is_behind):
                 self._broken(Guarantee.PROGRESS, f"{name} stays {task.state}, although no person is needed")
             if not task_wording.explain_task_wait(
-                name, board, workers=PresentWorkers.from_announced_pools(self._world.pools, self._world.now_ms)
+                name, board, workers=PresentWorkerPools.from_announced_pools(self._world.pools, self._world.now_ms)
             ):
                 self._broken(Guarantee.PROGRESS, f"{name} stays {task.state}, and the board shows no reason")
 

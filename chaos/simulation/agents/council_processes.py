@@ -15,7 +15,7 @@ from chaos.simulation.agents.repository import Clone
 from chaos.simulation.agents.truth import BASE, PROJECT, TARGET, World
 from cluster.agents.councils.driver import CouncilDriver
 from cluster.agents.councils.policy.seats import PRESENT_SECONDS
-from cluster.agents.councils.seats import LocalCouncilMember, SeatKeeper
+from cluster.agents.councils.seats import CouncilSeatKeeper, LocalCouncilMember
 from cluster.agents.interfaces import AgentIdentity, RemoteUnavailable, SetupFailed
 from cluster.agents.runner.pool import LocalAgentPool, PoolAgent
 from cluster.agents.runner.reviewer import Reviewer
@@ -71,7 +71,7 @@ class MemberProcess(PoolProcess):
         return [
             pool.shared.relay_board_changes(self._client(key, "news"), PROJECT, self.clock),
             self._client(key, "presence").announce(key, valid_ms=PRESENT_SECONDS * 1000),
-            SeatKeeper(self._member, board, self.clock, pool.say, pool.shared.handle_council_role_change).run(),
+            CouncilSeatKeeper(self._member, board, self.clock, pool.say, pool.shared.handle_council_role_change).run(),
         ]
 
 
@@ -95,7 +95,7 @@ class CouncilHelperProcess(MergerProcess):
 
 
 class FakeContent:
-    """Implements ``ProjectContent`` on the simulated git. It scans with the real scanner."""
+    """Implements ``CouncilRepository`` on the simulated git. It scans with the real scanner."""
 
     poll_seconds = 120.0
 
@@ -105,21 +105,21 @@ class FakeContent:
     async def find_default_branch(self) -> str:
         return BASE
 
-    async def find_source(self, rules: TaskRules) -> str:
+    async def find_start_commit_address(self, rules: TaskRules) -> str:
         await self._fetch()
         return SOURCE_PREFIX + (self._world.branches.get(TARGET) or self._world.branches[BASE])
 
-    async def hash_content(self, source: str) -> str:
+    async def fetch_and_hash_commit_files(self, source: str) -> str:
         await self._fetch()
         return digest("content", self._world.objects.commits[source.removeprefix(SOURCE_PREFIX)].tree)
 
-    async def scan(self, source: str) -> Sequence[SecretFinding]:
+    async def scan_for_secrets(self, source: str) -> Sequence[SecretFinding]:
         await self._call()
         files = self._world.objects.files(source.removeprefix(SOURCE_PREFIX))
         texts = ((path, text) for path, text in files.items() if not isinstance(text, Link))
         return [finding for path, text in texts for finding in _SCANNER.scan_lines(text, path)]
 
-    async def run_trial(self, rules: TaskRules) -> None:
+    async def run_setup_trial(self, rules: TaskRules) -> None:
         await self._call()
         if self._clone.is_setup_broken:
             raise SetupFailed("the setup command has failed")

@@ -30,7 +30,7 @@ from cluster.node.automatic_votes import build_council_inputs
 from swoosh.board_council import BoardCouncil, SeatAttendance
 from swoosh.catalog import SharedRegistry
 from swoosh.client import Board, Client, ClientError, FactAccepted
-from swoosh.council_description import describe_council
+from swoosh.council_description import build_board_council
 from swoosh.council_waits import list_open_roles
 from swoosh.machine import Applied
 from swoosh.proposal import CLUSTER
@@ -63,7 +63,7 @@ class CouncilSimulation(AgentSimulation):
     @property
     def _council(self) -> BoardCouncil:
         """The council as it is now. Members become absent without a step."""
-        council = self._state and describe_council(*self._state, self._world.now_ms)
+        council = self._state and build_board_council(*self._state, self._world.now_ms)
         assert council, "the council is chosen before the run begins"
         return council
 
@@ -256,7 +256,7 @@ class CouncilSimulation(AgentSimulation):
     def _is_at_rest(self) -> bool:
         council = self._council
         is_present = all(seat.attendance is SeatAttendance.AVAILABLE for seat in council.members)
-        is_ready = council.is_elected and not council.is_held and council.has_passed_trial(self._world.board.rules)
+        is_ready = council.is_elected and not council.is_held and council.has_passed_trial_run(self._world.board.rules)
         return is_present and is_ready and super()._is_at_rest()
 
     def result(self, violation: Violation | None, took: float) -> Result:

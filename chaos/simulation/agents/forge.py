@@ -10,7 +10,7 @@ from typing import Any, NoReturn
 
 from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.truth import BASE, World
-from cluster.agents.forges.interface import ForgeError, ForgeUnusable, NotFound
+from cluster.agents.forges.interface import ForgeError, ForgeItemNotFound, ForgeUnusable
 from cluster.agents.forges.policy.branch_rules import BranchRules
 from cluster.agents.forges.policy.items import (
     ForgeCheck,
@@ -143,10 +143,10 @@ class FakeForge:
 
     def _request(self, number: int) -> Request:
         if not 0 < number <= len(self._site.requests):
-            raise NotFound(f"there is no pull request {number}")
+            raise ForgeItemNotFound(f"there is no pull request {number}")
         return self._site.requests[number - 1]
 
-    async def repository(self) -> ForgeRepository:
+    async def read_repository(self) -> ForgeRepository:
         return ForgeRepository(_URL, BASE, BOT, may_push=True, has_issues=False)
 
     async def has_write_access(self, login: str) -> bool:
@@ -164,15 +164,17 @@ class FakeForge:
         async with self._call("changed_pulls"):
             return [each.pull for each in self._site.requests if each.pull.updated_ms > since_ms]
 
-    async def pull(self, number: int) -> ForgePull:
+    async def read_pull_request(self, number: int) -> ForgePull:
         async with self._call("pull"):
             return self._request(number).pull
 
-    async def find_pull(self, branch: str, base: str) -> ForgePull | None:
+    async def find_pull_request(self, branch: str, base: str) -> ForgePull | None:
         async with self._call("find_pull"):
             return next((each.pull for each in reversed(self._site.requests) if each.pull.branch == branch), None)
 
-    async def open_pull(self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False) -> ForgePull:
+    async def open_pull_request(
+        self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False
+    ) -> ForgePull:
         async with self._call("open_pull"):
             found = [each for each in self._site.requests if each.is_open and each.pull.branch == branch]
             try:
@@ -180,7 +182,7 @@ class FakeForge:
             except KeyError:
                 raise ForgeError(f"there is no branch {branch}") from None
 
-    async def set_draft(self, number: int, *, is_draft: bool) -> None:
+    async def set_pull_draft_state(self, number: int, *, is_draft: bool) -> None:
         async with self._call("set_draft"):
             self._site.change(self._request(number), is_draft=is_draft)
 
@@ -204,11 +206,11 @@ class FakeForge:
             request = self._request(number)
             return ForgeConversation(tuple(request.events), tuple(request.comments))
 
-    async def reviews(self, number: int) -> ForgeReviews:
+    async def read_pull_reviews(self, number: int) -> ForgeReviews:
         async with self._call("reviews"):
             return ForgeReviews(tuple(self._request(number).reviews))
 
-    async def checks(self, commit: str) -> list[ForgeCheck]:
+    async def read_commit_checks(self, commit: str) -> list[ForgeCheck]:
         async with self._call("checks"):
             return self._site.checks.get(commit, [])
 

@@ -9,7 +9,7 @@ from chaos.simulation.mutants import wrap
 from cluster.agents.pull_requests.policy import delivery
 from cluster.agents.pull_requests.policy.branch import BranchCommit
 from cluster.agents.pull_requests.policy.delivery import HumanCommitObstacle, MergeCompleteness, Plan
-from cluster.agents.pull_requests.trials import DeliveryTrialRunner
+from cluster.agents.pull_requests.trials import PullBranchTrialRunner
 from cluster.agents.pull_requests.writer import PullCommitWriter
 
 
@@ -22,7 +22,11 @@ def hide_rework_in_a_merge() -> None:
         ) -> Any:
             commit, repository = await original(self, name, result, parent, message, sign=sign), self._repository
             is_on_top = any(each.id == parent for each in await repository.history(parent, without=[await _base(self)]))
-            return await repository.commit(result.tree, [parent, await _base(self)], message) if is_on_top else commit
+            return (
+                await repository.write_merger_commit(result.tree, [parent, await _base(self)], message)
+                if is_on_top
+                else commit
+            )
 
         return deliver
 
@@ -31,7 +35,7 @@ def hide_rework_in_a_merge() -> None:
 
 
 async def _base(writer: PullCommitWriter) -> str:
-    return (await writer._repository.tips("main"))["main"]
+    return (await writer._repository.read_branch_tips("main"))["main"]
 
 
 def trust_each_merge() -> None:
@@ -62,7 +66,7 @@ def rerun_for_each_rebuild() -> None:
 
     def make(original: Any) -> Any:
         async def run(
-            self: DeliveryTrialRunner, snapshot: Any, target: Any, branch: Any, *more: Any, **how: Any
+            self: PullBranchTrialRunner, snapshot: Any, target: Any, branch: Any, *more: Any, **how: Any
         ) -> Any:
             if snapshot.waiting[branch.task].is_delivered:
                 return HumanCommitObstacle(branch.tip or target.tip)
@@ -70,7 +74,7 @@ def rerun_for_each_rebuild() -> None:
 
         return run
 
-    wrap(DeliveryTrialRunner, "run_trial", make)
+    wrap(PullBranchTrialRunner, "trial_apply_submission", make)
 
 
 def rerun_for_ever() -> None:
@@ -78,10 +82,10 @@ def rerun_for_ever() -> None:
 
     def make(_: Any) -> Any:
         async def run(
-            self: DeliveryTrialRunner, snapshot: Any, target: Any, branch: Any, *more: Any, **how: Any
+            self: PullBranchTrialRunner, snapshot: Any, target: Any, branch: Any, *more: Any, **how: Any
         ) -> Any:
             return HumanCommitObstacle(snapshot.waiting[branch.task].commit)
 
         return run
 
-    wrap(DeliveryTrialRunner, "run_trial", make)
+    wrap(PullBranchTrialRunner, "trial_apply_submission", make)

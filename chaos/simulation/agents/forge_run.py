@@ -23,8 +23,8 @@ from chaos.simulation.agents.truth import PROJECT, Guarantee, Nature, Trait
 from chaos.simulation.checks import Violation
 from chaos.simulation.plan import Plan, Step
 from chaos.simulation.run import Result
-from cluster.agents.compatibility.merger_board import MergerBoard
-from cluster.agents.git.branches import task_branch
+from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
+from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.merger import Merger
 from cluster.agents.policy.scheduling import scheduler
 from swoosh.state import Delivery, ForgeKind
@@ -58,12 +58,15 @@ class HelperProcess(MergerProcess):
     terminal: HelperTerminal
 
     async def _run(self) -> None:
-        board, say = MergerBoard(self._client(self.terminal.name), PROJECT, self.clock), self._world.note
+        board, say = (
+            MergerBoardWithMemoryFallback(self._client(self.terminal.name), PROJECT, self.clock),
+            self._world.note,
+        )
         forge = FakeForge(self.terminal.site, self._git_call)
         await Merger(board, self._repository, self.clock, partial(say, self.terminal.name), forge=forge).run()
 
     def _on_move(self, branch: str, old: str, new: str) -> None:
-        if branch.startswith(task_branch("")):
+        if branch.startswith(format_task_branch_name("")):
             self._world.note(self.terminal.name, f"moves {branch} from {old[:8] or 'nothing'} to {new[:8]}")
             self.terminal.checks.on_push(self.terminal.name, branch, old, new)
 
@@ -136,7 +139,7 @@ class ForgeSimulation(AgentSimulation):
         state = world.board.tasks, dict(world.branches), [each.pull for each in self._site.requests]
         if state != self._last_change[0] or any(each.is_running for each in world.runs):
             self._last_change = state, world.now
-        return world.now > self._last_change[1] + QUIET_SECONDS and scheduler.only_a_person_can_help(world.board)
+        return world.now > self._last_change[1] + QUIET_SECONDS and scheduler.is_automatic_work_exhausted(world.board)
 
     def result(self, violation: Violation | None, took: float) -> Result:
         result = super().result(violation, took)

@@ -21,7 +21,7 @@ Patch = Callable[[Any, str, Callable[[Any], Any]], None]
 
 def overlook_a_rewrite(patch: Patch = wrap) -> None:
     """A rewritten branch is merged like any other."""
-    patch(BranchHistories, "removed", lambda _: [])
+    patch(BranchHistories, "oldest_removed_commits", lambda _: [])
 
 
 def merge_with_ancestors(patch: Patch = wrap) -> None:
@@ -30,7 +30,7 @@ def merge_with_ancestors(patch: Patch = wrap) -> None:
     async def own_change(*_: object) -> None:
         return None
 
-    patch(batches, "find_own_change", lambda _: own_change)
+    patch(batches, "find_change_to_rebase", lambda _: own_change)
 
 
 def lose_carried_work(patch: Patch = wrap) -> None:
@@ -51,7 +51,10 @@ def overlook_copies(patch: Patch = wrap) -> None:
 
 def stay_after_a_squash(patch: Patch = wrap) -> None:
     """A branch with copies of work is not followed."""
-    _decide(patch, lambda step: decision.KeepTarget() if isinstance(step, decision.MergeBranchWithCopies) else step)
+    _decide(
+        patch,
+        lambda step: decision.LeaveTargetUnchanged() if isinstance(step, decision.MergeBranchWithCopiedWork) else step,
+    )
 
 
 def _decide(patch: Patch, change: Callable[[decision.FollowingDecision], decision.FollowingDecision]) -> None:

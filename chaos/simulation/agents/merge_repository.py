@@ -46,7 +46,7 @@ class FakeMergeRepository:
         self.pull_commits = FakePullCommits(clone, call, PERSON)
 
     @property
-    def location(self) -> str:
+    def branch_location(self) -> str:
         return "origin" if self.is_remote else "the user's checkout"
 
     @property
@@ -58,7 +58,7 @@ class FakeMergeRepository:
         return f"{self._clone.number:08x}"
 
     @asynccontextmanager
-    async def reserve(self) -> AsyncIterator[bool]:
+    async def try_hold_merger_lock(self) -> AsyncIterator[bool]:
         if self._clone.merger is not None:
             yield False
             return
@@ -75,20 +75,20 @@ class FakeMergeRepository:
 
     # --- branches -----------------------------------------------------------------------------------------------------
 
-    async def tips(self, *branches: str) -> Mapping[str, str]:
+    async def read_branch_tips(self, *branches: str) -> Mapping[str, str]:
         async with self._call("tips"):
             return self._fetch(*branches)
 
-    async def default_branch(self) -> str:
+    async def find_default_branch(self) -> str:
         async with self._call("main"):
             self._reach_branches()
             return self._clone.checked_out if self._clone.is_local else "main"
 
-    async def find_checkout(self, branch: str) -> str:
+    async def find_checkout_folder(self, branch: str) -> str:
         async with self._call("checked_out"):
-            return self.location if self._is_checked_out(branch) else ""
+            return self.branch_location if self._is_checked_out(branch) else ""
 
-    async def move(self, branch: str, commit: str, old: str) -> bool:
+    async def move_branch_if_unchanged(self, branch: str, commit: str, old: str) -> bool:
         async with self._call("move"):
             self._require(*filter(None, [commit]))
             tip = self._fetch(branch).get(branch, "")
@@ -101,7 +101,7 @@ class FakeMergeRepository:
                 self._on_move(branch, old, commit)
             return self._clone.branches.get(branch, "") == commit
 
-    async def pin_target(self, commit: str) -> None:
+    async def protect_target_commit_from_pruning(self, commit: str) -> None:
         async with self._call("pin"):
             self._require(commit)
             self._clone.keep(commit)
@@ -115,7 +115,7 @@ class FakeMergeRepository:
                     if self._objects.contains(tip, commit):
                         del self._clone.branches[name]
 
-    async def find_former_commits(self, branch: str) -> set[str]:
+    async def find_commits_dropped_from_branch(self, branch: str) -> set[str]:
         async with self._call("former_commits"):
             if self.is_remote:
                 return set()
@@ -129,7 +129,7 @@ class FakeMergeRepository:
 
     # --- commits ------------------------------------------------------------------------------------------------------
 
-    async def fetch_if_missing(self, commit: str, branch: str = "") -> bool:
+    async def fetch_commit_if_missing(self, commit: str, branch: str = "") -> bool:
         async with self._call("has"):
             if not self._has(commit):
                 self._fetch(branch)
@@ -137,16 +137,16 @@ class FakeMergeRepository:
                     self._store(commit)
             return self._has(commit)
 
-    async def contains(self, tip: str, commit: str) -> bool:
+    async def has_ancestor(self, tip: str, commit: str) -> bool:
         async with self._call("contains"):
             return self._has(tip) and self._objects.contains(tip, commit)
 
-    async def find_missing_from(self, tip: str, commits: Collection[str]) -> set[str]:
+    async def find_commits_missing_from_tip(self, tip: str, commits: Collection[str]) -> set[str]:
         async with self._call("lacking"):
             self._require(tip)
             return set(filter(self._has, commits)) - self._objects.history(tip)
 
-    async def find_merge_bases_outside(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
+    async def find_merge_bases_not_in_tips(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
         async with self._call("shared_beyond"):
             self._require(commit, *others, *tips)
             history = self._objects.history
@@ -156,7 +156,7 @@ class FakeMergeRepository:
         async with self._call("commits"):
             return [self._described(name) for name in names if self._has(name)]
 
-    async def read_edits(self, changes: Sequence[CommitChange]) -> dict[CommitChange, frozenset[FileEdit]]:
+    async def read_file_edits(self, changes: Sequence[CommitChange]) -> dict[CommitChange, frozenset[FileEdit]]:
         async with self._call("edits"):
             return {each: self._edits(each) for each in changes}
 
@@ -164,12 +164,12 @@ class FakeMergeRepository:
         async with self._call("change_id"):
             return compute_hex_digest("change", repr(sorted(self._edits(change))).encode())
 
-    async def tree(self, commit: str) -> str:
+    async def read_tree_id(self, commit: str) -> str:
         async with self._call("tree"):
             self._require(commit)
             return self._objects.commits[commit].tree
 
-    async def changed_files(self, one: str, other: str) -> Sequence[str]:
+    async def list_changed_files(self, one: str, other: str) -> Sequence[str]:
         async with self._call("changed_files"):
             self._require(one, other)
             return changed_paths(self._objects.files(one), self._objects.files(other))
@@ -205,7 +205,7 @@ class FakeMergeRepository:
             merged = self._store(objects.commit(files, [onto, commit], MERGER, "Trial merge", dated=True))
             return TrialMerge(merged, objects.commits[merged].tree)
 
-    async def apply(
+    async def apply_change_as_trial_merge(
         self, onto: str, change: CommitChange, rules: TaskRules, *, runs_tools: bool = True
     ) -> TrialMerge | MergeConflict:
         async with self._call("apply"):
@@ -219,10 +219,10 @@ class FakeMergeRepository:
             self._objects.originals[applied] = change.after
             return TrialMerge(applied, self._objects.commits[applied].tree)
 
-    async def store_receipts(self, merges: Sequence[str], sign: Sign) -> None:
+    async def store_merge_receipts(self, merges: Sequence[str], sign: Sign) -> None:
         self._require(*merges)
 
-    async def copy_commit(self, original: str, tree: str, parent: str, message: str) -> str:
+    async def write_commit_with_same_author(self, original: str, tree: str, parent: str, message: str) -> str:
         async with self._call("copy"):
             self._require(original, parent)
             self._require_space()
@@ -231,7 +231,7 @@ class FakeMergeRepository:
             objects.originals[copy] = objects.original(original)
             return self._store(copy)
 
-    async def commit(self, tree: str, parents: Sequence[str], message: str) -> str:
+    async def write_merger_commit(self, tree: str, parents: Sequence[str], message: str) -> str:
         async with self._call("commit"):
             self._require(*parents)
             self._require_space()

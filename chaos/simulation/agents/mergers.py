@@ -13,7 +13,7 @@ from chaos.simulation.agents.merge_repository import FakeMergeRepository
 from chaos.simulation.agents.processes import Process, Terminal
 from chaos.simulation.agents.truth import PROJECT, CheckRun
 from cluster.agents.checks.result import CheckResult, CheckStatus
-from cluster.agents.compatibility.merger_board import MergerBoard
+from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.interfaces import RemoteUnavailable
 from cluster.agents.merger import Merger
 from swoosh.hashing import digest
@@ -49,7 +49,7 @@ class MergerProcess(Process):
         """The next call to git is carried out, and then fails."""
 
     async def _run(self) -> None:
-        board = MergerBoard(self._client(self.terminal.name), PROJECT, self.clock)
+        board = MergerBoardWithMemoryFallback(self._client(self.terminal.name), PROJECT, self.clock)
         await Merger(board, self._repository, self.clock, partial(self._world.note, self.terminal.name)).run()
 
     def _release(self) -> None:

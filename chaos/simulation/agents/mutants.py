@@ -25,27 +25,27 @@ from cluster.agents.merge_queue.policy import decision as queue_policy
 from cluster.agents.merge_queue.policy.decision import (
     BlameFirstCandidate,
     CheckBatch,
-    CheckTarget,
+    CheckTargetAlone,
     MergeBatch,
     MergeCandidate,
     QueueDecision,
 )
 from cluster.agents.merging.log import MergerLog, QueueSnapshot
-from cluster.agents.merging.progress import PassOutcome
+from cluster.agents.merging.progress import MergerPassOutcome
 from cluster.agents.policy.attempts import agent_requests, outcomes, replies, supervision
-from cluster.agents.policy.attempts.availability import CommandAvailability
+from cluster.agents.policy.attempts.availability import AgentCommandAvailability
 from cluster.agents.policy.commits.model import HistoryCommit
 from cluster.agents.policy.merging.check_results import RecordedCheckResults
-from cluster.agents.policy.merging.target import BranchDrift, DriftRemedy, TargetBranchState
+from cluster.agents.policy.merging.target import BranchDrift, BranchDriftRemedy, TargetBranchState
 from cluster.agents.policy.plans import sync
 from cluster.agents.policy.scheduling import scheduler
-from cluster.agents.policy.scheduling.routing import PresentWorkers
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools
 from cluster.agents.policy.submissions import gate_rules
 from cluster.agents.runner import planning, planning_prompt, prompts
 from cluster.agents.runner.attempt import ClaimLost, TaskAttempt
 from cluster.agents.runner.worker import Worker
 from cluster.agents.target_branch import keeper
-from cluster.agents.target_branch.keeper import TargetKeeper
+from cluster.agents.target_branch.keeper import TargetBranchManager
 from swoosh import budgets, catalog
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.regions.board import attempts, goals, retries, returns, submissions, usage
@@ -117,7 +117,7 @@ def _fail_for_free() -> None:
 
 def _never_wake_blocked_tasks() -> None:
     def make(original: Any) -> Any:
-        def claimable(board: BoardSnapshot, workers: PresentWorkers | None) -> list[str]:
+        def claimable(board: BoardSnapshot, workers: PresentWorkerPools | None) -> list[str]:
             names = original(board, workers)
             return [
                 name
@@ -185,7 +185,7 @@ def _land_on_an_older_check(
 def _blame_the_neighbour(
     decision: QueueDecision, candidates: Sequence[MergeCandidate], results: RecordedCheckResults
 ) -> QueueDecision:
-    failures = results.list_recent_failures(candidates[1].tree) if candidates[1:] else []
+    failures = results.list_failures_since_last_pass(candidates[1].tree) if candidates[1:] else []
     return BlameFirstCandidate(failures[-1]) if failures and decision == CheckBatch(1) else decision
 
 
@@ -193,7 +193,7 @@ def _blame_the_neighbour(
 def _blame_after_one_failure(
     decision: QueueDecision, candidates: Sequence[MergeCandidate], results: RecordedCheckResults
 ) -> QueueDecision:
-    failures = results.list_recent_failures(candidates[0].tree)
+    failures = results.list_failures_since_last_pass(candidates[0].tree)
     return BlameFirstCandidate(failures[-1]) if failures and results.has_tree_passed(results.target) else decision
 
 
@@ -201,8 +201,8 @@ def _blame_after_one_failure(
 def _blame_without_a_passing_parent(
     decision: QueueDecision, candidates: Sequence[MergeCandidate], results: RecordedCheckResults
 ) -> QueueDecision:
-    failures = results.list_recent_failures(candidates[0].tree)
-    if not failures or not isinstance(decision, CheckTarget):
+    failures = results.list_failures_since_last_pass(candidates[0].tree)
+    if not failures or not isinstance(decision, CheckTargetAlone):
         return decision
     return BlameFirstCandidate(failures[-1]) if failures[1:] else CheckBatch(1)
 
@@ -220,33 +220,33 @@ def _name_the_latest_task() -> None:
     ) -> HistoryCommit:
         return since[-1]
 
-    wrap(FailureExplainer, "_bisect_target", lambda _: partner)
+    wrap(FailureExplainer, "_bisect_for_breaking_commit", lambda _: partner)
 
 
 def _move_by_force() -> None:
     def make(original: Any) -> Any:
-        async def move(self: TargetKeeper, snapshot: QueueSnapshot, seen: TargetBranchState, *more: str) -> Any:
+        async def move(self: TargetBranchManager, snapshot: QueueSnapshot, seen: TargetBranchState, *more: str) -> Any:
             return await original(self, snapshot, await self.read(seen.rules), *more)
 
         return move
 
-    wrap(TargetKeeper, "move", make)
+    wrap(TargetBranchManager, "move_target_branch", make)
 
 
 def _report_from_ancestry() -> None:
-    async def report(self: MergeQueueDriver, snapshot: QueueSnapshot, seen: TargetBranchState) -> PassOutcome:
+    async def report(self: MergeQueueDriver, snapshot: QueueSnapshot, seen: TargetBranchState) -> MergerPassOutcome:
         for name, task in snapshot.waiting.items():
-            if await self._repository.contains(seen.tip, task.commit):
+            if await self._repository.has_ancestor(seen.tip, task.commit):
                 await self._log.record_merge(name, task, seen.tip)
-                return PassOutcome.CHANGED
-        return PassOutcome.NOTHING
+                return MergerPassOutcome.CHANGED
+        return MergerPassOutcome.NOTHING
 
-    wrap(MergeQueueDriver, "record_merges", lambda _: report)
+    wrap(MergeQueueDriver, "record_merges_found_on_target", lambda _: report)
 
 
 def _restore_by_force() -> None:
-    def remedy(drift: BranchDrift, lost: Sequence[str]) -> DriftRemedy:
-        return DriftRemedy.FAST_FORWARD if lost and drift is not BranchDrift.AHEAD else DriftRemedy.RECORD
+    def remedy(drift: BranchDrift, lost: Sequence[str]) -> BranchDriftRemedy:
+        return BranchDriftRemedy.FAST_FORWARD if lost and drift is not BranchDrift.AHEAD else BranchDriftRemedy.RECORD
 
     wrap(keeper, "choose_drift_remedy", lambda _: remedy)
 
@@ -264,10 +264,12 @@ def _both(one: Callable[[], None], other: Callable[[], None]) -> Callable[[], No
     return plant
 
 
-_ignore_holds = _always(supervision, "find_work_hold", None)
+_ignore_holds = _always(supervision, "find_pause_or_budget_hold", None)
 _claim_while_paused = _both(_without_guard("agents_unpaused"), _ignore_holds)
 _claim_over_budget = _both(_without_guard("budget_left"), _ignore_holds)
-_submit_past_a_message = _both(_without_guard("messages_read"), _always(Worker, "_needs_follow_up", False))
+_submit_past_a_message = _both(
+    _without_guard("messages_read"), _always(Worker, "_needs_rerun_for_missed_message", False)
+)
 
 
 def _charge_heartbeats_again() -> None:
@@ -275,11 +277,11 @@ def _charge_heartbeats_again() -> None:
         def end_attempt(c: catalog.Context, *more: Any) -> Any:
             board = original(c, *more)
             task, after = board.entries[c.inputs.task], c._replace(regions=structs.replace(c.regions, tasks=board))
-            return usage.add_usage(after, task, budgets.total_of(task.attempts[-1]), c.now_ms)
+            return usage.store_task_with_added_usage(after, task, budgets.total_of(task.attempts[-1]), c.now_ms)
 
         return end_attempt
 
-    wrap(attempts, "end_attempt", make)
+    wrap(attempts, "record_ended_attempt", make)
 
 
 def _forget_the_day() -> None:
@@ -304,7 +306,7 @@ def _follow_a_torn_read() -> None:
     def make(original: Any) -> Any:
         async def read(self: PlanSync, *more: object) -> Any:
             reading = await original(self, *more)
-            self._latest_stamp = self.checkout.stamp(self.paths)
+            self._latest_stamp = self.checkout.fingerprint_plan_files(self.paths)
             return reading
 
         return read
@@ -351,7 +353,7 @@ def _keep_the_faults_back() -> None:
 
 
 def _correct_for_ever() -> None:
-    wrap(planning.PlanningAttempt, "final_failure", lambda _: None)
+    wrap(planning.PlanningAttempt, "failure_after_last_correction", lambda _: None)
 
 
 def _review_failing_work() -> None:
@@ -365,7 +367,11 @@ def _review_failing_work() -> None:
 
 
 def _repeat_beside_others() -> None:
-    wrap(examiner.SubmissionExaminer, "_run", lambda original: lambda *given, **_: original(*given, alone=False))
+    wrap(
+        examiner.SubmissionExaminer,
+        "_run_check_or_command",
+        lambda original: lambda *given, **_: original(*given, alone=False),
+    )
 
 
 def _of(guarantee: Guarantee, *bugs: tuple[str, int, str, Callable[[], None]]) -> dict[str, Mutant]:
@@ -390,13 +396,13 @@ MUTANTS = {
             "let-links-out",
             920,
             "the gate passes a link out of the repository",
-            _always(gate_rules, "_does_link_escape", False),
+            _always(gate_rules, "_does_symlink_escape_checkout", False),
         ),
         (
             "replace-ignored-files",
             282,
             "the gate lets a link replace data/",
-            _always(gate_rules, "_find_paths_overwriting_ignored", ()),
+            _always(gate_rules, "_find_paths_overwriting_ignored_files", ()),
         ),
     ),
     **_of(
@@ -412,7 +418,7 @@ MUTANTS = {
             "keep-the-output-back",
             33,
             "the agent is not told why",
-            _always(examiner, "_build_examination_failure", examiner.ExaminationFailure("no")),
+            _always(examiner, "_build_examination_failure", examiner.FailureCausedByWork("no")),
         ),
     ),
     **_of(
@@ -426,7 +432,12 @@ MUTANTS = {
             "a move ignores the newest board",
             _answers(MergerLog, "is_snapshot_current", True),
         ),
-        ("take-in-unchecked", 8317, "a user's commit is unchecked", _answers(TargetKeeper, "ensure_checked", True)),
+        (
+            "take-in-unchecked",
+            8317,
+            "a user's commit is unchecked",
+            _answers(TargetBranchManager, "confirm_passed_or_run_check", True),
+        ),
         ("report-from-ancestry", 6817, "whatever the target contains is reported as merged", _report_from_ancestry),
     ),
     **_of(
@@ -435,13 +446,18 @@ MUTANTS = {
             "overlook-a-merge",
             6625,
             "a merger does not find the merges on the target",
-            _always(driver, "find_checked_merge", None),
+            _always(driver, "find_verified_merge_commit", None),
         ),
     ),
     **_of(
         Guarantee.TARGET_KEPT,
         ("move-by-force", 6313, "the target moves without compare-and-swap", _move_by_force),
-        ("never-restore", 2296, "the log follows a rewind", _always(keeper, "choose_drift_remedy", DriftRemedy.RECORD)),
+        (
+            "never-restore",
+            2296,
+            "the log follows a rewind",
+            _always(keeper, "choose_drift_remedy", BranchDriftRemedy.RECORD),
+        ),
         ("restore-by-force", 6847, "a restore drops foreign commits", _restore_by_force),
         (
             "merge-discarded-work",
@@ -460,7 +476,12 @@ MUTANTS = {
         ("charge-for-a-limit", 18, "a usage limit is a failure", _charge_for_a_limit),
         ("charge-for-each-lost-lease", 0, "every lost lease is a failure", _charge_for_each_lost_lease),
         ("charge-for-a-stop", 8, "a pause or a spent budget is a failure", _charge_for_a_stop),
-        ("charge-for-waiting", 0, "giving up is always a failure", _always(scheduler, "can_other_tasks_help", False)),
+        (
+            "charge-for-waiting",
+            0,
+            "giving up is always a failure",
+            _always(scheduler, "can_other_tasks_unblock_task", False),
+        ),
     ),
     **_of(
         Guarantee.PROGRESS,
@@ -472,7 +493,7 @@ MUTANTS = {
             "never-blame-a-task",
             720,
             "a task that fails at once never stops",
-            _always(CommandAvailability, "is_task_at_fault", False),
+            _always(AgentCommandAvailability, "is_error_caused_by_task", False),
         ),
     ),
     **_of(
@@ -484,7 +505,7 @@ MUTANTS = {
             "never-reopen",
             171,
             "an item that is open again stays dropped",
-            _always(sync._SyncPlanner, "_will_reopen", False),
+            _always(sync._PlanSyncDecisionBuilder, "_will_reopen_task", False),
         ),
     ),
     **_of(
@@ -530,7 +551,7 @@ MUTANTS = {
             "ignore-labels",
             3,
             "a worker takes the tasks of other pools",
-            _always(PresentWorkers, "may_pool_take_task", True),
+            _always(PresentWorkerPools, "may_pool_take_task", True),
         ),
     ),
     **_of(
@@ -562,19 +583,19 @@ MUTANTS = {
             "allow-whatever-is-asked",
             176,
             "each answer is passed on as yes",
-            _always(agent_requests, "translate_answer_for_agent", "yes"),
+            _always(agent_requests, "map_answer_to_original_choice", "yes"),
         ),
         (
             "forget-the-comments",
             26,
             "prompts have no line comments",
-            _always(prompts, "_find_commented_rejection", None),
+            _always(prompts, "_find_last_rejection_with_comments", None),
         ),
         (
             "retry-at-once",
             26,
             "a retry does not wait for a save",
-            _always(supervision, "must_wait_for_stopped_work", False),
+            _always(supervision, "must_wait_for_previous_agent_to_save", False),
         ),
     ),
 }

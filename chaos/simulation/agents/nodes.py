@@ -14,7 +14,7 @@ from chaos.simulation.http_callers import ClientHttp
 from chaos.simulation.node import NodeHost
 from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.virtual_time import EPOCH_US
-from cluster.providers.system import SystemSettings
+from cluster.providers.system import OutsideSystemSettings
 from cluster.runtime.clock import Clock, TimerHandle
 from cluster.runtime.randomness import SeededEntropy
 from swoosh.client import Client, Key
@@ -29,7 +29,7 @@ LICENSE_LIFE_MS = 86_400_000
 class LicenseOnly(OutsideSystems):
     """Nodes that need nothing from outside but a license, which lasts for the whole run."""
 
-    def tables(self) -> tuple[SystemSettings, ...]:
+    def tables(self) -> tuple[OutsideSystemSettings, ...]:
         return super().tables()[:1]
 
     def license_as_usual(self) -> None:

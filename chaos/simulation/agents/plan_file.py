@@ -112,12 +112,12 @@ class FakePlanFiles:
     has_board: bool = True
     place: str = ""
 
-    def load(self) -> bytes:
+    def load_sync_state(self) -> bytes:
         if self.file.stored is None:
             raise FileNotFoundError
         return self.file.stored
 
-    def store(self, data: bytes) -> None:
+    def store_sync_state(self, data: bytes) -> None:
         self.file.stored = data
 
     def read(self, path: Path) -> Plan:
@@ -127,7 +127,7 @@ class FakePlanFiles:
             return parse_plan(file.text[:-_CUT_CHARS], NAME)
         return parse_plan(file.text, NAME)
 
-    def stamp(self, plans: Iterable[Path]) -> object:
+    def fingerprint_plan_files(self, plans: Iterable[Path]) -> object:
         return self.file.writes, self.file.rebase_until, self.file.is_rebasing
 
     async def take_plan_snapshot(self, path: Path, name: str) -> PlanSnapshot:
@@ -135,7 +135,7 @@ class FakePlanFiles:
         await self.pause()
         return PlanSnapshot({".": content}, "main", is_committed=True)
 
-    async def is_on_other_branch(self, now: PlanSnapshot, before: PlanSnapshot) -> bool:
+    async def has_switched_branch(self, now: PlanSnapshot, before: PlanSnapshot) -> bool:
         return False
 
     async def explain_why_not_syncable(self, name: str, now: PlanSnapshot, before: PlanSnapshot | None) -> str | None:

@@ -20,7 +20,7 @@ from cluster.agents.evidence.examiner import SubmissionExaminer
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.interfaces import AgentIdentity, AgentJob
 from cluster.agents.runner.pool import LocalAgentPool, PoolAgent, PoolOptions
-from cluster.agents.runner.presence import announce_agents
+from cluster.agents.runner.presence import keep_agents_announced
 from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.runner.worker import Worker
 from cluster.runtime.randomness import SeededEntropy
@@ -102,13 +102,13 @@ class PoolProcess(Process):
             launcher, repository, options, self.clock, entropy, say, reserve=self._reserve, examiner=examiner
         )
         agents = self._create_agents(pool)
-        for sentence in await repository.recover([agent.identity for agent in agents]):
+        for sentence in await repository.recover_abandoned_workspaces([agent.identity for agent in agents]):
             say(sentence)
         background = [asyncio.ensure_future(each) for each in self._list_background_work(pool)]
         for each in background:
             each.add_done_callback(lambda ended: ended.cancelled() or ended.result())  # an exception is a violation
         try:
-            async with announce_agents(agents if terminal.kind else ()):
+            async with keep_agents_announced(agents if terminal.kind else ()):
                 await _run_all(agents)
         finally:
             await cancel_and_wait(background)

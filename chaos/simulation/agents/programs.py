@@ -91,10 +91,10 @@ class ScriptedLauncher:
     approve_later: Callable[[AgentJob], None]
     name: str = "script"
 
-    def shell(self, check: str, *, is_untrusted: bool) -> ShellAccess:
+    def resolve_shell_access(self, check: str, *, is_untrusted: bool) -> ShellAccess:
         return ShellAccess.ANY if self.life.has_adapter else ShellAccess.UNKNOWN
 
-    def prepare(self, job: AgentJob, workspace: Workspace) -> Program:
+    def prepare_agent_run(self, job: AgentJob, workspace: Workspace) -> Program:
         assert isinstance(workspace, FakeWorkspace)
         return (Planner if job.plan_file else Program)(self, job, workspace)
 
@@ -125,7 +125,7 @@ class Program:
         steps = 1 + int((self._clock.monotonic() - self._began) / STEP_SECONDS)
         return Usage(*(steps * figure for figure in STEP_USAGE))
 
-    def tell(self, text: str) -> bool:
+    def send_person_message(self, text: str) -> bool:
         if self._run is None or not (self._run.is_running and self._run.life.takes_messages):
             return False
         self._run.heard += text

@@ -8,7 +8,7 @@ from contextlib import AbstractAsyncContextManager
 from chaos.simulation.agents.repository import Clone
 from cluster.agents.git.user_commits import SigningFailed
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
-from cluster.agents.policy.commits.model import CommitChange, SigningSettings
+from cluster.agents.policy.commits.model import CommitChange, CommitSigningSettings
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.format import ReceiptIdentity
 from swoosh.state import TaskRules
@@ -19,14 +19,14 @@ class FakePullCommits:
 
     def __init__(self, clone: Clone, call: Callable[[str], AbstractAsyncContextManager[None]], user: str) -> None:
         self._clone, self._objects, self._call, self._user = clone, clone.objects, call, user
-        self.settings, self.has_key = SigningSettings(), True
+        self.settings, self.has_key = CommitSigningSettings(), True
         self.signed: set[str] = set()
         self.receipts: list[CommitChange] = []
 
-    async def read_signing_settings(self) -> SigningSettings:
+    async def read_signing_settings(self) -> CommitSigningSettings:
         return self.settings
 
-    async def choose_accepted_message(
+    async def choose_message_accepted_by_hooks(
         self, task: str, base: str, rules: TaskRules, messages: Sequence[str]
     ) -> str | None:
         return messages[0]
@@ -45,16 +45,16 @@ class FakePullCommits:
             self.signed |= {commit} if sign else set()
             return commit
 
-    async def keep_submission(self, task: str, commit: str) -> None:
+    async def back_up_submission_on_remote(self, task: str, commit: str) -> None:
         async with self._call("keep_submission"):
             if self._clone.is_remote_away:
                 raise RemoteUnavailable("the remote does not answer")
             self._clone.keep(commit)
 
-    async def store_receipt(self, merge: str, changes: Sequence[CommitChange], sign: Sign) -> None:
+    async def store_receipt_for_changes(self, merge: str, changes: Sequence[CommitChange], sign: Sign) -> None:
         self.receipts += changes
 
-    async def extend_receipt(
+    async def extend_submission_receipt(
         self, task: str, submission: str, change: CommitChange, signer: tuple[ReceiptIdentity, ...], sign: Sign
     ) -> None:
         self.receipts.append(change)

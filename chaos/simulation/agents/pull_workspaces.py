@@ -9,11 +9,11 @@ from typing import NamedTuple
 from chaos.simulation.agents.git import Link, Objects, Refs, Tree, merged_files
 from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.repository import FakeRepository, FakeWorkspace
-from cluster.agents.git.branches import kept_branch, rework_branch, task_branch
+from cluster.agents.git.branches import format_kept_branch_name, format_rework_branch_name, format_task_branch_name
 from cluster.agents.interfaces import (
     AgentIdentity,
-    ForgeHistory,
     GateRefusal,
+    PullRequestHistory,
     ResumedWork,
     SavedWork,
     Submission,
@@ -38,7 +38,7 @@ class FakeForgeRepository(FakeRepository):
         number: int,
         rules: TaskRules,
         discarded: Sequence[str] = (),
-        history: ForgeHistory | None = None,
+        history: PullRequestHistory | None = None,
         bases: Sequence[str] = (),
     ) -> FakeWorkspace:
         if history is None:
@@ -50,7 +50,7 @@ class FakeForgeRepository(FakeRepository):
             self.clone.keep(commit)
         return FakeWorkspace(self, agent, task, base, files, resumed, number)
 
-    async def gate(
+    async def run_submission_gate(
         self,
         agent: AgentIdentity,
         task: str,
@@ -60,14 +60,14 @@ class FakeForgeRepository(FakeRepository):
         pushed: str | None = None,
         body: str = "",
     ) -> Submission | GateRefusal:
-        result = await super().gate(agent, task, saved, title, rules, pushed, body)
+        result = await super().run_submission_gate(agent, task, saved, title, rules, pushed, body)
         if pushed is None or isinstance(result, GateRefusal):
             return result
         made, files = self._objects.commits[result.commit], self._objects.files(result.commit)
         commit = self._objects.commit(files, [*made.parents, pushed], made.author, made.message, dated=True)
         return replace(result, commit=self.clone.keep(commit))
 
-    async def publish(
+    async def publish_work_on_branch(
         self,
         task: str,
         saved: SavedWork,
@@ -77,18 +77,18 @@ class FakeForgeRepository(FakeRepository):
         rework: bool = False,
         protected: Sequence[str] = (),
     ) -> str | None:
-        branch = await super().publish(task, saved, submission, owner=owner and not rework)
+        branch = await super().publish_work_on_branch(task, saved, submission, owner=owner and not rework)
         commit, branches = submission.commit if submission else saved.snapshot, self.clone.branches
         if not (owner and rework) or branches.get(branch or "") != commit:
             return branch
         included = self._objects.history(saved.snapshot, commit)
         for name, tip in self.clone.branches_of(task).items():
-            if name == rework_branch(task) and tip not in included:
-                branches[kept_branch(task, tip)] = tip
-            elif name == branch or (submission and tip in included and name != task_branch(task)):
+            if name == format_rework_branch_name(task) and tip not in included:
+                branches[format_kept_branch_name(task, tip)] = tip
+            elif name == branch or (submission and tip in included and name != format_task_branch_name(task)):
                 self.clone.keep(branches.pop(name))
-        branches[rework_branch(task)] = commit
-        return rework_branch(task)
+        branches[format_rework_branch_name(task)] = commit
+        return format_rework_branch_name(task)
 
 
 class Earlier(NamedTuple):
@@ -120,9 +120,9 @@ def has_dependencies(objects: Objects, commit: str) -> bool:
 
 def earlier_work(objects: Objects, task: str, own: Refs, base: str, delivered: str | None) -> Earlier:
     """The newest work on a task, with what people have pushed to its request. ``own`` are the task's branches."""
-    head = own.get(task_branch(task), delivered)
+    head = own.get(format_task_branch_name(task), delivered)
     pushed = head if delivered and head and any(_is_peoples(objects, x) for x in _beyond(objects, head, base)) else None
-    first = own.get(rework_branch(task), head) if delivered else head
+    first = own.get(format_rework_branch_name(task), head) if delivered else head
     later = [tip for tip in own.values() if first is None or objects.contains(tip, first)]
     newest = max(later, key=list(objects.commits).index, default=first)
     if newest is None or objects.contains(base, newest):

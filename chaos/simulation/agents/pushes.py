@@ -14,7 +14,7 @@ from chaos.simulation.agents.git import lines
 from chaos.simulation.agents.repository import FakeRepository, FakeWorkspace
 from chaos.simulation.agents.truth import SECRET, Guarantee, World
 from chaos.simulation.mutants import wrap
-from cluster.agents.git.remote import AccessRefused, NotPushed, PushWithheld
+from cluster.agents.git.remote import PushBlockedByScan, PushNotCompleted, RemoteAccessRefused
 from cluster.agents.interfaces import AgentIdentity, RepositoryError, ResumedWork, SavedWork, Submission
 from cluster.agents.policy.submissions.pushes import PushScanOptions
 from cluster.agents.runner.attempt import TaskAttempt
@@ -40,11 +40,13 @@ class ScanningRepository(FakeRepository):
         files, conflicts = self._objects.apply(workspace.base, left)
         return FakeWorkspace(self, agent, task, workspace.base, files, ResumedWork(left, conflicts), number)
 
-    async def publish(self, task: str, saved: SavedWork, submission: Submission | None, **how: Any) -> str | None:
+    async def publish_work_on_branch(
+        self, task: str, saved: SavedWork, submission: Submission | None, **how: Any
+    ) -> str | None:
         await self._reach_branches()
         try:
             self._check(*saved.strays, submission.commit if submission else saved.snapshot)
-        except NotPushed:
+        except PushNotCompleted:
             self.clone.refs[_unpushed(task)] = saved.snapshot
             raise
         branch = super()._publish(task, saved, submission, owner=how["owner"])
@@ -55,12 +57,14 @@ class ScanningRepository(FakeRepository):
 
     def _publish(self, task: str, saved: SavedWork, submission: Submission | None, *, owner: bool) -> str | None:
         """For the work of other workspaces, which stays on its ref if it is not pushed."""
-        with suppress(NotPushed):
+        with suppress(PushNotCompleted):
             self._check(*saved.strays, saved.snapshot)
             return super()._publish(task, saved, submission, owner=owner)
         return None
 
-    async def push(self, task: str, commit: str, scan: PushScanOptions, *, rework: bool) -> str | None:
+    async def push_delayed_submission(
+        self, task: str, commit: str, scan: PushScanOptions, *, rework: bool
+    ) -> str | None:
         await self._reach_branches()
         if commit not in self.clone.refs.values():
             return None
@@ -75,9 +79,9 @@ class ScanningRepository(FakeRepository):
 
     def _check(self, *commits: str) -> None:
         if found := _with_secret(self._world, commits) - _with_secret(self._world, list(self.clone.branches.values())):
-            raise PushWithheld("nothing was pushed", [f"it adds what looks like a secret to {min(found)}"])
+            raise PushBlockedByScan("nothing was pushed", [f"it adds what looks like a secret to {min(found)}"])
         if self._world.now < self._world.refuses_pushes_until:
-            raise AccessRefused(REFUSAL, REFUSAL)
+            raise RemoteAccessRefused(REFUSAL, REFUSAL)
 
 
 def _unpushed(task: str) -> str:
@@ -142,4 +146,4 @@ def redo_refused_work() -> None:
 
         return publish
 
-    wrap(TaskAttempt, "publish", make)
+    wrap(TaskAttempt, "publish_on_task_branch", make)

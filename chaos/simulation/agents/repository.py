@@ -14,9 +14,9 @@ from pathlib import Path
 from chaos.simulation.agents.git import Link, Objects, Refs, Tree, added_lines, changed_paths
 from cluster.agents.interfaces import (
     AgentIdentity,
-    ForgeHistory,
     GateRefusal,
     PreparedCommand,
+    PullRequestHistory,
     RemoteUnavailable,
     RepositoryError,
     ResumedWork,
@@ -25,9 +25,9 @@ from cluster.agents.interfaces import (
     Submission,
     SubmissionDiff,
 )
-from cluster.agents.policy.merging.target import list_start_branches
+from cluster.agents.policy.merging.target import list_attempt_start_branches
 from cluster.agents.policy.submissions import gate_rules
-from cluster.agents.policy.submissions.gate_rules import FileChange, GateContext, TreeEntryKind
+from cluster.agents.policy.submissions.gate_rules import FileChange, GateProjectFacts, TreeEntryKind
 from cluster.agents.policy.submissions.pushes import PushScanOptions
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
 from cluster.agents.workspace.records import WorkspaceSubmissionRecord
@@ -81,7 +81,7 @@ class Clone:
 
     def tip(self, rules: TaskRules) -> str:
         """The commit on which new work begins."""
-        return next(self.branches[name] for name in list_start_branches(rules) if name in self.branches)
+        return next(self.branches[name] for name in list_attempt_start_branches(rules) if name in self.branches)
 
     def branches_of(self, task: str) -> Refs:
         """The branches with work on a task."""
@@ -117,7 +117,7 @@ class FakeWorkspace:
         return Path("workspaces", self.agent.name, f"{self.task}.{self.number}")
 
     @property
-    def scratch(self) -> Path:
+    def scratch_folder(self) -> Path:
         return self.folder.with_suffix(".scratch")
 
     def command(
@@ -144,7 +144,7 @@ class FakeWorkspace:
         self.strays += (objects.commit(self.files, [self.base], self.agent.public_name, "stash"),)
         self.files = dict(objects.files(self.base))
 
-    async def save(self) -> SavedWork:
+    async def save_work(self) -> SavedWork:
         await self.repository.pause()
         return self.save_now()
 
@@ -201,7 +201,7 @@ class FakeRepository:
         number: int,
         rules: TaskRules,
         discarded: Sequence[str] = (),
-        history: ForgeHistory | None = None,
+        history: PullRequestHistory | None = None,
         bases: Sequence[str] = (),
     ) -> FakeWorkspace:
         assert history is None, "see FakeForgeRepository"
@@ -239,14 +239,14 @@ class FakeRepository:
         self.clone.on_review(workspace)
         return workspace
 
-    async def adopt(self, revision: str, rules: TaskRules) -> SavedWork:
+    async def adopt_commit_as_work(self, revision: str, rules: TaskRules) -> SavedWork:
         await self._reach_branches()
         commit = self.clone.keep(self.clone.branches.get(revision) or self._present(revision))
         return SavedWork(
             self._objects.base_of(commit), commit, commit, self._objects.commits[commit].tree, changed=True
         )
 
-    async def gate(
+    async def run_submission_gate(
         self,
         agent: AgentIdentity,
         task: str,
@@ -260,7 +260,7 @@ class FakeRepository:
         old, new = self._objects.files(saved.base), self._objects.trees[saved.tree]
         changes = [_file_change(path, old, new) for path in changed_paths(old, new)]
         found = gate_rules.apply_gate_rules(
-            changes, GateContext(rules.check, protected=rules.protected or (), ignored=[IGNORED])
+            changes, GateProjectFacts(rules.check, protected=rules.protected or (), ignored=[IGNORED])
         )
         if found.refusals:
             return GateRefusal(found.refusals)
@@ -275,7 +275,7 @@ class FakeRepository:
             base=saved.base,
         )
 
-    async def publish(
+    async def publish_work_on_branch(
         self,
         task: str,
         saved: SavedWork,
@@ -290,7 +290,9 @@ class FakeRepository:
         await self.pause()
         return branch
 
-    async def push(self, task: str, commit: str, scan: PushScanOptions, *, rework: bool) -> str | None:
+    async def push_delayed_submission(
+        self, task: str, commit: str, scan: PushScanOptions, *, rework: bool
+    ) -> str | None:
         return None
 
     @property
@@ -317,7 +319,7 @@ class FakeRepository:
         branches[task_branch(task)] = commit
         return task_branch(task)
 
-    async def change(self, commit: str, branch: str, rules: TaskRules) -> SubmissionDiff:
+    async def read_submission_diff(self, commit: str, branch: str, rules: TaskRules) -> SubmissionDiff:
         await self._reach_branches()
         if branch in self.clone.branches:
             self.clone.keep(self.clone.branches[branch])
@@ -330,7 +332,7 @@ class FakeRepository:
         )
         return SubmissionDiff(since, tuple(paths), diff, (self._objects.commits[commit].author,))
 
-    async def recover(self, agents: Sequence[AgentIdentity]) -> list[str]:
+    async def recover_abandoned_workspaces(self, agents: Sequence[AgentIdentity]) -> list[str]:
         await self.pause()
         in_use, staying = self.clone.running - {agent.name for agent in agents}, []
         for workspace in [each for each in self.clone.workspaces if each.agent.name not in in_use]:

@@ -16,7 +16,7 @@ from chaos.simulation.agents.history_checks import HistoryChecks
 from chaos.simulation.agents.merge_repository import PERSON, FakeMergeRepository
 from chaos.simulation.agents.nodes import Nodes
 from chaos.simulation.agents.truth import BASE, PROJECT, TARGET, World, key_of
-from cluster.agents.following.rebuild_request import request_rebuild
+from cluster.agents.following.rebuild_request import request_target_rebuild
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.merging.problems import MergerProblem
 from swoosh.client import Board, Unavailable
@@ -63,7 +63,7 @@ class Rewriter:
         repository = FakeMergeRepository(world.clones[0], lambda _: nullcontext(), _no_check)
         for choice in [None, *choices] if need is MergerProblem.BASE_REWRITTEN else [*choices, None]:
             with suppress(ValueError, RepositoryError, Unavailable):
-                await request_rebuild(board, repository, choice)
+                await request_target_rebuild(board, repository, choice)
                 return
 
     # --- ordinary commits ---------------------------------------------------------------------------------------------

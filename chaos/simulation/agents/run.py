@@ -61,7 +61,7 @@ from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.home import AGENT_ROLES
 from cluster.agents.policy.reports.news import describe_board_changes
 from cluster.agents.policy.scheduling import scheduler
-from cluster.agents.policy.scheduling.routing import PresentWorkers, build_own_worker_pool
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools, build_local_worker_pool
 from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.submissions.unpushed import is_push_due
 from cluster.agents.receipts.registry import build_identity_registration
@@ -71,7 +71,7 @@ from swoosh.catalog import SharedRegistry
 from swoosh.client import Accepted, Board
 from swoosh.client.client import Draft
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.council_description import describe_council
+from swoosh.council_description import build_board_council
 from swoosh.machine import Applied
 from swoosh.proposal import CLUSTER
 from swoosh.state import AttemptRole, Identity, MergeQueue, ProjectRegions, ProjectUsage, TaskRules, TaskState
@@ -126,7 +126,7 @@ class AgentSimulation(Simulation):
         self._sync = SyncTerminal(world, self._nodes, SYNC, self._machines[0], PlanFile(world))
         self._planning = Planning(world, self._person, self._sync, self._agent_faults, self._start)
         self._planning_checks = PlanningChecks(world, self._sync.file, self._checks.broken)
-        until_midnight = (budgets.next_day_start_ms(world.now_ms) - world.now_ms) / 1000
+        until_midnight = (budgets.compute_next_day_start_ms(world.now_ms) - world.now_ms) / 1000
         self._skipped_seconds = next((until_midnight - step.seconds for step in plan.steps if step.do == "midnight"), 0)
         """A run in which a new day begins starts that much later."""
         self._actions: Counter[str] = Counter()
@@ -365,7 +365,7 @@ class AgentSimulation(Simulation):
         world, region = self._world, regions.tasks
         world.queue, world.pools = region.queue or MergeQueue(), region.pools or {}
         usage_before, world.usage = world.usage, region.usage or ProjectUsage()
-        council = describe_council(regions, registry, world.now_ms)
+        council = build_board_council(regions, registry, world.now_ms)
         world.boards.append(BoardSnapshot(region.rules, dict(sorted(region.entries.entries())), council))
         return usage_before
 
@@ -478,10 +478,10 @@ class AgentSimulation(Simulation):
             name: msgspec.structs.replace(task, state=TaskState.DONE, holds=("?",)) if suspect(name, task) else task
             for name, task in board.tasks.items()
         }
-        workers = PresentWorkers.from_announced_pools(
-            self._world.pools, self._world.now_ms, *map(build_own_worker_pool, self._worker_labels())
+        workers = PresentWorkerPools.from_announced_pools(
+            self._world.pools, self._world.now_ms, *map(build_local_worker_pool, self._worker_labels())
         )
-        return scheduler.only_a_person_can_help(BoardSnapshot(board.rules, tasks, board.council), workers)
+        return scheduler.is_automatic_work_exhausted(BoardSnapshot(board.rules, tasks, board.council), workers)
 
     def _needy(self) -> list[str]:
         return [name for name, task in self._world.board.tasks.items() if self._guarantees.needs_a_person(name, task)]

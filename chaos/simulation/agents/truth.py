@@ -13,7 +13,7 @@ from chaos.simulation.agents.repository import Clone
 from chaos.simulation.context import Context
 from swoosh.client import Key
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.hashing import digest_bytes
+from swoosh.hashing import compute_raw_sha256
 from swoosh.state import AgentPool, AttemptRole, MergeQueue, ProjectUsage, TaskRules, TaskState, Usage
 
 PROJECT, BASE, TARGET = "atlas", "main", "swoosh/merged"
@@ -380,4 +380,4 @@ class World:
 
 def key_of(name: str) -> Key:
     """The key of an agent, a colleague or a merger."""
-    return Key.from_seed(digest_bytes(f"agent {name}".encode()))
+    return Key.from_seed(compute_raw_sha256(f"agent {name}".encode()))

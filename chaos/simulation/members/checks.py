@@ -42,7 +42,8 @@ class MemberChecks(Checks):
             holders = [
                 name
                 for name in members.nodes
-                if max(map(_epoch_on, (self._hosts[name].kv.durable, *self._hosts[name].lost))) >= members.config_epoch
+                if max(map(_epoch_on, (self._hosts[name].kv.durable_tables, *self._hosts[name].lost)))
+                >= members.config_epoch
             ]
             if process.name not in holders or 2 * len(holders) <= len(members.nodes):
                 self.broken("vote before the seal", f"{process.name} votes, and only {holders} hold the seal")
@@ -72,10 +73,10 @@ class MemberChecks(Checks):
         change, keys = registry.cluster.members.change, self._context.node_keys
         assert change
         for name in (*change.adding, *change.removing):
-            if (registry.identity(keys[name].principal) is not None) != (name in change.adding):
+            if (registry.get_active_identity(keys[name].principal) is not None) != (name in change.adding):
                 self.broken("keys", f"the seal has not changed the rights of {name}")
 
 
 def _epoch_on(disk: MemoryTables) -> int:
     stored = disk.get(ColumnFamily.META, layout.EPOCH_KEY)
-    return 1 if stored is None else layout.decode_number(stored[-8:])
+    return 1 if stored is None else layout.decode_number_key(stored[-8:])

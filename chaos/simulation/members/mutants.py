@@ -11,15 +11,15 @@ from msgspec.structs import replace
 
 from chaos.simulation.mutants import Mutant, wrap
 from cluster.http import peer_app
-from cluster.node.address_book import AddressBook
-from cluster.node.catch_up import FetchedEntries, LogCatchUp
-from cluster.node.change_readiness import MemberChangeReadiness
-from cluster.node.leader_work import LeaderWork
+from cluster.node.address_book import PeerAddressBook
+from cluster.node.catch_up import CommittedLogFetcher, FetchedEntries
+from cluster.node.change_readiness import MemberChangeReadinessChecker
+from cluster.node.leader_work import LeaderBackgroundWork
 from cluster.raft import journal
 from cluster.raft.driver import Raft
-from cluster.raft.elections import PreVote
+from cluster.raft.elections import PreVoteCoordinator
 from cluster.raft.journal import Journal
-from cluster.raft.reads import LinearizableReads
+from cluster.raft.reads import ReadIndexCoordinator
 from cluster.raft.replica import Replica
 from swoosh.catalog import GUARDS, Context, passed
 from swoosh.regions import members
@@ -46,14 +46,14 @@ def _hand_out_uncommitted(raft: Raft, first: int, last: int) -> list[journal.Raf
     return raft._journal[first - raft.first_index :] if first >= raft.first_index else []
 
 
-def _answer_reads(reads: LinearizableReads, reason: str) -> None:
+def _answer_reads(reads: ReadIndexCoordinator, reason: str) -> None:
     for read in reads._waiting:
-        read.resolve(reads._core.raftLastApplied)
+        read.deliver_outcome(reads._core.raftLastApplied)
 
 
 def _vote_alone() -> None:
     def make(before_tick: Any) -> Any:
-        def campaign(elections: PreVote) -> None:
+        def campaign(elections: PreVoteCoordinator) -> None:
             if elections._journal.epoch == 1:
                 before_tick(elections)
             else:
@@ -61,7 +61,7 @@ def _vote_alone() -> None:
 
         return campaign
 
-    wrap(PreVote, "before_tick", make)
+    wrap(PreVoteCoordinator, "start_election_if_due", make)
     wrap(Replica, "_SyncObj__connectedToAnyone", lambda _: lambda core: core.may_campaign)
 
 
@@ -73,14 +73,14 @@ def _begin_terms_anew() -> None:
 
         return forgetful
 
-    wrap(Journal, "enter_configuration", make)
+    wrap(Journal, "enter_membership_configuration", make)
 
 
 def _keep_the_seal() -> None:
     def make(serve_entries: Any) -> Any:
         return lambda self, *asked: FetchedEntries([], 0) if self._greetings.is_removed else serve_entries(self, *asked)
 
-    wrap(LogCatchUp, "serve_entries", make)
+    wrap(CommittedLogFetcher, "serve_entries", make)
 
 
 def _reuse_names() -> None:
@@ -103,7 +103,7 @@ def _skip_keys(revoked: bool) -> None:
 MUTANTS = {
     "seal-before-catching-up": Mutant(
         "a change is sealed although a next member is not ready",
-        _instead(MemberChangeReadiness, "find_objection", _nothing),
+        _instead(MemberChangeReadinessChecker, "find_objection", _nothing),
         NEVER_READY,
     ),
     "vote-while-catching-up": Mutant(
@@ -111,27 +111,29 @@ MUTANTS = {
     ),
     "hand-out-uncommitted": Mutant(
         "new nodes act on a seal that is not committed",
-        _instead(Raft, "read_committed", _hand_out_uncommitted),
+        _instead(Raft, "read_committed_entries", _hand_out_uncommitted),
         UNCOMMITTED,
     ),
     "apply-after-the-seal": Mutant(
-        "old members apply what follows the seal", _instead(Replica, "suspend", _nothing), OLD_LEADER
+        "old members apply what follows the seal", _instead(Replica, "suspend_applying", _nothing), OLD_LEADER
     ),
     "keep-entries-after-the-seal": Mutant(
         "what old members appended after the seal stays in the log",
-        _instead(Journal, "_drop_after", _nothing),
+        _instead(Journal, "_drop_entries_after", _nothing),
         OLD_LEADER,
     ),
     "read-after-the-seal": Mutant(
         "old members answer the reads that wait at the seal",
-        _instead(LinearizableReads, "close", _answer_reads),
+        _instead(ReadIndexCoordinator, "refuse_all_reads", _answer_reads),
         OLD_LEADER,
     ),
     "call-after-the-seal": Mutant(
-        "a removed leader goes on calling outside systems", _instead(LeaderWork, "stop", _nothing), HANDS_OUT
+        "a removed leader goes on calling outside systems", _instead(LeaderBackgroundWork, "stop", _nothing), HANDS_OUT
     ),
     "forget-the-epoch": Mutant(
-        "a node votes without having stored its new configuration", _instead(journal, "_put_epoch", _nothing), HANDS_OUT
+        "a node votes without having stored its new configuration",
+        _instead(journal, "_put_membership_epoch", _nothing),
+        HANDS_OUT,
     ),
     "vote-alone": Mutant("a new member votes before a majority holds the seal", _vote_alone, HANDS_OUT),
     "begin-terms-anew": Mutant("the new members use a term of the old ones", _begin_terms_anew, OLD_LEADER),
@@ -143,7 +145,9 @@ MUTANTS = {
     ),
     "members-from-the-file": Mutant(
         "a node knows only the nodes in its configuration",
-        partial(wrap, AddressBook, "update", lambda follow: lambda book, _: follow(book, MembersRegion())),
+        partial(
+            wrap, PeerAddressBook, "update_from_members", lambda follow: lambda book, _: follow(book, MembersRegion())
+        ),
         MISSED,
     ),
     "reuse-names": Mutant("the name of a removed node can be used again", _reuse_names, RETURNS),

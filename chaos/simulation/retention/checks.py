@@ -96,7 +96,7 @@ class RetentionChecks:
             self._add(record, data)
             self._follow(process.host, record)
         host = process.host
-        if applied.removals and not host.damaged and (manifests := host.shelf.manifests()):
+        if applied.removals and not host.damaged and (manifests := host.shelf.list_manifests()):
             index = manifests[-1].last_applied_index
             self._snapshots.setdefault(index, host.shelf.get_store_copy(index))
 
@@ -199,7 +199,7 @@ class RetentionChecks:
         for project, records in self._records.items():
             for record, data in records:
                 is_kept, keeper = record.seq > self._removed[project], self._kept_keys.get((project, record.idem_key))
-                if store.record(project, record.seq) != (data if is_kept else None):
+                if store.read_wal_record(project, record.seq) != (data if is_kept else None):
                     yield f"{_place(record)} is {'missing or differs' if is_kept else 'still there'}"
                 if (store.read_decision_by_seq(project, record.seq) is not None) != is_kept:
                     yield f"the Decision Record of {_place(record)} is {'missing' if is_kept else 'still there'}"
@@ -252,7 +252,7 @@ class RetentionChecks:
 def _entries(rows: Mapping[int, bytes]) -> list[HistoryEntry]:
     log, batch = MemoryKeyValue(), KeyValueBatch()
     for index, row in rows.items():
-        batch.put(ColumnFamily.LOG, layout.encode_number(index), row)
+        batch.put(ColumnFamily.LOG, layout.encode_number_key(index), row)
     log.write(batch, sync=True)
     return list(stored.read_log(log, min(rows), max(rows)))
 

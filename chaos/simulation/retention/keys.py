@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalVerdict, Read
+from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalResponseKind, Read
 from cluster.chaos.checker.project import get_observed_state_hash
 from swoosh.wal import WalRecord
 
@@ -46,7 +46,7 @@ class KeyUses:
         not ended when the call began."""
         possible = [_name(call.key, use) for use in range(bisect_left(forgotten_at, call.start), len(forgotten_at) + 1)]
         answered = None
-        if call.verdict is ProposalVerdict.ACCEPTED:
+        if call.verdict is ProposalResponseKind.ACCEPTED:
             told = self.names[call.project].get(call.seq, "")
             answered = told if told == call.key or told.startswith(f"{call.key} (") else possible[0]
         elif bisect_left(forgotten_at, call.start) == bisect_left(forgotten_at, call.end):
@@ -63,7 +63,7 @@ class KeyUses:
             call.node,
             call.start,
             call.end,
-            ProposalVerdict.UNKNOWN,
+            ProposalResponseKind.UNKNOWN,
         )
         yield from (replace(unknown, key=name) for name in possible if name != answered)
 

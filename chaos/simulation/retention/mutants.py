@@ -28,7 +28,7 @@ def _remove_less_on_one_node() -> None:
 
         return remove
 
-    wrap(Store, "_remove_records", make)
+    wrap(Store, "_delete_expired_records", make)
 
 
 def _erase_less_on_one_node() -> None:
@@ -55,7 +55,7 @@ def _replay_without_the_period() -> None:
 
 def _forget_all_keys_with_a_removal() -> None:
     reducer._is_idem_key_retained = lambda entry, project, registry: (
-        retention.get_removed_records(project.regions) is None
+        retention.get_removed_records_summary(project.regions) is None
     )
 
 
@@ -95,14 +95,14 @@ def _skip_the_cleanup_on_one_node() -> None:
     def make(original: Any) -> Any:
         async def clean_up(self: Any, erased_at: int) -> None:
             if _is_odd_node():
-                await self._purger.mark_cleaned(erased_at)
+                await self._purger.mark_erasure_cleaned(erased_at)
                 self._cleaned = erased_at
             else:
                 await original(self, erased_at)
 
         return clean_up
 
-    wrap(ErasureCleanup, "_clean_up", make)
+    wrap(ErasureCleanup, "_remove_erased_data", make)
 
 
 MUTANTS: dict[str, Mutant] = {

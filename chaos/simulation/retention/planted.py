@@ -17,7 +17,7 @@ def places(host: NodeHost, project: str) -> Iterator[str]:
     """Where a machine has the text of a project: in its store, which includes the log, or in a snapshot."""
     text = text_of(project).encode()
     yield from (f"the store's {family.value}" for family in _families(host.kv, text))
-    for index in (manifest.last_applied_index for manifest in host.shelf.manifests()):
+    for index in (manifest.last_applied_index for manifest in host.shelf.list_manifests()):
         yield from (
             f"{family.value} of snapshot {index}" for family in _families(host.shelf.get_store_copy(index), text)
         )

@@ -41,8 +41,10 @@ class ActionNotAccepted(ActionError):
 
 
 class ActionResult(NamedTuple):
-    """Holds the outcome of an action's last step, the message to show if that step is accepted, and the affected
-    task.
+    """Holds the result of an action.
+
+    ``outcome`` is the outcome of its last step, and ``message`` is shown if that step was accepted. ``task`` is the
+    affected task.
     """
 
     outcome: Outcome
@@ -84,10 +86,10 @@ class ActionSender:
     async def send_steering_step(
         self, task: str, text: str, own_step: Callable[..., Awaitable[Outcome]], relayed: SteeringAction
     ) -> Outcome:
-        """Send a step that steers a task, such as a message or a retry, by calling ``own_step``.
+        """Send a step that steers a task, such as a message or a retry.
 
-        If a forge user has requested the action, send the ``relayed`` step instead, which also names that user and
-        records their forge events.
+        Normally, call ``own_step`` to send it. If a forge user has requested the action, send the step ``relayed``
+        instead. That step also names the user and records their forge events.
         """
         if self.at_forge is None:
             return await own_step(task, text, idem_key=self.idem_key)
@@ -101,7 +103,7 @@ class BoardAction(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     Unknown fields are refused, since they could hold text that the person has written.
     """
 
-    async def perform(self, sender: ActionSender) -> ActionResult:
+    async def redact_and_perform(self, sender: ActionSender) -> ActionResult:
         """Redact any secrets in the action's fields, and carry out the action.
 
         Raises:
@@ -126,7 +128,7 @@ def require_step_accepted(outcome: Outcome, progress: str = "") -> None:
         raise ActionNotAccepted(outcome, progress)
 
 
-def require_nonblank(text: str, what: str) -> str:
+def require_nonblank_text(text: str, what: str) -> str:
     """Return the text without surrounding white space. Raise ``InvalidActionInput`` if nothing is left."""
     if not text.strip():
         raise InvalidActionInput(f"the {what} is empty")

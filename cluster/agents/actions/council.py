@@ -13,7 +13,7 @@ from cluster.agents.actions.base import (
     ActionSender,
     BoardAction,
     InvalidActionInput,
-    require_nonblank,
+    require_nonblank_text,
     require_step_accepted,
 )
 from swoosh import limits
@@ -51,8 +51,10 @@ class CouncilVerdict(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class RecordCouncilVerdicts(BoardAction, frozen=True):
-    """Records verdicts on a council's tasks in one log entry, so that the first rejection does not end the review
-    before the other verdicts are recorded.
+    """Records a person's verdicts on a council's tasks.
+
+    All verdicts go into one log entry. Otherwise the first rejection would end the review before the other verdicts are
+    recorded.
     """
 
     project: str
@@ -72,7 +74,7 @@ class RecordCouncilVerdicts(BoardAction, frozen=True):
         for _ in range(_SEND_ATTEMPTS_MAX):
             drafts = []
             for key, verdict in pending.items():
-                if key not in obsolete and _needs_sending(outcomes.get(key)):
+                if key not in obsolete and _is_unsent_or_lost_race(outcomes.get(key)):
                     try:
                         drafts.append(await self._draft_verdict_step(client, key, verdict))
                     except _ObsoleteVerdict as error:
@@ -100,12 +102,14 @@ class RecordCouncilVerdicts(BoardAction, frozen=True):
         return ActionResult(next(iter(outcomes.values())), summary)
 
     async def _draft_verdict_step(self, client: Client, key: str, verdict: CouncilVerdict) -> Draft:
-        """Build the step for a verdict, without its window id.
+        """Build the draft of the step that records a verdict. The draft does not name a review window yet.
 
         Raises:
             _ObsoleteVerdict: The task no longer awaits this verdict.
         """
-        reason = verdict.reason.strip() if verdict.verdict == APPROVE else require_nonblank(verdict.reason, "reason")
+        reason = (
+            verdict.reason.strip() if verdict.verdict == APPROVE else require_nonblank_text(verdict.reason, "reason")
+        )
         found = await client.get("/council/tasks", project=self.project, task=verdict.task)
         task = next(iter(msgspec.convert(found, CouncilTaskPage).tasks), None)
         if task is None:
@@ -140,5 +144,5 @@ def _summarize_verdicts(verdicts: list[CouncilVerdict]) -> str:
     return " ".join(f"{word}: {', '.join(names)}." for word, names in groups if names)
 
 
-def _needs_sending(outcome: Outcome | None) -> bool:
+def _is_unsent_or_lost_race(outcome: Outcome | None) -> bool:
     return outcome is None or (isinstance(outcome, Refused) and outcome.code in _LOST_RACE_CODES)

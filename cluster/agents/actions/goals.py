@@ -8,7 +8,7 @@ from cluster.agents.actions.base import (
     ActionSender,
     BoardAction,
     InvalidActionInput,
-    require_nonblank,
+    require_nonblank_text,
     require_step_accepted,
 )
 from cluster.agents.policy.plans import proposals
@@ -30,7 +30,7 @@ class AddGoal(BoardAction, frozen=True):
             goal = NewGoal.from_text(self.text, auto_accept=self.auto_accept)
         except ValueError as error:
             raise InvalidActionInput(str(error)) from None
-        return await _propose_goal(sender, goal)
+        return await _propose_new_goal(sender, goal)
 
 
 class AcceptPlan(BoardAction, frozen=True):
@@ -44,7 +44,7 @@ class AcceptPlan(BoardAction, frozen=True):
     tasks: tuple[ProposedTaskDraft, ...] | None = None
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        commit, tasks = require_nonblank(self.commit, "commit"), [each.proposed_task for each in self.tasks or ()]
+        commit, tasks = require_nonblank_text(self.commit, "commit"), [each.proposed_task for each in self.tasks or ()]
         if self.tasks is not None:
             current_board = await sender.board.read()
             goal = current_board.tasks.get(self.task)  # if it awaits no verdict, this may be a repeated request
@@ -65,14 +65,14 @@ async def add_goal_if_missing(board: Board, goal: NewGoal) -> BoardTask:
     sender = ActionSender(board)
     known = await sender.find_task(goal.id)
     if known is None:
-        require_step_accepted((await _propose_goal(sender, goal)).outcome)
+        require_step_accepted((await _propose_new_goal(sender, goal)).outcome)
     elif not known.goal:
         raise ActionError(f"the board has a task {goal.id} that is not a goal; reword the goal")
     elif goal.auto_accept and get_pending_proposal(known):
-        await AcceptPlan(goal.id, known.evidence).perform(sender)
+        await AcceptPlan(goal.id, known.evidence).redact_and_perform(sender)
     return (await board.excerpt(goal.id)).board.tasks[goal.id]
 
 
-async def _propose_goal(sender: ActionSender, goal: NewGoal) -> ActionResult:
+async def _propose_new_goal(sender: ActionSender, goal: NewGoal) -> ActionResult:
     outcome = await sender.board.add([goal.to_task_inputs()], idem_key=sender.idem_key)
     return ActionResult(outcome, "The goal is added. An agent plans it.", goal.id)

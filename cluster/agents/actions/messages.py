@@ -9,7 +9,7 @@ from cluster.agents.actions.base import (
     ActionResult,
     ActionSender,
     BoardAction,
-    require_nonblank,
+    require_nonblank_text,
     require_step_accepted,
 )
 from cluster.agents.policy.attempts.choices import find_matching_choice
@@ -23,17 +23,19 @@ _SHARED_ANSWER_NOTICE = (
 )
 
 
-class MessageAgent(BoardAction, frozen=True):
+class SendMessageToAgent(BoardAction, frozen=True):
     """Sends a message to the agent that works on a task, and to later attempts at it."""
 
     task: str
     text: str
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        text, found = require_nonblank(self.text, "message"), await sender.find_task(self.task)
+        text, current_task = require_nonblank_text(self.text, "message"), await sender.find_task(self.task)
         outcome = await sender.send_steering_step(self.task, text, sender.board.message, SteeringAction.MESSAGE)
-        if found and found.state == TaskState.CLAIMED:
-            return ActionResult(outcome, f"Sent to {to_one_line(found.agent)}, which works on {self.task}.", self.task)
+        if current_task and current_task.state == TaskState.CLAIMED:
+            return ActionResult(
+                outcome, f"Sent to {to_one_line(current_task.agent)}, which works on {self.task}.", self.task
+            )
         return ActionResult(
             outcome, f"No agent works on {self.task} now; its next attempt gets your message.", self.task
         )
@@ -52,7 +54,7 @@ class AnswerQuestion(BoardAction, frozen=True):
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
         step = partial(sender.board.answer, for_all=self.for_all)
         outcome = await sender.send_steering_step(
-            self.task, require_nonblank(self.text, "answer"), step, SteeringAction.ANSWER
+            self.task, require_nonblank_text(self.text, "answer"), step, SteeringAction.ANSWER
         )
         message = f"{self.task} is open again; the next attempt gets your answer."
         return ActionResult(outcome, message + _SHARED_ANSWER_NOTICE * self.for_all, self.task)
@@ -71,9 +73,12 @@ class AnswerAgentRequest(BoardAction, frozen=True):
     for_all: bool = False
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        board, found = sender.board, await sender.find_task(self.task) or BoardTask(self.task)
-        is_current = found.request and (found.claims, found.request.number) == (self.attempt, self.number)
-        request = found.request if is_current else None  # if not, the statechart says what has become of it
+        board, current_task = sender.board, await sender.find_task(self.task) or BoardTask(self.task)
+        is_current = current_task.request and (current_task.claims, current_task.request.number) == (
+            self.attempt,
+            self.number,
+        )
+        request = current_task.request if is_current else None  # if not, the statechart says what has become of it
         if self.for_all and request and request.kind == RequestKind.PERMISSION:
             raise ActionError("a permission holds for one attempt only; leave out --for-all")
         chosen = self._resolve_answer_to_choice(request.choices if request else ())
@@ -82,7 +87,7 @@ class AnswerAgentRequest(BoardAction, frozen=True):
             return await board.answer_request(task, self.attempt, self.number, answer, idem_key=idem_key)
 
         outcome = await sender.send_steering_step(self.task, chosen.id, step, SteeringAction.ANSWER)
-        message = f"{to_one_line(found.agent) or 'The agent'} goes on with your answer."
+        message = f"{to_one_line(current_task.agent) or 'The agent'} goes on with your answer."
         if self.for_all and request:
             require_step_accepted(outcome)
             earlier, new = (
@@ -94,7 +99,7 @@ class AnswerAgentRequest(BoardAction, frozen=True):
         return ActionResult(outcome, message + _SHARED_ANSWER_NOTICE * self.for_all, self.task)
 
     def _resolve_answer_to_choice(self, choices: tuple[Choice, ...]) -> Choice:
-        answer = require_nonblank(self.answer, "answer")
+        answer = require_nonblank_text(self.answer, "answer")
         if chosen := find_matching_choice(choices, answer) if choices else Choice(answer, answer):
             return chosen
         offered = ", ".join(f"{each.id} ({each.label})" for each in choices)

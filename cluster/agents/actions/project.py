@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.agents.actions.base import ActionResult, ActionSender, BoardAction, InvalidActionInput
-from cluster.agents.policy.status.usage import parse_budget, warn_of_money_only_budget
+from cluster.agents.policy.status.usage import format_money_only_budget_warning, parse_budget
 
 
 class PauseAgents(BoardAction, frozen=True):
@@ -40,5 +40,5 @@ class ChangeBudgets(BoardAction, frozen=True):
             raise InvalidActionInput(str(error)) from None
         outcome = await sender.board.set_budgets(task=task, day=day, idem_key=sender.idem_key)
         return ActionResult(
-            outcome, " ".join(filter(None, ("The budgets are set.", warn_of_money_only_budget(task, day))))
+            outcome, " ".join(filter(None, ("The budgets are set.", format_money_only_budget_warning(task, day))))
         )

@@ -6,7 +6,7 @@ The issue driver and the pull request driver share this module.
 from __future__ import annotations
 
 from cluster.agents.actions.base import ActionError, ActionNotAccepted, ActionSender, BoardAction, ForgeOrigin
-from cluster.agents.actions.messages import MessageAgent, build_answer_action
+from cluster.agents.actions.messages import SendMessageToAgent, build_answer_action
 from cluster.agents.actions.tasks import DropTaskAction, RetryTaskAction
 from swoosh.client import Board, Outcome, Refused
 from swoosh.outcome import Code
@@ -19,14 +19,16 @@ async def relay_forge_action(board: Board, at_forge: ForgeOrigin, action: BoardA
     Only the errors of ``Board.read`` are raised.
     """
     try:
-        return (await action.perform(ActionSender(board, at_forge=at_forge))).outcome
+        return (await action.redact_and_perform(ActionSender(board, at_forge=at_forge))).outcome
     except ActionNotAccepted as error:
         return error.outcome
     except ActionError as error:
         return Refused(Code.MALFORMED, (str(error),))
 
 
-async def relay_steering(board: Board, at_forge: ForgeOrigin, name: str, wish: SteeringAction, text: str) -> Outcome:
+async def relay_steering_action(
+    board: Board, at_forge: ForgeOrigin, name: str, wish: SteeringAction, text: str
+) -> Outcome:
     """Perform the steering action that a forge comment or event requests for the task ``name``.
 
     See ``relay_forge_action``.
@@ -34,7 +36,7 @@ async def relay_steering(board: Board, at_forge: ForgeOrigin, name: str, wish: S
     by, events, task = at_forge
     match wish:
         case SteeringAction.MESSAGE:
-            return await relay_forge_action(board, at_forge, MessageAgent(name, text))
+            return await relay_forge_action(board, at_forge, SendMessageToAgent(name, text))
         case SteeringAction.ANSWER:
             return await relay_forge_action(board, at_forge, build_answer_action(name, task, text))
         case SteeringAction.RETRY:

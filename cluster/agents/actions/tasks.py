@@ -10,16 +10,16 @@ from cluster.agents.actions.base import (
     ActionSender,
     BoardAction,
     InvalidActionInput,
-    require_nonblank,
+    require_nonblank_text,
     require_step_accepted,
 )
 from cluster.agents.policy.status.result import FOLLOW_UP_SOURCE_PREFIX, list_review_concerns
 from cluster.agents.policy.tasks.dropping import (
-    format_drop_warning,
+    format_dropped_dependency_warning,
     list_all_waiting_dependents,
     list_direct_dependents,
 )
-from cluster.agents.policy.tasks.revert import build_retry_reason
+from cluster.agents.policy.tasks.revert import append_revert_note_to_retry_reason
 from cluster.agents.policy.text import format_as_quotation, format_name_list, to_short_line
 from swoosh import limits
 from swoosh.hashing import compute_hex_digest
@@ -31,7 +31,7 @@ DEFAULT_STOP_REASON = "a person stopped it"
 DEFAULT_RELEASE_REASON = "a person took it back"
 DEFAULT_RETRY_REASON = "try it again"
 DEFAULT_DROP_REASON = "not needed any more"
-"""Is the reason that is recorded when a person drops a task without giving a reason.
+"""This reason is recorded when a person drops a task without giving one.
 
 The three constants above do the same for stopping, releasing and retrying a task.
 """
@@ -51,7 +51,7 @@ class AddTaskAction(BoardAction, frozen=True):
     acceptance: str = ""
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        title = require_nonblank(self.title, "title")
+        title = require_nonblank_text(self.title, "title")
         name, priority = (
             derive_task_id(self.id.strip() or title),
             None if self.priority == PRIORITY_NORMAL else self.priority,
@@ -69,7 +69,7 @@ class AddFollowUpTask(BoardAction, frozen=True):
     text: str
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        text, merged = require_nonblank(self.text, "text"), await sender.find_task(self.task)
+        text, merged = require_nonblank_text(self.text, "text"), await sender.find_task(self.task)
         if merged is None:
             raise ActionError(f"there is no task {self.task[:80]} on the board")
         if merged.removed:
@@ -109,7 +109,7 @@ class ModifyTask(BoardAction, frozen=True):
     acceptance: str | None = None
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        board, title = sender.board, None if self.title is None else require_nonblank(self.title, "title")
+        board, title = sender.board, None if self.title is None else require_nonblank_text(self.title, "title")
         command = self.acceptance and self.acceptance.strip()
         if hints := _omit_none_fields(priority=self.priority, labels=self.labels, files=self.files, acceptance=command):
             revision = _omit_none_fields(id=self.task, title=title, text=self.text) | hints
@@ -155,14 +155,14 @@ class RetryTaskAction(BoardAction, frozen=True):
     reason: str = ""
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        reason = build_retry_reason(
+        reason = append_revert_note_to_retry_reason(
             self.task, (await sender.board.read()).tasks, self.reason.strip() or DEFAULT_RETRY_REASON
         )
         outcome = await sender.send_steering_step(self.task, reason, sender.board.reopen, SteeringAction.RETRY)
         return ActionResult(outcome, f"{self.task} is open again.", self.task)
 
 
-class DependentsHandling(StrEnum):
+class DependentTaskHandling(StrEnum):
     """Says what happens to the tasks that depend on a dropped task."""
 
     CONTINUE = auto()
@@ -180,7 +180,7 @@ class DropTaskAction(BoardAction, frozen=True):
 
     task: str
     reason: str = ""
-    dependents: DependentsHandling = DependentsHandling.CONTINUE
+    dependents: DependentTaskHandling = DependentTaskHandling.CONTINUE
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
         reason = self.reason.strip() or DEFAULT_DROP_REASON
@@ -189,10 +189,10 @@ class DropTaskAction(BoardAction, frozen=True):
         board, tasks = sender.board, (await sender.board.read()).tasks
         waiting = list_all_waiting_dependents(self.task, tasks)
         message, progress = f"{self.task} is dropped.", ""
-        if waiting and self.dependents is DependentsHandling.CONTINUE:
-            message += f" {format_drop_warning(self.task, waiting)}"
+        if waiting and self.dependents is DependentTaskHandling.CONTINUE:
+            message += f" {format_dropped_dependency_warning(self.task, waiting)}"
         elif waiting:
-            if self.dependents is DependentsHandling.DROP:
+            if self.dependents is DependentTaskHandling.DROP:
                 step, due, fate = board.drop, waiting[::-1], "dropped"
             else:  # the others wait for these
                 waiting = list_direct_dependents(self.task, tasks)

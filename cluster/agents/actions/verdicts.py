@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from cluster.agents.actions.base import ActionError, ActionResult, ActionSender, BoardAction, require_nonblank
+from cluster.agents.actions.base import ActionError, ActionResult, ActionSender, BoardAction, require_nonblank_text
 from cluster.agents.policy.scrubbing import SecretScrubber
 from swoosh.regions.board.verdicts import APPROVE, QUOTE_CHARS_MAX, REJECT
 from swoosh.state import LineComment
@@ -31,7 +31,7 @@ class RawLineComment(msgspec.Struct, frozen=True):
         The reviewer has not chosen the quote and may be pointing out a leaked key, so the quote is scrubbed as strictly
         as a transcript.
         """
-        quote = SecretScrubber().scrub(unicodedata.normalize("NFC", self.quote))[:QUOTE_CHARS_MAX]
+        quote = SecretScrubber().redact_secrets(unicodedata.normalize("NFC", self.quote))[:QUOTE_CHARS_MAX]
         return LineComment(self.file, self.line, self.text, quote, self.removed)
 
 
@@ -56,7 +56,7 @@ class ApproveSubmission(VerdictAction, frozen=True):
             raise ActionError(
                 "an approval cannot carry comments on lines, so yours would be lost. Request changes, or delete them"
             )
-        commit, reason = require_nonblank(self.commit, "commit"), self.reason.strip()
+        commit, reason = require_nonblank_text(self.commit, "commit"), self.reason.strip()
         outcome = await sender.board.judge(self.task, commit, APPROVE, reason, idem_key=sender.idem_key)
         return ActionResult(outcome, f"{self.task} is approved.", self.task)
 
@@ -72,7 +72,7 @@ class AllowPush(BoardAction, frozen=True):
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
         outcome = await sender.board.allow_push(
-            self.task, require_nonblank(self.commit, "commit"), idem_key=sender.idem_key
+            self.task, require_nonblank_text(self.commit, "commit"), idem_key=sender.idem_key
         )
         return ActionResult(outcome, f"The work on {self.task} may be pushed. It still needs your approval.", self.task)
 
@@ -88,8 +88,8 @@ class RejectSubmission(VerdictAction, frozen=True):
         return cls(task, commit, reason, tuple(RawLineComment(**msgspec.structs.asdict(each)) for each in comments))
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        board, commit = sender.board, require_nonblank(self.commit, "commit")
-        reason = require_nonblank(self.reason.strip() or (COMMENTS_ONLY_REASON if self.comments else ""), "reason")
+        board, commit = sender.board, require_nonblank_text(self.commit, "commit")
+        reason = require_nonblank_text(self.reason.strip() or (COMMENTS_ONLY_REASON if self.comments else ""), "reason")
         comments = [each.to_line_comment() for each in self.comments]
         if sender.at_forge:
             by, events, _ = sender.at_forge

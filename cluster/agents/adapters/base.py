@@ -1,5 +1,6 @@
-"""Defines the interface between the launcher and the adapters, and the program details that `swoosh mcp install`
-needs.
+"""Defines the interface between the agent launcher and the adapters.
+
+It also describes the details of each program that `swoosh mcp install` needs.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ By default some agents wait only a few seconds, and a busy machine may need long
 
 
 @dataclass(frozen=True, slots=True)
-class AgentAccess:
+class AgentAccessGrant:
     """Describes what SWOOSH lets an agent use for one job in the workspace ``folder``.
 
     Attributes:
@@ -120,14 +121,16 @@ class AgentAdapter(Protocol):
 
     @property
     def name(self) -> str:
-        """Return the name that agents of this kind are given, such as ``claude``."""
+        """Return the name of this kind of agent, such as ``claude``."""
         ...
 
     def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
-        """Return which programs the agent can actually run if SWOOSH grants the access ``offered``."""
+        """Return the shell access that the agent really has when SWOOSH grants it the access ``offered``."""
         ...
 
-    def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
+    def build_invocation(
+        self, job: AgentJob, scratch: Path, argument: str, access: AgentAccessGrant
+    ) -> AgentInvocation:
         """Build the command that starts the agent. This may write files into ``scratch``.
 
         ``argument`` is the prompt, truncated to fit a command line.
@@ -140,11 +143,11 @@ class AgentAdapter(Protocol):
         """
         ...
 
-    def detect_own_sandbox(self, checkout: Path | None) -> BuiltInSandbox | None:
+    def detect_built_in_sandbox(self, checkout: Path | None) -> BuiltInSandbox | None:
         """Return the built-in sandbox in which the agent runs commands, if it has one."""
         ...
 
-    def create_reader(self) -> AgentOutputReader:
+    def create_output_reader(self) -> AgentOutputReader:
         """Create an output reader for a new run."""
         ...
 

@@ -15,7 +15,13 @@ from typing import Any, ClassVar
 
 from msgspec.structs import replace
 
-from cluster.agents.adapters.base import AgentAccess, AgentInvocation, BillingAccount, BuiltInSandbox, McpClientSpec
+from cluster.agents.adapters.base import (
+    AgentAccessGrant,
+    AgentInvocation,
+    BillingAccount,
+    BuiltInSandbox,
+    McpClientSpec,
+)
 from cluster.agents.adapters.claude_settings import ClaudeSettings
 from cluster.agents.adapters.conversation import Conversation, ConversationContext, format_person_messages
 from cluster.agents.adapters.errors import ErrorPatternsByCause, classify_service_error
@@ -35,7 +41,7 @@ from cluster.agents.adapters.structured import (
     LoginProbe,
     SessionResumeSpec,
     dollars_to_micros,
-    ensure_state_folder,
+    ensure_agent_state_folder,
     replace_with_new_file,
     sum_valid_counts,
 )
@@ -77,9 +83,9 @@ class ClaudeAdapter(CodingAgent):
     sessions = SessionResumeSpec("session_id", "--resume", counts_earlier_runs=True)
 
     @staticmethod
-    def state_paths() -> tuple[Path, ...]:
+    def list_state_paths() -> tuple[Path, ...]:
         """Return the paths where Claude Code keeps its login and its sessions."""
-        return ensure_state_folder("CLAUDE_CONFIG_DIR", ".claude"), Path.home() / ".claude.json"
+        return ensure_agent_state_folder("CLAUDE_CONFIG_DIR", ".claude"), Path.home() / ".claude.json"
 
     def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
         """Return the ``offered`` shell access, unless the user's flags for Claude Code allow or forbid all shell
@@ -102,7 +108,9 @@ class ClaudeAdapter(CodingAgent):
     def _is_unrestricted_bash_in_flags(self, *flags: str) -> bool:
         return any(map(_UNRESTRICTED_BASH_PATTERN.search, self.get_flag_values(*flags)))
 
-    def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
+    def build_invocation(
+        self, job: AgentJob, scratch: Path, argument: str, access: AgentAccessGrant
+    ) -> AgentInvocation:
         """Build the `claude -p` command line, with the permission rules for this job."""
         commands, note = self.list_allowed_commands(job, scratch, access)
         rules = ["Bash({}:*)".format(re.sub(r"[\\()]", r"\\\g<0>", command)) for command in commands]
@@ -112,7 +120,7 @@ class ClaudeAdapter(CodingAgent):
         if not job.is_untrusted:
             rules += settings.list_allow_rules(access.folder)
             project = [word for folder in settings.list_additional_folders() for word in ("--add-dir", str(folder))]
-        elif local := settings.dump_local_without_permissions():
+        elif local := settings.dump_local_settings_without_permissions():
             replace_with_new_file(scratch / "settings.json", local)
             project = ["--setting-sources", "user,project", "--settings", str(scratch / "settings.json")]
         denied = settings.list_deny_rules(access.folder)
@@ -126,13 +134,13 @@ class ClaudeAdapter(CodingAgent):
             *(() if self.has_flag("--permission-mode", _SKIP_PERMISSIONS_FLAG) else ("--permission-mode", mode)),
             *("--verbose", *self.flags),
         )
-        return AgentInvocation(words, writable=self.state_paths(), note=note)
+        return AgentInvocation(words, writable=self.list_state_paths(), note=note)
 
     def detect_account(self, checkout: Path | None) -> BillingAccount:
         """Return the account that pays for the model, according to Claude Code's settings."""
         return ClaudeSettings(checkout).detect_account()
 
-    def detect_own_sandbox(self, checkout: Path | None) -> BuiltInSandbox | None:
+    def detect_built_in_sandbox(self, checkout: Path | None) -> BuiltInSandbox | None:
         """Describe Claude Code's built-in sandbox, or return None unless its settings enable the sandbox on Linux.
 
         The command that tests the sandbox runs bubblewrap directly, because only a model can make Claude Code run a
@@ -143,7 +151,7 @@ class ClaudeAdapter(CodingAgent):
         trial = ("bwrap", "--ro-bind", "/", "/", "--unshare-net", "--unshare-pid", "true")
         return BuiltInSandbox(trial, "set sandbox.enabled to false in .claude/settings.local.json")
 
-    def create_reader(self) -> ClaudeConversation:
+    def create_output_reader(self) -> ClaudeConversation:
         """Create the conversation for a new run."""
         return ClaudeConversation(self)
 
@@ -179,17 +187,18 @@ class ClaudeAdapter(CodingAgent):
             case {"type": "user", "message": {"content": list(blocks)}, **more} if not more.get("parent_tool_use_id"):
                 yield from (event for event in _parse_content_blocks(blocks) if isinstance(event, ToolResult))
             case {"type": "result", **result}:
-                yield from _parse_result(result, now_ms)
+                yield from _parse_result_record(result, now_ms)
             case _:
                 pass
 
 
 class ClaudeConversation(AgentEventReader, Conversation):
-    """Sends the prompt and people's messages to Claude Code, and asks for the session's cost after each request to the
-    model.
+    """Sends the prompt and people's messages to Claude Code.
+
+    It also asks for the session's cost after each request to the model.
 
     Claude Code runs until its input ends, so this class closes the input when the first result record arrives. Claude
-    Code still answers the messages that were sent before, and echoes each message when it reads that message.
+    Code still answers the messages that were sent earlier. It echoes each message when it reads it.
     """
 
     def __init__(self, agent: ClaudeAdapter) -> None:
@@ -200,7 +209,7 @@ class ClaudeConversation(AgentEventReader, Conversation):
         self._cost: int | None = None
         """The cost of this run so far, rounded. The result has the exact one."""
 
-    async def converse(self, context: ConversationContext) -> None:
+    async def exchange_messages(self, context: ConversationContext) -> None:
         """Send the prompt."""
         self._started_ms = context.clock.wall_us() // 1_000
         self._send_user_message(context.prompt)
@@ -240,7 +249,9 @@ class ClaudeConversation(AgentEventReader, Conversation):
             case {"type": "assistant"} if self._takes_messages:
                 request = {"subtype": "get_session_cost"}
                 self.pipes.send(
-                    json.dumps({"type": "control_request", "request_id": self._next_message_id(), "request": request})
+                    json.dumps(
+                        {"type": "control_request", "request_id": self._generate_message_id(), "request": request}
+                    )
                 )
             case {"type": "control_response", "response": {"response": {"text": str(said)}}} if self.pipes.is_open:
                 if cost_match := _SESSION_COST_PATTERN.match(said):
@@ -254,11 +265,11 @@ class ClaudeConversation(AgentEventReader, Conversation):
 
     def _send_user_message(self, text: str) -> str:
         """Send a message, and return its id."""
-        name, text = self._next_message_id(), text.encode(errors="replace").decode()
+        name, text = self._generate_message_id(), text.encode(errors="replace").decode()
         self.pipes.send(json.dumps({"type": "user", "uuid": name, "message": {"role": "user", "content": text}}))
         return name
 
-    def _next_message_id(self) -> str:
+    def _generate_message_id(self) -> str:
         """Return a UUID that is new in the session. Claude Code ignores a message whose id it has already seen."""
         self._sent += 1
         return f"{self._sent:08x}-0000-4000-8000-{self._started_ms:012x}"
@@ -279,7 +290,7 @@ def _parse_content_blocks(blocks: list[object]) -> Iterator[AgentEvent]:
                 pass
 
 
-def _parse_result(result: Mapping[Any, Any], now_ms: int) -> Iterator[AgentEvent]:
+def _parse_result_record(result: Mapping[Any, Any], now_ms: int) -> Iterator[AgentEvent]:
     """Translate the result record that ends a turn of Claude Code into events.
 
     Tokens are read from the record's ``modelUsage`` field, which includes delegated tasks, unlike its ``usage`` field.

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from cluster.agents.adapters.base import BillingAccount
-from cluster.agents.adapters.settings import SettingsValue, list_trust_paths
+from cluster.agents.adapters.settings import SettingsValue, list_checkout_trust_paths
 from cluster.agents.policy.attempts.permissions import CloudProvider
 
 _API_KEY_VARIABLE = "ANTHROPIC_API_KEY"
@@ -47,7 +47,9 @@ class ClaudeSettings:
 
     def list_allow_rules(self, workspace: Path) -> list[str]:
         """Return the project's allow rules, rewritten to apply in the workspace."""
-        return [self._rewrite_rule_for_workspace(rule, workspace) for rule in self._list_granted_entries("allow")]
+        return [
+            self._rewrite_rule_for_workspace(rule, workspace) for rule in self._list_project_permission_entries("allow")
+        ]
 
     def list_deny_rules(self, workspace: Path) -> list[str]:
         """Return the rules that deny something or require a person's approval, rewritten to apply in the workspace."""
@@ -70,11 +72,11 @@ class ClaudeSettings:
             return []
         found = (
             (checkout / os.path.expanduser(each)).resolve()
-            for each in self._list_granted_entries("additionalDirectories")
+            for each in self._list_project_permission_entries("additionalDirectories")
         )
         return [each for each in found if each.is_dir() and not each.is_relative_to(checkout)]
 
-    def dump_local_without_permissions(self) -> str | None:
+    def dump_local_settings_without_permissions(self) -> str | None:
         """Return the checkout's ``settings.local.json`` as JSON without its ``permissions`` section, or None if the
         file has no such section.
 
@@ -92,8 +94,8 @@ class ClaudeSettings:
     def detect_account(self) -> BillingAccount:
         """Return the account that pays for Claude Code's requests to the model.
 
-        `claude -p` prefers an API key to a login even if the user has declined the key. So the result lists the
-        variable of a declined key, to keep that key from the agent.
+        If the user has declined an API key, the result lists its environment variable, so that the agent does not get
+        it. Otherwise `claude -p` would prefer that key to the login.
         """
         configured = {name: str(value) for file in self._all for name, value in file["env"].as_mapping.items()}
         variables = {**os.environ, **configured}
@@ -128,13 +130,15 @@ class ClaudeSettings:
             return f"your {(plan['subscriptionType'].as_string or 'Claude').capitalize()} subscription{who}"
         return f"your login{who}" if who or self._state["primaryApiKey"] else None
 
-    def _list_granted_entries(self, kind: str) -> list[str]:
+    def _list_project_permission_entries(self, kind: str) -> list[str]:
         """Return the entries under the key ``kind`` in the ``permissions`` section of the project's settings files.
 
         As in an interactive session, the shared settings file counts only if the user has told Claude Code to trust the
         checkout.
         """
-        names = [*list_trust_paths(self._checkout), *map(str, self._checkout.parents)] if self._checkout else []
+        names = (
+            [*list_checkout_trust_paths(self._checkout), *map(str, self._checkout.parents)] if self._checkout else []
+        )
         is_trusted = any(self._state["projects"][name]["hasTrustDialogAccepted"] for name in names)
         files = (self._shared, self._local) if is_trusted else (self._local,)
         return [each for file in files for each in file["permissions"][kind].as_strings]

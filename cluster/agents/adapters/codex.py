@@ -19,7 +19,7 @@ from typing import Any, ClassVar
 
 from cluster.agents.adapters.base import (
     MCP_START_TIMEOUT_SECONDS,
-    AgentAccess,
+    AgentAccessGrant,
     AgentInvocation,
     BillingAccount,
     BuiltInSandbox,
@@ -36,12 +36,12 @@ from cluster.agents.adapters.events import (
     ToolResult,
     UsageEvent,
 )
-from cluster.agents.adapters.settings import SettingsValue, list_trust_paths
+from cluster.agents.adapters.settings import SettingsValue, list_checkout_trust_paths
 from cluster.agents.adapters.structured import (
     CodingAgent,
     LoginProbe,
     SessionResumeSpec,
-    ensure_state_folder,
+    ensure_agent_state_folder,
     sum_valid_counts,
 )
 from cluster.agents.adapters.tools import build_tool_call, extract_content_text
@@ -92,15 +92,17 @@ class CodexAdapter(CodingAgent):
     sessions = SessionResumeSpec("thread_id", "resume", counts_earlier_runs=True)
 
     @staticmethod
-    def state_paths() -> tuple[Path, ...]:
+    def list_state_paths() -> tuple[Path, ...]:
         """Return the folder where Codex keeps its login and its sessions."""
-        return (ensure_state_folder("CODEX_HOME", ".codex"),)
+        return (ensure_agent_state_folder("CODEX_HOME", ".codex"),)
 
     def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
         """Return ``ANY``, because Codex runs any program within its sandbox."""
         return ShellAccess.ANY
 
-    def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
+    def build_invocation(
+        self, job: AgentJob, scratch: Path, argument: str, access: AgentAccessGrant
+    ) -> AgentInvocation:
         """Build the `codex exec` command line, with the sandbox options for this job."""
         mode, options, notes = self._sandbox_mode, list[str](), list[str]()
         if not job.is_untrusted and self._is_checkout_trusted(
@@ -118,7 +120,7 @@ class CodexAdapter(CodingAgent):
             ):
                 for name, value in access.offline.items():
                     options += ["-c", f"shell_environment_policy.set.{name}={_quote_toml_string(value)}"]
-                notes = list(_list_offline_notes(job))
+                notes = list(_list_no_network_prompt_notes(job))
         words = (
             *(self.program, "exec", *options, *self.flags),
             *(
@@ -129,7 +131,7 @@ class CodexAdapter(CodingAgent):
             *(() if self.has_flag("--json") else ("--json",)),
             *(*self.resume_arguments, "-"),
         )
-        return AgentInvocation(words, writable=self.state_paths(), note=" ".join(notes) or None)
+        return AgentInvocation(words, writable=self.list_state_paths(), note=" ".join(notes) or None)
 
     def detect_account(self, checkout: Path | None) -> BillingAccount:
         """Return the account that pays for the model, according to Codex's model provider and login."""
@@ -142,12 +144,12 @@ class CodexAdapter(CodingAgent):
             )
         if os.environ.get("CODEX_API_KEY"):
             return BillingAccount("the API key in CODEX_API_KEY")
-        login = SettingsValue.read(self.state_paths()[0] / "auth.json")
+        login = SettingsValue.read(self.list_state_paths()[0] / "auth.json")
         if login["OPENAI_API_KEY"] and login["auth_mode"].as_string != "chatgpt":
             return BillingAccount("the API key that you gave to `codex login`")
         return BillingAccount("your ChatGPT plan") if login["tokens"] else BillingAccount()
 
-    def detect_own_sandbox(self, checkout: Path | None) -> BuiltInSandbox | None:
+    def detect_built_in_sandbox(self, checkout: Path | None) -> BuiltInSandbox | None:
         """Return Codex's sandbox, unless the user's flags disable it."""
         if self._sandbox_mode == _NO_SANDBOX:
             return None
@@ -181,7 +183,7 @@ class CodexAdapter(CodingAgent):
         Look in the user's flags, the project's configuration, the chosen profile and the user's configuration file, in
         that order.
         """
-        (home,) = self.state_paths()
+        (home,) = self.list_state_paths()
         files = [checkout / ".codex" / "config.toml"] if checkout and self._is_checkout_trusted(checkout) else []
         files += [
             *(home / f"{name}.config.toml" for name in self.get_flag_values("--profile", "-p")),
@@ -191,8 +193,11 @@ class CodexAdapter(CodingAgent):
         return self._get_config_override(key) or next((each for each in values if each is not None), None)
 
     def _is_checkout_trusted(self, checkout: Path | None) -> bool:
-        projects = SettingsValue.read(self.state_paths()[0] / "config.toml")["projects"]
-        levels = (projects[name]["trust_level"].as_string for name in (list_trust_paths(checkout) if checkout else ()))
+        projects = SettingsValue.read(self.list_state_paths()[0] / "config.toml")["projects"]
+        levels = (
+            projects[name]["trust_level"].as_string
+            for name in (list_checkout_trust_paths(checkout) if checkout else ())
+        )
         return next(filter(None, levels), None) == "trusted"
 
     def parse_logged_denial(self, line: str) -> CommandDenied | None:
@@ -233,7 +238,7 @@ def _quote_toml_string(text: str) -> str:
     return json.dumps(text, ensure_ascii=False)
 
 
-def _list_offline_notes(job: AgentJob) -> Iterator[str]:
+def _list_no_network_prompt_notes(job: AgentJob) -> Iterator[str]:
     if job.plan_file:
         yield _OFFLINE_WORKERS_NOTE
         return

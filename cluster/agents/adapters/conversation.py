@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.agents.adapters.base import AgentAccess, AgentOutputReader
+from cluster.agents.adapters.base import AgentAccessGrant, AgentOutputReader
 from cluster.agents.adapters.events import AgentEvent
 from cluster.agents.interfaces import AgentJob
 from cluster.agents.process import CommandPipes
@@ -30,7 +30,7 @@ class ConversationContext:
 
     job: AgentJob
     prompt: str
-    access: AgentAccess
+    access: AgentAccessGrant
     scratch: Path
     clock: Clock
     emit: Callable[[AgentEvent], None]
@@ -44,10 +44,10 @@ class Conversation(ABC):
     pipes: CommandPipes
 
     @abstractmethod
-    async def converse(self, context: ConversationContext) -> None:
+    async def exchange_messages(self, context: ConversationContext) -> None:
         """Exchange messages with the program while it runs. Return soon after ``handle_exit`` is called."""
 
-    def handle_exit(self) -> None:
+    def handle_program_exit(self) -> None:
         """Close the pipes. This is called once the agent's program has exited and all its output has been read."""
         self.pipes.close()
 
@@ -87,10 +87,10 @@ async def open_conversation(
     if not isinstance(reader, Conversation):
         yield None
         return
-    talk = asyncio.ensure_future(reader.converse(context))
+    talk = asyncio.ensure_future(reader.exchange_messages(context))
     try:
         yield reader.pipes
-        reader.handle_exit()
+        reader.handle_program_exit()
         await talk
     finally:
         reader.pipes.close()

@@ -7,7 +7,7 @@ from cluster.agents.adapters.events import AgentEvent, CommandDenied, ToolCall, 
 _SHELL_TOOL_NAMES = ("Bash", "bash", "shell", "run_shell_command")
 
 
-class DenialCollector:
+class DeniedCommandCollector:
     """Collects the commands that were denied during one run of a program. A denial that is reported twice counts
     once.
     """
@@ -17,7 +17,7 @@ class DenialCollector:
         self._denied: dict[str, str] = {}
 
     @property
-    def commands(self) -> list[str]:
+    def denied_commands(self) -> list[str]:
         """Return the denied commands, oldest first."""
         return list(self._denied.values())
 

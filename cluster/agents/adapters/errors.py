@@ -8,12 +8,13 @@ from collections.abc import Iterable, Mapping
 from cluster.agents.adapters.events import ErrorEvent
 from cluster.agents.adapters.resets import parse_reset_time
 from cluster.agents.policy.runs import AgentUnavailability
-from cluster.agents.policy.text import sanitize_head, sanitize_text, to_one_line
+from cluster.agents.policy.text import sanitize_text, sanitize_text_beginning, to_one_line
 from swoosh.state import AttemptCause
 
 ErrorPatternsByCause = Mapping[AttemptCause, str]
-"""Maps each cause of failure (login, limit or outage) to a regular expression that matches the start of the error
-line which an agent prints for that cause.
+"""Maps each cause of failure (login, limit or outage) to a regular expression.
+
+The expression matches the start of the error line that an agent prints for that cause.
 """
 
 SEARCHED_TAIL_LINES = 5
@@ -58,7 +59,7 @@ def explain_unavailability(error: ErrorEvent, agent: str, login: str) -> AgentUn
         AttemptCause.LOGIN: f"cannot log in. {login}",
         AttemptCause.LIMIT: "has reached a rate or usage limit.",
     }.get(error.cause, "gets no answer from its service.")
-    quoted = to_one_line(sanitize_head(error.message[: 8 * _LINE_CHARS], _QUOTED_CHARS))
+    quoted = to_one_line(sanitize_text_beginning(error.message[: 8 * _LINE_CHARS], _QUOTED_CHARS))
     return AgentUnavailability(error.cause, f"{agent} {problem} It said: {quoted}", error.until_ms)
 
 

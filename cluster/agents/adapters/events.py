@@ -62,7 +62,7 @@ class ToolResult:
 class CommandDenied:
     """Reports that the agent was not permitted to run a command.
 
-    If ``command`` is None, the denied command is that of the tool call ``id``.
+    If ``command`` is None, the tool call with this ``id`` names the command.
     """
 
     id: str

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import ClassVar
 
-from cluster.agents.adapters.base import AgentAccess, AgentInvocation, BillingAccount, McpClientSpec
+from cluster.agents.adapters.base import AgentAccessGrant, AgentInvocation, BillingAccount, McpClientSpec
 from cluster.agents.adapters.errors import ErrorPatternsByCause, classify_service_error
 from cluster.agents.adapters.events import (
     AgentEvent,
@@ -30,7 +30,7 @@ from cluster.agents.adapters.structured import (
     CodingAgent,
     LoginProbe,
     SessionResumeSpec,
-    ensure_state_folder,
+    ensure_agent_state_folder,
     replace_with_new_file,
     sum_valid_counts,
 )
@@ -73,9 +73,9 @@ class GeminiAdapter(CodingAgent):
     sessions = SessionResumeSpec("session_id", "--resume")
 
     @staticmethod
-    def state_paths() -> tuple[Path, ...]:
+    def list_state_paths() -> tuple[Path, ...]:
         """Return the folder where Gemini CLI keeps its login and its sessions."""
-        return (ensure_state_folder("GEMINI_CLI_HOME", "", ".gemini"),)
+        return (ensure_agent_state_folder("GEMINI_CLI_HOME", "", ".gemini"),)
 
     def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
         """Return the ``offered`` shell access, unless the user's flags for Gemini CLI allow or forbid all shell
@@ -92,13 +92,15 @@ class GeminiAdapter(CodingAgent):
             return ShellAccess.ANY
         return offered
 
-    def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
+    def build_invocation(
+        self, job: AgentJob, scratch: Path, argument: str, access: AgentAccessGrant
+    ) -> AgentInvocation:
         """Build Gemini CLI's command line, and write the policy file that allows shell commands.
 
         The command line skips Gemini CLI's check for a trusted folder, because every workspace is a new folder, and
         Gemini CLI edits nothing in an untrusted folder.
         """
-        (state,) = self.state_paths()
+        (state,) = self.list_state_paths()
         commands, note = self.list_allowed_commands(job, scratch, access)
         words = [self.program, "--output-format", "stream-json"]
         if commands or access.shell is self.resolve_shell_access(access.shell) is ShellAccess.ANY:
@@ -119,7 +121,7 @@ class GeminiAdapter(CodingAgent):
 
     def _is_checkout_trusted(self, checkout: Path) -> bool:
         """Return whether the user trusts the checkout. The setting for the nearest enclosing folder decides."""
-        file = os.environ.get("GEMINI_CLI_TRUSTED_FOLDERS_PATH") or self.state_paths()[0] / "trustedFolders.json"
+        file = os.environ.get("GEMINI_CLI_TRUSTED_FOLDERS_PATH") or self.list_state_paths()[0] / "trustedFolders.json"
         answers = SettingsValue.read(Path(file)).as_mapping.items()
         levels = {Path(name).parent if level == "TRUST_PARENT" else Path(name): level for name, level in answers}
         nearest = next((levels[each] for each in (checkout, *checkout.parents) if each in levels), None)
@@ -130,7 +132,7 @@ class GeminiAdapter(CodingAgent):
 
         The login method that the user has chosen in Gemini CLI's settings takes precedence over environment variables.
         """
-        folders = [*([checkout / ".gemini"] if checkout else []), *self.state_paths()]
+        folders = [*([checkout / ".gemini"] if checkout else []), *self.list_state_paths()]
         choices = (
             SettingsValue.read(each / "settings.json")["security"]["auth"]["selectedType"].as_string for each in folders
         )
@@ -162,7 +164,7 @@ class GeminiAdapter(CodingAgent):
                 yield classify_service_error(said, now_ms)
             case {"type": "result", **result}:
                 if isinstance(stats := result.get("stats"), dict):
-                    yield UsageEvent(_parse_usage(stats))
+                    yield UsageEvent(_parse_token_usage(stats))
                 match result:
                     case {"error": {"message": str(said)}}:
                         yield classify_service_error(said, now_ms)
@@ -176,7 +178,7 @@ class GeminiAdapter(CodingAgent):
         return classify_service_error(line, now_ms, retrying=True) if _RETRY_LINE_PATTERN.match(line) else None
 
 
-def _parse_usage(stats: dict[str, object]) -> Usage:
+def _parse_token_usage(stats: dict[str, object]) -> Usage:
     """Convert Gemini CLI's statistics to a ``Usage``.
 
     Its ``output_tokens`` omit the model's thinking, which is billed as output and is part of the total.

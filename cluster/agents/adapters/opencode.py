@@ -17,7 +17,7 @@ from typing import Any, ClassVar
 
 from cluster.agents.adapters.base import (
     MCP_START_TIMEOUT_SECONDS,
-    AgentAccess,
+    AgentAccessGrant,
     AgentInvocation,
     BillingAccount,
     McpClientSpec,
@@ -39,8 +39,8 @@ from cluster.agents.adapters.structured import (
     LoginProbe,
     SessionResumeSpec,
     dollars_to_micros,
-    ensure_state_folder,
-    prepare_check_commands,
+    ensure_agent_state_folder,
+    prepare_allowed_check_commands,
     sum_valid_counts,
 )
 from cluster.agents.adapters.tools import build_tool_call, extract_content_text
@@ -97,10 +97,10 @@ class OpenCodeAdapter(CodingAgent):
     sessions = SessionResumeSpec("sessionID", "--session")
 
     @staticmethod
-    def state_paths() -> tuple[Path, ...]:
+    def list_state_paths() -> tuple[Path, ...]:
         """Return the folders where OpenCode keeps its login and its sessions."""
         return tuple(
-            ensure_state_folder(f"XDG_{kind}_HOME", default, "opencode")
+            ensure_agent_state_folder(f"XDG_{kind}_HOME", default, "opencode")
             for kind, default in _DEFAULT_XDG_FOLDERS.items()
         )
 
@@ -108,13 +108,15 @@ class OpenCodeAdapter(CodingAgent):
         """Return ``ANY``, because OpenCode runs any program unless the user's settings say otherwise."""
         return ShellAccess.ANY
 
-    def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
+    def build_invocation(
+        self, job: AgentJob, scratch: Path, argument: str, access: AgentAccessGrant
+    ) -> AgentInvocation:
         """Build the `opencode run` command line.
 
         Make OpenCode print its log too, because none of its events reports that it is waiting for a rate limit to
         reset.
         """
-        commands, note = prepare_check_commands(job.check, scratch)
+        commands, note = prepare_allowed_check_commands(job.check, scratch)
         settings = {
             "experimental": {"continue_loop_on_deny": True},  # else the first refusal ends the run, as if it were done
             "agent": {"build": {"permission": {"bash": {f"{command} *": "allow" for command in commands}}}},
@@ -131,7 +133,7 @@ class OpenCodeAdapter(CodingAgent):
         return AgentInvocation(
             words,
             variables,
-            self.state_paths(),
+            self.list_state_paths(),
             note,
             insertions=dict.fromkeys(_PROJECT_CONFIG_FILES, _INSERTED_SCHEMA_LINE),
         )
@@ -142,7 +144,7 @@ class OpenCodeAdapter(CodingAgent):
         The account belongs to the provider of the model that the flags or settings name, or else of the most recently
         used model.
         """
-        _, state, _, config = self.state_paths()
+        _, state, _, config = self.list_state_paths()
         models = [
             *self.get_flag_values("--model", "-m")[-1:],
             *_MODEL_PROVIDER_PATTERN.findall(os.environ.get(_CONFIG_VARIABLE, "")),
@@ -179,9 +181,9 @@ class OpenCodeAdapter(CodingAgent):
                     yield CommandDenied(call.id)
                 yield _parse_tool_result(call.id, state)
             case {"type": "step_finish", "part": {"id": str(step), "tokens": dict(tokens), **part}}:
-                yield UsageEvent(_parse_usage(tokens, part.get("cost")), step)
+                yield UsageEvent(_parse_token_usage(tokens, part.get("cost")), step)
             case {"type": "error", "error": {"name": str(kind), **error}}:
-                yield _parse_error(kind, data if isinstance(data := error.get("data"), dict) else {}, now_ms)
+                yield _parse_error_event(kind, data if isinstance(data := error.get("data"), dict) else {}, now_ms)
             case _:
                 pass
 
@@ -206,7 +208,7 @@ def _parse_tool_result(call: str, state: Mapping[str, Any]) -> ToolResult:
             return ToolResult(call, extract_content_text(state.get("output")))
 
 
-def _parse_usage(tokens: Mapping[str, Any], cost: object) -> Usage:
+def _parse_token_usage(tokens: Mapping[str, Any], cost: object) -> Usage:
     cache = found if isinstance(found := tokens.get("cache"), dict) else {}
     return Usage(
         input_tokens=sum_valid_counts(tokens.get("input"), cache.get("read"), cache.get("write")),
@@ -216,7 +218,7 @@ def _parse_usage(tokens: Mapping[str, Any], cost: object) -> Usage:
     )
 
 
-def _parse_error(kind: str, data: Mapping[str, Any], now_ms: int) -> ErrorEvent:
+def _parse_error_event(kind: str, data: Mapping[str, Any], now_ms: int) -> ErrorEvent:
     cause = AttemptCause.LOGIN if kind == "ProviderAuthError" else None
     error = classify_service_error(str(data.get("message") or kind), now_ms, status=data.get("statusCode"), cause=cause)
     match data:

@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Sequence
 from pathlib import Path, PurePath
 
-from cluster.agents.adapters.base import AgentAccess, AgentInvocation, BillingAccount
+from cluster.agents.adapters.base import AgentAccessGrant, AgentInvocation, BillingAccount
 from cluster.agents.adapters.errors import ErrorPatternsByCause, find_known_error
 from cluster.agents.adapters.events import AgentEvent, PrintedLine
 from cluster.agents.adapters.registry import ADAPTERS_BY_NAME, KNOWN_AGENT_NAMES
@@ -51,7 +51,7 @@ class PlainCommandAdapter:
         self._agents = [agent(name) for name, agent in ADAPTERS_BY_NAME.items() if name in named]
 
     @property
-    def is_conversational(self) -> bool:
+    def answers_with_text(self) -> bool:
         """Return whether the program gives its answer as text, like a coding agent.
 
         Other programs, such as `make test`, answer with their exit code.
@@ -65,10 +65,12 @@ class PlainCommandAdapter:
         """Return ``UNKNOWN``, because SWOOSH cannot tell what an arbitrary program may run."""
         return ShellAccess.UNKNOWN
 
-    def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
+    def build_invocation(
+        self, job: AgentJob, scratch: Path, argument: str, access: AgentAccessGrant
+    ) -> AgentInvocation:
         """Use the command as it was given, with the prompt in place of its placeholder."""
         words = tuple(argument if word == PROMPT_PLACEHOLDER else word for word in self.words)
-        state = tuple(path for agent in self._agents for path in agent.state_paths())
+        state = tuple(path for agent in self._agents for path in agent.list_state_paths())
         return AgentInvocation(words, writable=state, reads_stdin=PROMPT_PLACEHOLDER not in self.words)
 
     def detect_account(self, checkout: Path | None) -> BillingAccount | None:
@@ -77,12 +79,12 @@ class PlainCommandAdapter:
         """
         return self._agents[0].detect_account(checkout) if self._agents else None
 
-    def detect_own_sandbox(self, checkout: Path | None) -> None:
+    def detect_built_in_sandbox(self, checkout: Path | None) -> None:
         """Return None, because SWOOSH cannot tell whether an arbitrary program has a sandbox."""
 
-    def create_reader(self) -> PlainTextReader:
+    def create_output_reader(self) -> PlainTextReader:
         """Create an output reader for a new run."""
-        return PlainTextReader(self.is_conversational)
+        return PlainTextReader(self.answers_with_text)
 
 
 class PlainTextReader:

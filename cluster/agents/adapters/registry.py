@@ -63,7 +63,7 @@ def list_installed_agents() -> list[str]:
     return [name for name in KNOWN_AGENT_NAMES if shutil.which(name)]
 
 
-def can_edit_outside_its_folder(name: str) -> bool:
+def can_agent_edit_outside_start_folder(name: str) -> bool:
     """Return whether this agent, in an interactive session, can work outside the folder where it was started.
 
     Assume that an unknown agent can.

@@ -74,23 +74,23 @@ def parse_reset_time(message: str, now_ms: int) -> int | None:
 
 
 def _parse_reset_epoch_seconds(message: str, now: float) -> float | None:
-    if found := _UNIX_TIME_PATTERN.search(message):
-        return int(found[1])
-    if found := _DURATION_PATTERN.search(message):
-        amounts = re.findall(_NUMBER_WITH_UNIT_PATTERN, found[1].lower())
+    if match := _UNIX_TIME_PATTERN.search(message):
+        return int(match[1])
+    if match := _DURATION_PATTERN.search(message):
+        amounts = re.findall(_NUMBER_WITH_UNIT_PATTERN, match[1].lower())
         return now + sum(
             float(number) * _SECONDS_PER_UNIT[unit if unit == "ms" else unit[0]] for number, unit in amounts
         )
-    if found := _ISO_TIME_PATTERN.search(message):
+    if match := _ISO_TIME_PATTERN.search(message):
         return (
-            datetime.fromisoformat(f"{found[1]}T{found[2]}").replace(tzinfo=_parse_time_zone(found["zone"])).timestamp()
+            datetime.fromisoformat(f"{match[1]}T{match[2]}").replace(tzinfo=_parse_time_zone(match["zone"])).timestamp()
         )
-    if found := _DAY_AND_TIME_PATTERN.search(message):
-        return _find_next_occurrence(found, now)
+    if match := _DAY_AND_TIME_PATTERN.search(message):
+        return _find_next_matching_time(match, now)
     return None
 
 
-def _find_next_occurrence(said: re.Match[str], now: float) -> float | None:
+def _find_next_matching_time(said: re.Match[str], now: float) -> float | None:
     """Return the next moment, in seconds since 1970, that fits the day and time in the match ``said``.
 
     Return None if no such moment comes within ``RESET_DAYS_MAX`` days.

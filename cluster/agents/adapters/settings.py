@@ -48,7 +48,7 @@ class SettingsValue:
         return [each for each in self.value if isinstance(each, str)] if isinstance(self.value, list) else []
 
 
-def list_trust_paths(checkout: Path) -> list[str]:
+def list_checkout_trust_paths(checkout: Path) -> list[str]:
     """Return the paths under which an agent may have recorded that it trusts a checkout.
 
     For a worktree, include its main repository.

@@ -16,7 +16,13 @@ from typing import ClassVar, NamedTuple
 
 from msgspec.structs import astuple
 
-from cluster.agents.adapters.base import AgentAccess, AgentInvocation, BillingAccount, BuiltInSandbox, McpClientSpec
+from cluster.agents.adapters.base import (
+    AgentAccessGrant,
+    AgentInvocation,
+    BillingAccount,
+    BuiltInSandbox,
+    McpClientSpec,
+)
 from cluster.agents.adapters.errors import ErrorPatternsByCause, explain_unavailability, find_known_error
 from cluster.agents.adapters.events import (
     AgentEvent,
@@ -129,15 +135,17 @@ class CodingAgent(ABC):
 
     @staticmethod
     @abstractmethod
-    def state_paths() -> tuple[Path, ...]:
+    def list_state_paths() -> tuple[Path, ...]:
         """Return the paths where the agent keeps its login and its sessions. A strict sandbox lets it write there."""
 
     @abstractmethod
     def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
-        """Return which programs the agent can actually run if SWOOSH grants the access ``offered``."""
+        """Return the shell access that the agent really has when SWOOSH grants it the access ``offered``."""
 
     @abstractmethod
-    def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
+    def build_invocation(
+        self, job: AgentJob, scratch: Path, argument: str, access: AgentAccessGrant
+    ) -> AgentInvocation:
         """Build the command that starts the agent for this job."""
 
     @abstractmethod
@@ -148,22 +156,23 @@ class CodingAgent(ABC):
     def detect_account(self, checkout: Path | None) -> BillingAccount:
         """Return the account that pays for work on this checkout, as far as the agent's files and variables show."""
 
-    def detect_own_sandbox(self, checkout: Path | None) -> BuiltInSandbox | None:
+    def detect_built_in_sandbox(self, checkout: Path | None) -> BuiltInSandbox | None:
         """Return the built-in sandbox in which the agent runs commands, if it has one."""
         return None
 
-    def list_allowed_commands(self, job: AgentJob, scratch: Path, access: AgentAccess) -> tuple[list[str], str | None]:
-        """Return the command prefixes that the agent needs an explicit permission rule for, and a note to add to its
-        prompt.
+    def list_allowed_commands(
+        self, job: AgentJob, scratch: Path, access: AgentAccessGrant
+    ) -> tuple[list[str], str | None]:
+        """Return the command prefixes for which the agent needs a permission rule, and a note to add to its prompt.
 
-        They cover the check and the project's tools. The list is empty unless the agent's shell access is limited to
-        those commands.
+        The prefixes cover the project's check and its tools. The list is empty unless the agent's shell access is
+        limited to those commands.
         """
         if self.resolve_shell_access(access.shell) not in (ShellAccess.CHECK, ShellAccess.TOOLS):
             return [], None
-        commands, note = prepare_check_commands(job.check, scratch)
+        commands, note = prepare_allowed_check_commands(job.check, scratch)
         if job.acceptance and access.shell is ShellAccess.TOOLS:
-            more, how = prepare_check_commands(job.acceptance, scratch, "acceptance")
+            more, how = prepare_allowed_check_commands(job.acceptance, scratch, "acceptance")
             commands, note = [*commands, *more], " ".join(filter(None, (note, how))) or None
         return list(dict.fromkeys([*commands, *access.tools])), note
 
@@ -178,7 +187,7 @@ class CodingAgent(ABC):
         """
         return None
 
-    def create_reader(self) -> AgentEventReader:
+    def create_output_reader(self) -> AgentEventReader:
         """Create an output reader for a new run."""
         return AgentEventReader(self)
 
@@ -291,8 +300,7 @@ class AgentEventReader:
         return add_usages(self._earlier, self._latest.usage)
 
     def _subtract_earlier_runs(self, reported: Usage) -> Usage:
-        """Return the usage of this run alone, by subtracting a resumed session's earlier runs from the ``reported``
-        usage.
+        """Subtract the usage of a resumed session's earlier runs from the ``reported`` usage.
 
         Return ``reported`` unchanged if it does not include earlier runs, or is too low to include them.
         """
@@ -331,7 +339,7 @@ class AgentEventReader:
         if error is None and not (self._has_events and ended.succeeded):
             error = find_known_error(tail, [agent.messages], now_ms)  # it could not even begin, such as without a login
         if error is None and not self._has_events:
-            last = text.sanitize_tail(tail, 3, _ERROR_CHARS)
+            last = text.sanitize_last_lines(tail, 3, _ERROR_CHARS)
             error = ErrorEvent(
                 f"{agent.title} {ended} without an event that SWOOSH can read. Check the flags of --agent and its "
                 f"version; SWOOSH knows {agent.package}. " + (f"It printed: {last}" if last else "It printed nothing.")
@@ -340,11 +348,13 @@ class AgentEventReader:
             error is None
             and ended.stop is CommandEndCause.EXITED
             and ended.code
-            and (last := text.sanitize_tail("\n".join(self._printed)))
+            and (last := text.sanitize_last_lines("\n".join(self._printed)))
         ):
             error = ErrorEvent(f"{agent.title} {ended}: {last}")
         error_message = (
-            text.sanitize_head(error.message[:REPLY_CHARS_MAX]) or "an error without a message" if error else None
+            text.sanitize_text_beginning(error.message[:REPLY_CHARS_MAX]) or "an error without a message"
+            if error
+            else None
         )
         unavailable = explain_unavailability(error, agent.title, agent.login) if error else None
         return FinishedAgentRun(ended, self._reply, True, error_message, unavailable, structured=self._has_events)
@@ -371,7 +381,7 @@ def dollars_to_micros(dollars: object) -> int | None:
     return None
 
 
-def ensure_state_folder(variable: str, default: str, below: str = "") -> Path:
+def ensure_agent_state_folder(variable: str, default: str, below: str = "") -> Path:
     """Create and return an agent's state folder: the one that ``variable`` names, or else ``default`` in the home
     folder.
 
@@ -391,12 +401,13 @@ def replace_with_new_file(path: Path, content: str) -> None:
         file.write(content.encode(errors="replace"))
 
 
-def prepare_check_commands(check: str, scratch: Path, name: str = "check") -> tuple[list[str], str | None]:
-    """Return the commands that an agent must be allowed to run for the project's ``check``, and a note to add to the
-    agent's prompt.
+def prepare_allowed_check_commands(check: str, scratch: Path, name: str = "check") -> tuple[list[str], str | None]:
+    """Return the commands that an agent needs permission for to run the project's ``check``.
 
-    Agents grant permission for one simple command at a time, and refuse commands that they cannot parse. So a check
-    with variables, quotes or redirections is written to a script, and the note tells the agent to run that script.
+    Also return a note for its prompt.
+
+    Agents permit one simple command at a time, and refuse commands that they cannot parse. So a check with variables,
+    quotes or redirections is written to a script, and the note tells the agent to run that script.
     """
     if not check:
         return [], None

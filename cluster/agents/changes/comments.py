@@ -11,10 +11,10 @@ from cluster.agents.changes.edits import diff_blob_pairs
 from cluster.agents.changes.entries import DiffEntry, read_changes_with_counts
 from cluster.agents.changes.files import ChangedFile
 from cluster.agents.changes.isolated import open_isolated_repository
-from cluster.agents.changes.lines import map_line_number, split_git_lines
+from cluster.agents.changes.lines import map_line_number_through_edits, split_git_lines
 from cluster.agents.changes.visible import escape_invisible_characters
 from cluster.agents.git.command import Git
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.policy.text import format_path_list
 from swoosh.state import BoardTask, LineComment, PastVerdict, TaskRules
 
@@ -36,7 +36,7 @@ class PlacedComment(NamedTuple):
 
 
 async def add_code_quotes(
-    home: Home, rules: TaskRules, name: str, task: BoardTask, comments: Sequence[LineComment]
+    home: RepositoryHome, rules: TaskRules, name: str, task: BoardTask, comments: Sequence[LineComment]
 ) -> tuple[LineComment, ...]:
     """Return the comments on the task's submission, each with its line of code as the quote.
 
@@ -84,7 +84,7 @@ async def _add_code_quote(
     )
 
 
-async def place_past_comments(
+async def locate_past_comments_in_diff(
     git: Git, work: TaskCommitReader, comparison: WorkComparison, files: Sequence[ChangedFile]
 ) -> list[PlacedComment]:
     """Return the line comments of the task's past verdicts, oldest first, each with its position in the current diff.
@@ -112,13 +112,16 @@ async def place_past_comments(
 async def _locate_comment_lines(
     git: Git, places: Sequence[PlacedComment], files: Sequence[ChangedFile], base: str
 ) -> list[PlacedComment]:
-    """Find the current line numbers for the comments of one verdict, whose submission was based on ``base``."""
+    """Find the current line numbers of the comments of one past verdict.
+
+    ``base`` is the base commit of the submission that the verdict was about.
+    """
     sources: dict[tuple[int, bool], str | None] = {}
     for verdict, comment, file, *_ in places:
         if file is not None and comment.line and (file, comment.removed) not in sources:
             tree, entry = base if comment.removed else verdict.commit, files[file].entry
             blob = await _find_blob_id(git, tree, entry.path) or await _find_blob_id(git, tree, entry.old_path)
-            sources[file, comment.removed] = blob if files[file].has_lines else None
+            sources[file, comment.removed] = blob if files[file].has_loadable_lines else None
     pairs = list({(each, blob) for (file, _), each in sources.items() if each for blob in files[file].entry.blob_ids})
     edits = dict(zip(pairs, await diff_blob_pairs(git, pairs), strict=True))
 
@@ -128,7 +131,7 @@ async def _locate_comment_lines(
             return place
         old, new = files[place.file].entry.blob_ids
         for blob, removed in ((new, False), (old, True)):
-            if blob and (line := map_line_number(comment.line, edits[source, blob])):
+            if blob and (line := map_line_number_through_edits(comment.line, edits[source, blob])):
                 return place._replace(line=line, removed=removed)
         return place
 
@@ -137,12 +140,13 @@ async def _locate_comment_lines(
 
 async def _find_blob_id(git: Git, tree: str, path: str) -> str | None:
     """Return the blob id of a file in a commit, or None if the commit has no such file."""
-    found = None if path.startswith(("./", "../")) else await git.resolve(f"{tree}:{path}")
-    return await git.resolve(f"{found}^{{blob}}") if found else None
+    found = None if path.startswith(("./", "../")) else await git.resolve_revision(f"{tree}:{path}")
+    return await git.resolve_revision(f"{found}^{{blob}}") if found else None
 
 
 def _normalize_comment_path(path: str) -> str:
-    """Return a file's path in the form in which the board stores it in a line comment: with invisible characters
-    escaped, and in Unicode form NFC.
+    """Return a file's path as the board stores it in a line comment.
+
+    Invisible characters are escaped, and the text is in Unicode form NFC.
     """
     return unicodedata.normalize("NFC", escape_invisible_characters(path))

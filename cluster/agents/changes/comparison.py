@@ -18,18 +18,23 @@ from enum import StrEnum
 from cluster.agents.changes.isolated import open_isolated_repository
 from cluster.agents.changes.reapply import reapply_change
 from cluster.agents.changes.visible import escape_invisible_characters
-from cluster.agents.git.branches import Branches, rework_branch, task_branch, task_branch_patterns
+from cluster.agents.git.branches import (
+    SharedBranches,
+    build_task_branch_patterns,
+    format_rework_branch_name,
+    format_task_branch_name,
+)
 from cluster.agents.git.command import GitError
 from cluster.agents.git.dependencies import find_own_change_base
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.policy.merging.target import list_start_branches
-from cluster.agents.policy.submissions.unpushed import explain_awaited_push
-from cluster.agents.policy.tasks.unmerged_dependencies import may_share_merge_commit
+from cluster.agents.policy.merging.target import list_attempt_start_branches
+from cluster.agents.policy.submissions.unpushed import explain_pending_push
+from cluster.agents.policy.tasks.unmerged_dependencies import may_merge_commit_include_other_tasks
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_path_list
-from cluster.agents.workspace.transfer import format_saved_ref
-from cluster.agents.workspace.unpushed import UnpushedWork
-from swoosh.hashing import is_commit, refers_to_result
+from cluster.agents.workspace.transfer import format_saved_work_ref
+from cluster.agents.workspace.unpushed import UnpushedWorkRefs
+from swoosh.hashing import is_commit, refers_to_commit_or_evidence
 from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import AttemptRole, BoardTask, PastVerdict, TaskRules, TaskState
 
@@ -70,7 +75,7 @@ class WorkComparison:
     notices: tuple[str, ...] = ()
 
 
-def list_earlier_reviews(task: BoardTask, commit: str, user: str | None) -> list[PastVerdict]:
+def list_verdicts_on_earlier_submissions(task: BoardTask, commit: str, user: str | None) -> list[PastVerdict]:
     """Return one past verdict for each submission that the task had before the submission ``commit``.
 
     The verdicts by ``user`` come first, followed by those of other reviewers. Each of the two groups is sorted newest
@@ -92,14 +97,14 @@ class TaskCommitReader:
     Its methods raise ``RepositoryError`` if git fails, or if a commit exists neither locally nor on the remote.
     """
 
-    def __init__(self, home: Home, rules: TaskRules, name: str, task: BoardTask) -> None:
+    def __init__(self, home: RepositoryHome, rules: TaskRules, name: str, task: BoardTask) -> None:
         self.home, self.name, self.task = home, name, task
-        self._rules, self._branches = rules, Branches(home.git_folder, home.remote)
+        self._rules, self._branches = rules, SharedBranches(home.git_folder, home.remote)
 
     async def build_comparison(self, commit: str | None = None, since: str | None = None) -> WorkComparison:
-        """Build the comparison for ``commit``, by default the latest work.
+        """Choose the two versions that a task's diff compares. Show the work ``commit``, or by default the latest work.
 
-        With ``since``, include only the changes after that review.
+        If ``since`` names an earlier submission, include only the changes made after its review.
 
         Raises:
             NoWorkToShow: The task has no such work or review.
@@ -114,23 +119,25 @@ class TaskCommitReader:
         if not is_commit(commit):
             return False
         if self.home.remote and not await self._branches.has_commit(commit):
-            await self._branches.tips(*task_branch_patterns(self.name), *filter(None, [self.task.branch]))
-        return await self._branches.fetch_if_missing(commit)
+            await self._branches.read_branch_tips(
+                *build_task_branch_patterns(self.name), *filter(None, [self.task.branch])
+            )
+        return await self._branches.fetch_commit_if_missing(commit)
 
     async def find_submission_base(self, earlier: str, comparison: WorkComparison) -> str:
         """Return the commit at which the submission ``earlier`` branched off the target branch."""
         branches = self._branches
-        return await branches.find_lost_fork_point(comparison.base, earlier) or await branches.merge_base(
+        return await branches.find_fork_point_lost_in_rebuild(
             comparison.base, earlier
-        )
+        ) or await branches.find_merge_base(comparison.base, earlier)
 
     async def _compare_whole_change(self, named: str | None) -> WorkComparison:
         task = self.task
-        if task.commit and refers_to_result(named or task.commit, task.commit):
+        if task.commit and refers_to_commit_or_evidence(named or task.commit, task.commit):
             if task.state == TaskState.MERGED and await self._fetch_merge_commit():
                 return await self._compare_merged_work()
             return await self._compare_submission(task.commit)
-        if named and any(refers_to_result(named, each.commit) for each in task.past_verdicts or ()):
+        if named and any(refers_to_commit_or_evidence(named, each.commit) for each in task.past_verdicts or ()):
             return await self._compare_submission(self._resolve_reviewed_commit(named))
         if saved := await self._find_saved_commit(named):
             return await self._compare_with_fork_point(ShownWorkKind.SAVED, saved, await self._resolve_target_commit())
@@ -149,7 +156,7 @@ class TaskCommitReader:
 
     def _resolve_reviewed_commit(self, named: str) -> str:
         for verdict in self.task.past_verdicts or ():
-            if refers_to_result(named, verdict.commit):
+            if refers_to_commit_or_evidence(named, verdict.commit):
                 return verdict.commit
         raise NoWorkToShow(
             f"{self.name} has no verdict on commit {escape_invisible_characters(named[:SHORT_COMMIT_DIGITS])}"
@@ -157,7 +164,7 @@ class TaskCommitReader:
 
     async def _compare_submission(self, commit: str) -> WorkComparison:
         if not await self.fetch_task_commit(commit):
-            if commit == self.task.commit and (unpushed := explain_awaited_push(self.task)):
+            if commit == self.task.commit and (unpushed := explain_pending_push(self.task)):
                 raise NoWorkToShow(
                     f"{escape_invisible_characters(unpushed)}. `swoosh task diff {self.name}` shows it there"
                 )
@@ -169,7 +176,7 @@ class TaskCommitReader:
             )
         if self.task.state == TaskState.DONE:  # the next submission takes its branch, and is compared with it
             with suppress(GitError):
-                await self._branches.git("update-ref", format_saved_ref(self.name, commit), commit)
+                await self._branches.git("update-ref", format_saved_work_ref(self.name, commit), commit)
         return await self._compare_with_fork_point(
             ShownWorkKind.SUBMISSION, commit, await self._resolve_target_commit()
         )
@@ -180,20 +187,24 @@ class TaskCommitReader:
         Prefer unpushed work, then the tip of the task's branch, then the newest tip among the task's other branches. If
         ``named`` is given, return only a commit that it refers to.
         """
-        unpushed, _ = await UnpushedWork(self._branches, self.name).read()
-        if unpushed and (not named or refers_to_result(named, unpushed.commit)):
+        unpushed, _ = await UnpushedWorkRefs(self._branches, self.name).read()
+        if unpushed and (not named or refers_to_commit_or_evidence(named, unpushed.commit)):
             return unpushed.commit
-        tips = await self._branches.tips(*task_branch_patterns(self.name))
+        tips = await self._branches.read_branch_tips(*build_task_branch_patterns(self.name))
         if named:
-            return next((tip for tip in tips.values() if refers_to_result(named, tip)), None)
-        if (own := tips.get(rework_branch(self.name)) or tips.get(task_branch(self.name))) or not tips:
+            return next((tip for tip in tips.values() if refers_to_commit_or_evidence(named, tip)), None)
+        if (
+            own := tips.get(format_rework_branch_name(self.name)) or tips.get(format_task_branch_name(self.name))
+        ) or not tips:
             return own
         return (await self._branches.git("rev-list", "--no-walk=sorted", *tips.values(), "--")).split()[0]
 
     async def _resolve_target_commit(self) -> str:
-        names = list_start_branches(self._rules)
-        tips = await self._branches.tips(*names) if names else {}
-        found = next((tips[name] for name in names if name in tips), None) or await self._branches.git.resolve("HEAD")
+        names = list_attempt_start_branches(self._rules)
+        tips = await self._branches.read_branch_tips(*names) if names else {}
+        found = next((tips[name] for name in names if name in tips), None) or await self._branches.git.resolve_revision(
+            "HEAD"
+        )
         if found is None:
             raise RepositoryError(f"{self.home.top} has no commit with which to compare {self.name}")
         return found
@@ -207,14 +218,14 @@ class TaskCommitReader:
             return await self._compare_with_attempt_base(work, commit)
         if len(bases) == 1:
             return WorkComparison(work, commit, bases[0], bases[0], commit)
-        return await self._compare_with_merged_bases(work, commit, bases)
+        return await self._compare_with_combined_merge_bases(work, commit, bases)
 
-    async def _compare_with_merged_bases(
+    async def _compare_with_combined_merge_bases(
         self, work: ShownWorkKind, commit: str, bases: Sequence[str]
     ) -> WorkComparison:
-        """Compare ``commit`` with the merge of its several merge ``bases``, as git does when it merges.
+        """Combine several merge ``bases`` into one, as git does when it merges, and compare ``commit`` with the result.
 
-        A comparison with only one of the bases would hide that ``commit`` reverts the changes of another base.
+        A comparison with only one base would hide that ``commit`` reverts the changes of another base.
         """
         tree, conflicts = bases[0], list[str]()
         with open_isolated_repository(self.home, commit) as git:
@@ -229,15 +240,16 @@ class TaskCommitReader:
         return WorkComparison(work, commit, bases[0], tree, commit, notices=(notice,) if conflicts else ())
 
     async def _compare_with_attempt_base(self, work: ShownWorkKind, commit: str) -> WorkComparison:
-        """Compare ``commit``, which the target branch already contains, with the commit on which the agent's
-        attempt began.
+        """Compare ``commit`` with the commit on which the agent's attempt began.
+
+        This is used when the target branch already contains ``commit``.
         """
         for attempt in reversed(self.task.attempts or ()):
             began = attempt.base
             is_known = attempt.role == AttemptRole.WORK and is_commit(began) and began != commit
-            if is_known and await self._branches.contains(commit, began):
+            if is_known and await self._branches.has_ancestor(commit, began):
                 return WorkComparison(work, commit, began, began, commit)
-        parent = await self._branches.git.resolve(f"{commit}^") or commit
+        parent = await self._branches.git.resolve_revision(f"{commit}^") or commit
         notice = "The target contains this work, and where it began is not known. Only its last commit is shown."
         return WorkComparison(work, commit, parent, parent, commit, notices=(notice,))
 
@@ -253,9 +265,10 @@ class TaskCommitReader:
         """
         commit, merge = self.task.commit, self.task.merged
         parents = (await self._branches.git("rev-parse", f"{merge}^@")).split()
-        is_its_merge = len(parents) > 1 and not await self._branches.contains(parents[0], commit)
+        is_its_merge = len(parents) > 1 and not await self._branches.has_ancestor(parents[0], commit)
         if parents and (
-            (is_its_merge and not may_share_merge_commit(self.task)) or not await self.fetch_task_commit(commit)
+            (is_its_merge and not may_merge_commit_include_other_tasks(self.task))
+            or not await self.fetch_task_commit(commit)
         ):
             return WorkComparison(ShownWorkKind.MERGED, commit, parents[0], parents[0], merge)
         return await self._compare_with_fork_point(ShownWorkKind.MERGED, commit, merge)
@@ -281,14 +294,14 @@ class TaskCommitReader:
         return (await self._branches.git.run_yes_no_command("merge-base", "--all", *commits))[1].split()
 
 
-async def fetch_changed_blobs(home: Home, old: str, *others: str) -> None:
+async def fetch_changed_blobs(home: RepositoryHome, old: str, *others: str) -> None:
     """In a partial clone, fetch the content of the files that differ between ``old`` and each of ``others``.
 
     The isolated repository that computes the diff cannot fetch them itself, because it has no remote.
     """
     if any((home.git_folder / "objects" / "pack").glob("*.promisor")):
         for other in others:
-            await Branches(home.git_folder, home.remote).git("diff-tree", "-r", "--shortstat", old, other, "--")
+            await SharedBranches(home.git_folder, home.remote).git("diff-tree", "-r", "--shortstat", old, other, "--")
 
 
 def _format_paths(paths: Sequence[str]) -> str:

@@ -43,20 +43,24 @@ class LineCounts(NamedTuple):
 
 async def read_changes_by_path(git: Git, old: str, new: str) -> dict[str, DiffEntry]:
     """Return the changed files, keyed by path. A renamed file counts as deleted and added."""
-    fields = iter(await git.read_entries("diff-tree", "-r", "-z", "--raw", "--no-renames", old, new, "--"))
-    return {entry.path: entry for entry in (_parse_raw_entry(head, fields) for head in fields)}
+    fields = iter(
+        await git.read_nul_terminated_entries("diff-tree", "-r", "-z", "--raw", "--no-renames", old, new, "--")
+    )
+    return {entry.path: entry for entry in (_parse_raw_diff_entry(head, fields) for head in fields)}
 
 
 async def read_changes_with_counts(git: Git, old: str, new: str) -> list[tuple[DiffEntry, LineCounts | None]]:
     """List the changed files with their line counts, and detect renames. A binary file has no counts."""
-    listed = await git.read_entries("diff-tree", "-r", "-z", "--raw", "--numstat", "--find-renames", old, new, "--")
+    listed = await git.read_nul_terminated_entries(
+        "diff-tree", "-r", "-z", "--raw", "--numstat", "--find-renames", old, new, "--"
+    )
     fields = iter(listed)
-    entries = [_parse_raw_entry(head, fields) for head in takewhile(lambda field: field.startswith(":"), fields)]
+    entries = [_parse_raw_diff_entry(head, fields) for head in takewhile(lambda field: field.startswith(":"), fields)]
     fields = iter(listed[sum(2 if each.old_path == each.path else 3 for each in entries) :])
     return list(zip(entries, (_parse_numstat(head, fields) for head in fields), strict=True))
 
 
-def _parse_raw_entry(head: str, fields: Iterator[str]) -> DiffEntry:
+def _parse_raw_diff_entry(head: str, fields: Iterator[str]) -> DiffEntry:
     old_mode, new_mode, old, new, status = head.removeprefix(":").split()
     old_path = next(fields)
     return DiffEntry(

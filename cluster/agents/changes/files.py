@@ -16,7 +16,7 @@ from cluster.agents.changes.entries import (
     LineCounts,
     read_changes_with_counts,
 )
-from cluster.agents.changes.isolated import with_private_index
+from cluster.agents.changes.isolated import use_private_index
 from cluster.agents.changes.visible import escape_invisible_characters
 from cluster.agents.git.command import Git, GitError, join_nul_terminated
 from cluster.agents.git.merge import FileVersion
@@ -48,7 +48,7 @@ class FileChangeStatus(StrEnum):
     RENAMED = "renamed"
 
 
-class FoldReason(StrEnum):
+class DiffCollapseReason(StrEnum):
     """Says why the diff of a file is collapsed until the reader expands it.
 
     The value is the sentence shown to the reader.
@@ -76,14 +76,12 @@ class ChangedFile:
     entry: DiffEntry
     counts: LineCounts | None
     notes: tuple[str, ...]
-    fold: FoldReason | None
+    fold: DiffCollapseReason | None
     size: int
 
     @property
     def name(self) -> str:
-        """Return the file's path with invisible characters escaped, as it is shown to people and as line comments
-        refer to it.
-        """
+        """Return the file's path with invisible characters escaped. People see this form, and line comments use it."""
         return escape_invisible_characters(self.entry.path)
 
     @property
@@ -100,7 +98,7 @@ class ChangedFile:
         )
 
     @property
-    def has_lines(self) -> bool:
+    def has_loadable_lines(self) -> bool:
         """Return whether the file has changed lines that the page can load.
 
         The lines of a small binary file are shown as text.
@@ -114,13 +112,13 @@ async def read_changed_files(git: Git, comparison: WorkComparison) -> list[Chang
     listed = await read_changes_with_counts(git, comparison.old, comparison.head)
     sizes = await _read_blob_sizes(git, {blob for entry, _ in listed for blob in entry.blob_ids if blob})
     stored = await _read_lfs_file_sizes(git, [blob for blob, size in sizes.items() if size in _LFS_POINTER_BYTES])
-    generated = await _read_generated_attributes(git, comparison.base, [entry.path for entry, _ in listed])
+    generated = await _read_linguist_generated_flags(git, comparison.base, [entry.path for entry, _ in listed])
     files, real_sizes = [], sizes | stored
     for entry, counts in listed:
         blobs = [blob for blob in entry.blob_ids if blob]
         size = max((sizes[blob] for blob in blobs), default=0)
         in_lfs = bool(blobs) and all(blob in stored for blob in blobs)
-        fold = FoldReason.LFS if in_lfs else _choose_fold_reason(entry, counts, size, generated.get(entry.path))
+        fold = DiffCollapseReason.LFS if in_lfs else _choose_fold_reason(entry, counts, size, generated.get(entry.path))
         notes = list(_describe_metadata_changes(entry, size))
         if entry.blob_ids[0] == entry.blob_ids[1]:
             fold = None
@@ -132,18 +130,18 @@ async def read_changed_files(git: Git, comparison: WorkComparison) -> list[Chang
 
 def _choose_fold_reason(
     entry: DiffEntry, counts: LineCounts | None, size: int, is_generated: bool | None
-) -> FoldReason | None:
+) -> DiffCollapseReason | None:
     if counts is None or size > PAGE_FILE_BYTES_MAX:
-        return FoldReason.TOO_LARGE if counts else FoldReason.BINARY
+        return DiffCollapseReason.TOO_LARGE if counts else DiffCollapseReason.BINARY
     if is_generated:
-        return FoldReason.GENERATED
+        return DiffCollapseReason.GENERATED
     if is_generated is None:
         if _LOCK_FILE_PATTERN.fullmatch(entry.path):
-            return FoldReason.LOCK_FILE
+            return DiffCollapseReason.LOCK_FILE
         has_long_lines = not entry.old and size > max(_MINIFIED_BYTES, counts.added * _MINIFIED_LINE_BYTES)
         if has_long_lines or _MINIFIED_FILE_PATTERN.search(entry.path):
-            return FoldReason.MINIFIED
-    return FoldReason.LARGE if size > FOLDED_BYTES or sum(counts) > FOLDED_LINES else None
+            return DiffCollapseReason.MINIFIED
+    return DiffCollapseReason.LARGE if size > FOLDED_BYTES or sum(counts) > FOLDED_LINES else None
 
 
 def _describe_metadata_changes(entry: DiffEntry, size: int) -> Iterator[str]:
@@ -191,16 +189,16 @@ async def _read_lfs_file_sizes(git: Git, blobs: Collection[str]) -> dict[str, in
     return {blob: int(found[1]) for blob, content in contents if (found := _LFS_POINTER_PATTERN.fullmatch(content))}
 
 
-async def _read_generated_attributes(git: Git, base: str, paths: Collection[str]) -> dict[str, bool]:
+async def _read_linguist_generated_flags(git: Git, base: str, paths: Collection[str]) -> dict[str, bool]:
     """Return whether ``.gitattributes`` at the commit ``base`` marks each path as ``linguist-generated``.
 
     Omit paths without that attribute.
 
     Attributes that the submission itself sets are ignored.
     """
-    git = with_private_index(git)
+    git = use_private_index(git)
     await git("read-tree", base)
-    fields = await git.read_entries(
+    fields = await git.read_nul_terminated_entries(
         "check-attr", "--cached", "-z", "--stdin", "linguist-generated", send=join_nul_terminated(paths)
     )
     values = zip(fields[::3], fields[2::3], strict=True)

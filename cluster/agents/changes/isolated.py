@@ -10,8 +10,8 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from cluster.agents.git.command import Git, temporary_folder
-from cluster.agents.home import Home
+from cluster.agents.git.command import Git, create_temporary_git_folder
+from cluster.agents.home import RepositoryHome
 
 _NO_CONFIG_ENVIRONMENT = {
     "GIT_CONFIG_NOSYSTEM": "1",
@@ -34,12 +34,12 @@ _SHA256_DIGITS = 64
 
 
 @contextmanager
-def open_isolated_repository(home: Home, commit: str) -> Iterator[Git]:
+def open_isolated_repository(home: RepositoryHome, commit: str) -> Iterator[Git]:
     """Create a temporary isolated repository, and yield a ``Git`` for it.
 
     ``commit`` is any commit of the user's repository, and its length identifies the hash function.
     """
-    with temporary_folder(home.git_folder) as folder:
+    with create_temporary_git_folder(home.git_folder) as folder:
         (folder / "refs").mkdir()
         (folder / "objects" / "info").mkdir(parents=True)
         (folder / "objects" / "info" / "alternates").write_text("../..\n")
@@ -49,7 +49,7 @@ def open_isolated_repository(home: Home, commit: str) -> Iterator[Git]:
         yield Git(folder).with_variables(GIT_DIR=str(folder), **_NO_CONFIG_ENVIRONMENT)
 
 
-def with_private_index(git: Git) -> Git:
+def use_private_index(git: Git) -> Git:
     """Return a ``Git`` that uses a separate index file, which other git commands do not see.
 
     Otherwise those commands would read file attributes from whatever is written to the default index.
@@ -57,7 +57,7 @@ def with_private_index(git: Git) -> Git:
     return git.with_variables(GIT_INDEX_FILE=str(git.folder / "own-index"))
 
 
-def with_user_object_store(git: Git) -> Git:
+def use_user_object_store(git: Git) -> Git:
     """Return a ``Git`` that writes new objects to the user's repository instead of the isolated repository.
 
     No ref points to those objects, so `git gc` deletes them later.

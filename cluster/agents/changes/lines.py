@@ -33,7 +33,7 @@ def split_git_lines(content: bytes) -> list[str]:
     return content.decode(errors="surrogateescape").removesuffix("\n").split("\n") if content else []
 
 
-def map_line_number(line: int, edits: Iterable[LineEdit]) -> int | None:
+def map_line_number_through_edits(line: int, edits: Iterable[LineEdit]) -> int | None:
     """Return the number that a line has after the edits, or None if they change or remove it."""
     shift = 0
     for edit in edits:

@@ -36,5 +36,5 @@ def build_file_json(file: ChangedFile) -> ChangedFileJson:
     old_name = escape_invisible_characters(file.entry.old_path) if file.status == FileChangeStatus.RENAMED else None
     added, removed = file.counts or (None, None)
     return ChangedFileJson(
-        file.name, old_name, file.status, added, removed, file.notes, file.fold, file.has_lines, file.size
+        file.name, old_name, file.status, added, removed, file.notes, file.fold, file.has_loadable_lines, file.size
     )

@@ -14,7 +14,7 @@ _LINE_COLOURS = {"+": _GREEN, "-": _RED, "@": _CYAN}
 _BAR_WIDTH, _NAME_WIDTH = 30, 60
 
 
-async def read_exact_patch(git: Git, comparison: WorkComparison, *, as_text: bool = False) -> str:
+async def read_raw_patch(git: Git, comparison: WorkComparison, *, as_text: bool = False) -> str:
     """Return git's unmodified patch for the comparison.
 
     With ``as_text``, also compare binary files line by line. ``git`` must be an isolated repository.

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from cluster.agents.changes.entries import EXECUTABLE, FILE, read_changes_by_path
-from cluster.agents.changes.isolated import with_private_index, with_user_object_store
+from cluster.agents.changes.isolated import use_private_index, use_user_object_store
 from cluster.agents.git.command import Git, join_nul_terminated
 from cluster.agents.git.merge import FileVersion
 
@@ -28,7 +28,7 @@ async def reapply_change(git: Git, base: str, commit: str, onto: str) -> Reappli
     """Apply the changes between ``base`` and ``commit`` to ``onto``. ``git`` must be an isolated repository."""
     if base == onto:
         return ReappliedTree(commit)
-    git = with_private_index(with_user_object_store(git))
+    git = use_private_index(use_user_object_store(git))
     others, updates, conflicts = await read_changes_by_path(git, base, onto), [], []
     for path, entry in (await read_changes_by_path(git, base, commit)).items():
         version = entry.new
@@ -53,7 +53,7 @@ async def _merge_file_versions(
     names = ("ours", "base", "theirs")
     for name, content in zip(names, await git.read_blobs([ours.object, base.object, theirs.object]), strict=True):
         (git.folder / name).write_bytes(content)
-    if not await git.succeeds("merge-file", "--quiet", *names):
+    if not await git.does_command_succeed("merge-file", "--quiet", *names):
         return None
     mode = ours.mode if theirs.mode == base.mode else theirs.mode
     return FileVersion(mode, await git("hash-object", "-w", "--no-filters", "ours"))

@@ -34,7 +34,7 @@ class DiffRenderJob(msgspec.Struct):
     colours: bool
 
     @property
-    def can_run_inline(self) -> bool:
+    def is_small_enough_for_event_loop(self) -> bool:
         """Return whether the job is small enough to run on the event loop."""
         contents = [content for file in self.files for content in (file.old, file.new)]
         is_small = sum(map(len, contents)) <= _QUICK_BYTES
@@ -47,8 +47,8 @@ async def render_diff_json(job: DiffRenderJob) -> bytes:
     Raises:
         OSError: The child process failed.
     """
-    if job.can_run_inline:
-        return _encode_sections(job)
+    if job.is_small_enough_for_event_loop:
+        return _build_sections_as_json(job)
     child = ChildProcess(
         build_python_command(__name__), stdin=StdioTarget.PIPE, stdout=StdioTarget.PIPE, stderr=StdioTarget.PIPE
     )
@@ -59,7 +59,7 @@ async def render_diff_json(job: DiffRenderJob) -> bytes:
     return done.stdout
 
 
-def _encode_sections(job: DiffRenderJob) -> bytes:
+def _build_sections_as_json(job: DiffRenderJob) -> bytes:
     return msgspec.json.encode(list(build_sections_per_file(job)))
 
 
@@ -115,4 +115,4 @@ def _limit_cpu_time(seconds: float) -> Iterator[None]:
 
 if __name__ == "__main__":
     given = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=DiffRenderJob)
-    sys.stdout.buffer.write(_encode_sections(given))
+    sys.stdout.buffer.write(_build_sections_as_json(given))

@@ -31,22 +31,22 @@ _EDITOR_HELP_LINES = (
     "> If you write nothing, no verdict is given.",
 )
 QuotedDiffLine = tuple[str, LineComment | None]
-"""Pairs a quoted line of the review text with an empty ``LineComment`` for the file and line that it shows.
+"""Pairs a quoted line of the review text with an empty ``LineComment``, which identifies its file and line number.
 
-The comment is None for a quoted line that only continues the previous quoted line.
+The comment is None if the line only continues the previous quoted line.
 """
 
 
-class EditorReview:
+class EditableReviewText:
     """Builds the review text that is opened in the editor, and parses the edited text."""
 
     def __init__(self, quoted: Sequence[QuotedDiffLine]) -> None:
         self._quoted = quoted
 
     @classmethod
-    async def from_changed_files(cls, git: Git, files: Sequence[ChangedFile]) -> EditorReview:
+    async def from_changed_files(cls, git: Git, files: Sequence[ChangedFile]) -> EditableReviewText:
         """Build a review text that quotes the diff of these files. Quote only the name of a folded file."""
-        shown = [each for each in files if each.has_lines and not each.fold]
+        shown = [each for each in files if each.has_loadable_lines and not each.fold]
         lines = dict(zip(shown, await load_file_diffs(git, shown), strict=True))
         quoted: list[QuotedDiffLine] = []
         for file in files:

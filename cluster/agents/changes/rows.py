@@ -70,7 +70,7 @@ class DiffSide:
     def build_row(self, index: int, old: int, new: int) -> DiffRow:
         """Build the diff row for the line at ``index``."""
         is_unended = self._is_unended and index == len(self.lines) - 1
-        return DiffRow(old, new, _split_into_spans(self.lines[index], self.styles.get(index, ())), is_unended)
+        return DiffRow(old, new, _split_into_styled_spans(self.lines[index], self.styles.get(index, ())), is_unended)
 
 
 def build_diff_sides(old: bytes, new: bytes) -> tuple[DiffSide, DiffSide]:
@@ -112,7 +112,7 @@ def build_diff_sections(old: DiffSide, new: DiffSide, edits: Sequence[LineEdit])
     return [each for each in found if each.rows]
 
 
-def _split_into_spans(line: str, styles: Sequence[tuple[int, int, str]]) -> list[tuple[str, str]]:
+def _split_into_styled_spans(line: str, styles: Sequence[tuple[int, int, str]]) -> list[tuple[str, str]]:
     """Cut a line wherever a style begins or ends. Styles may overlap."""
     spelled = dict(find_invisible_characters(line))
     if not styles and not spelled:

@@ -25,7 +25,7 @@ _ESCAPED_BYTE_CODE_POINTS = range(0xDC80, 0xDD00)
 def find_invisible_characters(text: str) -> Iterator[tuple[int, str]]:
     """Yield the position and the escaped form of each invisible character. Tabs and spaces count as visible."""
     for found in _NOT_PRINTABLE_ASCII.finditer(text):
-        if _is_invisible(text, found.start()):
+        if _is_invisible_character(text, found.start()):
             yield found.start(), _escape_character(found[0])
 
 
@@ -39,7 +39,7 @@ def escape_invisible_characters(text: str, *, keep_bytes: bool = False) -> str:
     return "".join(parts) + text[start:]
 
 
-def _is_invisible(text: str, position: int) -> bool:
+def _is_invisible_character(text: str, position: int) -> bool:
     character, before = text[position], text[position - 1] if position else ""
     if _JOINERS_AND_SELECTORS.match(character):
         is_in_emoji = (before, character) == ("\ufe0f", "\u200d")

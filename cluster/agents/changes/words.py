@@ -51,12 +51,12 @@ def _diff_line_words(old: str, new: str) -> tuple[CharacterRanges, CharacterRang
         if kind == "equal":
             same += len(old[start:end].strip())
         else:
-            _append_range(old_parts, old, start, end)
-            _append_range(new_parts, new, new_starts[new_first], new_starts[new_last])
+            _append_or_join_range(old_parts, old, start, end)
+            _append_or_join_range(new_parts, new, new_starts[new_first], new_starts[new_last])
     return (old_parts, new_parts) if 6 * same >= len(old.strip()) + len(new.strip()) else None
 
 
-def _append_range(parts: CharacterRanges, line: str, start: int, end: int) -> None:
+def _append_or_join_range(parts: CharacterRanges, line: str, start: int, end: int) -> None:
     """Append the range from ``start`` to ``end`` to ``parts``.
 
     Join it with the previous range if ``line`` has only white space between the two.

@@ -30,8 +30,8 @@ class CheckCaches:
     def __init__(self, root: Path, workspace: Path, names: Iterable[str]) -> None:
         self._folder, self._workspace = root / CACHE_STORAGE_FOLDER, workspace
         paths = {name: PurePosixPath(name) for name in sorted(names)}  # an outer folder goes before those in it
-        self._configured = {self._build_storage_path(path) for path in paths.values()}
-        self.unusable = [name for name, path in paths.items() if not self._is_usable_path(path)]
+        self._configured = {self._build_cache_storage_path(path) for path in paths.values()}
+        self.unusable = [name for name, path in paths.items() if not self._is_usable_cache_path(path)]
         self._paths = [path for name, path in paths.items() if name not in self.unusable]
 
     async def move_into_workspace(self) -> None:
@@ -39,10 +39,10 @@ class CheckCaches:
         if stale := [each for each in self._folder.glob("*") if each not in self._configured]:
             await delete_folders(*stale)
         for path in self._paths:
-            if _is_real_folder(self._build_storage_path(path)) and self._is_usable_path(path):
+            if _is_folder_without_symlinks(self._build_cache_storage_path(path)) and self._is_usable_cache_path(path):
                 with suppress(OSError):  # the check then runs without it
                     (self._workspace / path).parent.mkdir(parents=True, exist_ok=True)
-                    self._build_storage_path(path).rename(self._workspace / path)
+                    self._build_cache_storage_path(path).rename(self._workspace / path)
 
     def move_out_of_workspace(self) -> None:
         """Move the caches from the workspace back to their storage folder, except any cache that has become a symbolic
@@ -51,22 +51,22 @@ class CheckCaches:
         Call this only when no command is running in the workspace.
         """
         for path in self._paths:
-            if _is_real_folder(self._workspace / path):
+            if _is_folder_without_symlinks(self._workspace / path):
                 with suppress(OSError):  # the next check then runs without it
                     self._folder.mkdir(exist_ok=True)
-                    (self._workspace / path).rename(self._build_storage_path(path))
+                    (self._workspace / path).rename(self._build_cache_storage_path(path))
 
-    def _build_storage_path(self, path: PurePosixPath) -> Path:
+    def _build_cache_storage_path(self, path: PurePosixPath) -> Path:
         return self._folder / compute_hex_digest("folder", os.fsencode(path))[:16]
 
-    def _is_usable_path(self, path: PurePosixPath) -> bool:
+    def _is_usable_cache_path(self, path: PurePosixPath) -> bool:
         if path.is_absolute() or "\0" in str(path) or {"..", ".git"} & {part.lower() for part in path.parts}:
             return False
         above = (self._workspace / each for each in path.parents)
-        is_reachable = all(_is_real_folder(each) or not os.path.lexists(each) for each in above)
+        is_reachable = all(_is_folder_without_symlinks(each) or not os.path.lexists(each) for each in above)
         return is_reachable and not os.path.lexists(self._workspace / path)
 
 
-def _is_real_folder(path: Path) -> bool:
+def _is_folder_without_symlinks(path: Path) -> bool:
     """Return whether ``path`` is a folder, and none of the path's components is a symbolic link."""
     return os.path.isdir(path) and os.path.realpath(path) == str(path)

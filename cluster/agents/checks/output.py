@@ -16,15 +16,15 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from cluster.agents.home import Home
-from swoosh.hashing import digest_file
+from cluster.agents.home import RepositoryHome
+from swoosh.hashing import compute_file_digest
 
 FILES_MAX, BYTES_MAX = 500, 256 << 20
 _OUTPUT, _FAILED = ".log", ".failed"
 _CHUNK_BYTES = 1 << 20
 
 
-def get_check_output_path(home: Home, output: str) -> Path:
+def get_check_output_path(home: RepositoryHome, output: str) -> Path:
     """Return the path of the stored check output whose hash is ``output``.
 
     The file exists only if the check ran on this machine, and its output has not been deleted since.
@@ -32,12 +32,12 @@ def get_check_output_path(home: Home, output: str) -> Path:
     return get_check_output_folder(home) / f"{output}{_OUTPUT}"
 
 
-def get_running_output_path(home: Home, name: str) -> Path:
+def get_running_output_path(home: RepositoryHome, name: str) -> Path:
     """Return the path to which a command writes its output while it runs."""
     return get_check_output_folder(home) / "running" / name
 
 
-def store_check_output(home: Home, parts: Mapping[Path, str], *, failed: bool) -> str:
+def store_check_output(home: RepositoryHome, parts: Mapping[Path, str], *, failed: bool) -> str:
     """Join the output of several commands into one stored file, and return its hash.
 
     ``parts`` maps each output file to the command that wrote it.
@@ -56,7 +56,7 @@ def store_check_output(home: Home, parts: Mapping[Path, str], *, failed: bool) -
             if joined.read(1) != b"\n":
                 joined.write(b"\n")
         joined.seek(0)
-        output = digest_file(iter(partial(joined.read, _CHUNK_BYTES), b""))
+        output = compute_file_digest(iter(partial(joined.read, _CHUNK_BYTES), b""))
     file = get_check_output_path(home, output)
     if failed:
         file.with_suffix(_FAILED).touch()
@@ -65,7 +65,7 @@ def store_check_output(home: Home, parts: Mapping[Path, str], *, failed: bool) -
     return output
 
 
-def list_output_files(home: Home) -> tuple[list[Path], list[Path]]:
+def list_passed_and_failed_output_files(home: RepositoryHome) -> tuple[list[Path], list[Path]]:
     """Return two lists: the stored files of the checks that have passed, and those of the checks that have failed."""
     outputs = list(get_check_output_folder(home).glob(f"*{_OUTPUT}"))
     marks = set(get_check_output_folder(home).glob(f"*{_FAILED}"))
@@ -73,7 +73,7 @@ def list_output_files(home: Home) -> tuple[list[Path], list[Path]]:
     return passes, [*marks, *(each for each in outputs if each.with_suffix(_FAILED) in marks)]
 
 
-def get_check_output_folder(home: Home) -> Path:
+def get_check_output_folder(home: RepositoryHome) -> Path:
     """Return the folder with the output of all checks."""
     return home.folder / "checks"
 
@@ -89,8 +89,9 @@ def _delete_old_outputs(folder: Path) -> None:
 
 
 def _find_files_over_limits(folder: Path, names: Iterable[str]) -> list[str]:
-    """Return the oldest of the output files ``names``, which must be deleted to stay within ``FILES_MAX`` and
-    ``BYTES_MAX``. Never return the newest file.
+    """Return the oldest output files that must be deleted to stay within ``FILES_MAX`` and ``BYTES_MAX``.
+
+    Choose them from ``names``, and never return the newest file.
     """
     files, size = list[tuple[int, int, str]](), 0
     for name in names:

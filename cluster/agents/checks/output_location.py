@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from cluster.agents.checks.output import get_check_output_path
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from swoosh.state import Check
 
 
-def describe_output_location(home: Home | None, check: Check) -> str | None:
+def describe_output_location(home: RepositoryHome | None, check: Check) -> str | None:
     """Return the path of a check's output if this repository has it, or else a hint where to look.
 
     Return None if the check ran no command.

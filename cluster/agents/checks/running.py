@@ -15,10 +15,10 @@ from cluster.agents.checks.caches import CheckCaches
 from cluster.agents.checks.output import get_running_output_path, store_check_output
 from cluster.agents.checks.result import CheckResult, CheckStartCallback, CheckStatus
 from cluster.agents.checks.turns import CheckLock
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.policy.rules import CHECK_SECONDS
-from cluster.agents.process import OutputFile, run_command
+from cluster.agents.process import CommandOutputFile, run_command
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
@@ -41,7 +41,7 @@ async def run_check(
         RepositoryError, OSError: the workspace cannot be created, or the output cannot be written.
     """
     lock = CheckLock(workspaces.home, workspaces.clock, seconds)
-    async with lock.shared() as was_alone:
+    async with lock.hold_shared() as was_alone:
         result = await _run_check_once(workspaces, commit, rules, seconds, on_start)
         if result.passed or was_alone():
             return result
@@ -52,8 +52,8 @@ async def run_check(
 async def _run_check_once(
     workspaces: WorkspaceFactory, commit: str, rules: TaskRules, seconds: float, on_start: CheckStartCallback
 ) -> CheckResult:
-    await workspaces.remove_stray_files()
-    workspace = await workspaces.create_clean_workspace("check", commit, rules, setup=False)
+    await workspaces.remove_files_beside_check_workspaces()
+    workspace = await workspaces.create_agentless_workspace("check", commit, rules, setup=False)
     try:
         if on_start:
             await on_start()
@@ -61,11 +61,11 @@ async def _run_check_once(
         await caches.move_into_workspace()
         result = await run_setup_and_check(workspaces, workspace, rules.setup or "", rules.check, seconds)
         if result.passed:
-            result = replace(result, rewritten=await list_rewritten_files(workspace))
+            result = replace(result, rewritten=await list_modified_tracked_files(workspace))
             caches.move_out_of_workspace()
         return result
     finally:
-        await workspace.discard()
+        await workspace.remove_ignoring_errors()
 
 
 async def run_setup_and_check(
@@ -90,12 +90,12 @@ async def run_setup_and_check(
     for script, failure, name in steps:
         if not script:
             continue
-        output = OutputFile(
+        output = CommandOutputFile(
             get_running_output_path(workspaces.home, f"{workspace.folder.name}-{len(outputs)}"), on_line
         )
         outputs[output.path] = script
         if failure is CheckStatus.SETUP_FAILED:
-            ended = await workspace.run_setup_script(script, output)
+            ended = await workspace.run_or_restore_setup_script(script, output)
         else:
             prepared = workspace.command(("sh", "-c", script))
             ended = await run_command(prepared, output=output, seconds=seconds, clock=workspaces.clock)
@@ -107,7 +107,7 @@ async def run_setup_and_check(
     return CheckResult(status, text, store_check_output(workspaces.home, outputs, failed=bool(text)) if outputs else "")
 
 
-async def list_rewritten_files(workspace: GitWorkspace) -> tuple[str, ...]:
+async def list_modified_tracked_files(workspace: GitWorkspace) -> tuple[str, ...]:
     """Return the tracked files that have changed since the workspace was created."""
     options = ("-z", "--name-only", "--no-renames", "--ignore-submodules=dirty")
     try:
@@ -117,33 +117,33 @@ async def list_rewritten_files(workspace: GitWorkspace) -> tuple[str, ...]:
     return tuple(map(replace_unprintable, listed.split("\0")[:-1]))
 
 
-def store_sandbox_mode(home: Home, mode: SandboxMode) -> None:
+def store_sandbox_mode(home: RepositoryHome, mode: SandboxMode) -> None:
     """Store the sandbox mode of the merge queue's checks, so that workers in other processes can read it."""
-    if choose_check_sandbox(home, SandboxMode.OFF) is not mode:
-        _replace_file(home.folder / _SANDBOX_FILE, mode.value)
+    if choose_stricter_sandbox_mode(home, SandboxMode.OFF) is not mode:
+        _replace_file_atomically(home.folder / _SANDBOX_FILE, mode.value)
 
 
-def store_check_timeout(home: Home, seconds: float) -> None:
+def store_check_timeout(home: RepositoryHome, seconds: float) -> None:
     """Store how long a check may take, so that agents that work through MCP can read it."""
     if read_check_timeout(home) != seconds:
-        _replace_file(home.folder / _SECONDS_FILE, str(seconds))
+        _replace_file_atomically(home.folder / _SECONDS_FILE, str(seconds))
 
 
-def read_check_timeout(home: Home) -> float:
+def read_check_timeout(home: RepositoryHome) -> float:
     """Return the ``--check-timeout`` of the last `swoosh up`, in seconds."""
     with suppress(FileNotFoundError, ValueError):
         return float((home.folder / _SECONDS_FILE).read_text())
     return CHECK_SECONDS
 
 
-def _replace_file(file: Path, text: str) -> None:
+def _replace_file_atomically(file: Path, text: str) -> None:
     file.parent.mkdir(mode=0o700, exist_ok=True)  # a helper's new clone does not have the folder yet
     draft = file.with_suffix(".new")
     draft.write_text(text)
     draft.replace(file)
 
 
-def choose_check_sandbox(home: Home, own: SandboxMode) -> SandboxMode:
+def choose_stricter_sandbox_mode(home: RepositoryHome, own: SandboxMode) -> SandboxMode:
     """Return the stricter of two sandbox modes: the stored mode of the merge queue's checks, and the caller's
     ``own`` mode.
     """

@@ -14,7 +14,7 @@ from contextlib import asynccontextmanager, suppress
 from typing import BinaryIO
 
 from cluster.agents.checks.output import get_check_output_folder
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.runtime.clock import Clock
 
 _POLL_SECONDS = 0.1
@@ -27,7 +27,7 @@ class CheckLock:
     Every wait has a timeout, since the process that holds the lock may be frozen.
     """
 
-    def __init__(self, home: Home, clock: Clock, seconds: float) -> None:
+    def __init__(self, home: RepositoryHome, clock: Clock, seconds: float) -> None:
         self._folder, self._clock, self._wait_seconds = (
             get_check_output_folder(home),
             clock,
@@ -35,7 +35,7 @@ class CheckLock:
         )
 
     @asynccontextmanager
-    async def shared(self) -> AsyncIterator[Callable[[], bool]]:
+    async def hold_shared(self) -> AsyncIterator[Callable[[], bool]]:
         """Hold the lock while other checks may hold it too.
 
         Yield a function that returns whether no other check has run at the same time as this check.
@@ -44,7 +44,7 @@ class CheckLock:
             began_alone = False
             with self._open_lock_file("entrance.lock") as entrance, suppress(TimeoutError):
                 await self._wait_for_file_lock(entrance, fcntl.LOCK_EX)
-                if began_alone := _try_file_lock(running, fcntl.LOCK_EX):
+                if began_alone := _try_acquire_file_lock(running, fcntl.LOCK_EX):
                     running.truncate(0)
                 await self._wait_for_file_lock(running, fcntl.LOCK_SH)
                 running.write(b".")  # the file's size counts the checks that have started since none was running
@@ -68,13 +68,13 @@ class CheckLock:
 
     async def _wait_for_file_lock(self, file: BinaryIO, kind: int) -> None:
         for _ in range(round(self._wait_seconds / _POLL_SECONDS)):
-            if _try_file_lock(file, kind):
+            if _try_acquire_file_lock(file, kind):
                 return
             await self._clock.sleep(_POLL_SECONDS)
         raise TimeoutError("another check of this repository does not end; look for a suspended `swoosh` process")
 
 
-def _try_file_lock(file: BinaryIO, kind: int) -> bool:
+def _try_acquire_file_lock(file: BinaryIO, kind: int) -> bool:
     try:
         fcntl.flock(file, kind | fcntl.LOCK_NB)
     except BlockingIOError:

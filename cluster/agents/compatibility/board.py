@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from cluster.agents.policy.refusals import is_chart_too_old
+from cluster.agents.policy.refusals import is_refused_by_old_statechart
 from cluster.agents.policy.submissions.findings import format_finding
-from cluster.agents.policy.submissions.gate_rules import limit_board_notes
+from cluster.agents.policy.submissions.gate_rules import fit_notes_to_board_limits
 from swoosh.client import Accepted, Board, Outcome, Refused
 from swoosh.outcome import Code
 from swoosh.regions.board.submissions import SUBMISSION_NOTES_MAX
@@ -22,7 +22,7 @@ InputsFallback = Callable[[StepInputs], StepInputs]
 """Converts the inputs of a step to the inputs that the previous statechart version expects."""
 
 
-def build_omitting_fallback(*names: str) -> InputsFallback:
+def build_input_removing_fallback(*names: str) -> InputsFallback:
     """Return a fallback that removes the named inputs."""
     return lambda inputs: {name: value for name, value in inputs.items() if name not in names}
 
@@ -33,7 +33,7 @@ def convert_conflict_to_failure(inputs: StepInputs) -> StepInputs:
     Statechart version 4 has no other way to report a conflict.
     """
     failed = inputs["failed"] or inputs.get("conflict", False)
-    return build_omitting_fallback("conflict", "files", "fails_with")(inputs) | {"failed": failed}
+    return build_input_removing_fallback("conflict", "files", "fails_with")(inputs) | {"failed": failed}
 
 
 def _convert_outcome_to_failed_flag(inputs: StepInputs) -> StepInputs:
@@ -52,24 +52,23 @@ def _convert_findings_to_remarks(inputs: StepInputs) -> StepInputs:
 
     Also remove the inputs ``runs``, ``base`` and ``change``, which that version does not record.
     """
-    older = build_omitting_fallback("findings", "runs", "base", "change")(inputs)
+    older = build_input_removing_fallback("findings", "runs", "base", "change")(inputs)
     if sentences := [format_finding(Finding(**each)) for each in inputs.get("findings", ())]:
         older["remarks"] = [*sentences, *inputs.get("remarks", ())][:SUBMISSION_NOTES_MAX]
     return older
 
 
-def _convert_unpushed_to_hold(inputs: StepInputs) -> StepInputs:
-    """Replace a submission's ``unpushed`` input with a hold, a note that asks a person to push the commit before
-    approving it.
+def _convert_unpushed_to_hold_note(inputs: StepInputs) -> StepInputs:
+    """Replace a submission's ``unpushed`` input with a hold, because statechart version 5 cannot wait for a push.
 
-    Statechart version 5 cannot wait for a push.
+    The hold is a note that asks a person to push the commit before approving it.
     """
     if not (push := inputs.get("unpushed")):
         return inputs
     command = f"git push REMOTE {inputs['commit']}:refs/heads/swoosh/tasks/{inputs['task']}"
     hold = f"it is only on {push['machine']}. Before you approve it, type there: {command}. Cause: {push['reason']}"
-    return build_omitting_fallback("unpushed")(inputs) | {
-        "holds": list(limit_board_notes([hold, *inputs.get("holds", ())]))
+    return build_input_removing_fallback("unpushed")(inputs) | {
+        "holds": list(fit_notes_to_board_limits([hold, *inputs.get("holds", ())]))
     }
 
 
@@ -80,25 +79,27 @@ def _omit_acceptance_commands(inputs: StepInputs) -> StepInputs:
     """
     if "proposal" not in inputs:
         return inputs
-    return inputs | {"proposal": [*map(build_omitting_fallback("acceptance"), inputs["proposal"])]}
+    return inputs | {"proposal": [*map(build_input_removing_fallback("acceptance"), inputs["proposal"])]}
 
 
-_omit_heartbeat_details = build_omitting_fallback("usage", "messages", "withdraws")
+_omit_heartbeat_details = build_input_removing_fallback("usage", "messages", "withdraws")
 
 FALLBACKS_BY_TRANSITION: Mapping[str, Sequence[InputsFallback]] = {
     "TASK_RENEWED": [_omit_heartbeat_details],
     "TASK_DONE": [
-        _convert_unpushed_to_hold,
+        _convert_unpushed_to_hold_note,
         _convert_findings_to_remarks,
         _omit_acceptance_commands,
-        build_omitting_fallback("remarks", "attempt", "signature"),  # not `holds`: agents could then approve held work
+        build_input_removing_fallback(
+            "remarks", "attempt", "signature"
+        ),  # not `holds`: agents could then approve held work
     ],
     "TASK_RETURNED": [_convert_outcome_to_failed_flag],
-    "TASK_DELAYED": [build_omitting_fallback("cause")],
-    "TASK_DELIVERY_SET": [build_omitting_fallback("stacks")],
-    "TASK_DELIVERED": [build_omitting_fallback("content", "altered")],
-    "TASK_MERGED": [build_omitting_fallback("check", "pull_request")],
-    "TASK_REOPENED": [build_omitting_fallback("cause", "against"), convert_conflict_to_failure],
+    "TASK_DELAYED": [build_input_removing_fallback("cause")],
+    "TASK_DELIVERY_SET": [build_input_removing_fallback("stacks")],
+    "TASK_DELIVERED": [build_input_removing_fallback("content", "altered")],
+    "TASK_MERGED": [build_input_removing_fallback("check", "pull_request")],
+    "TASK_REOPENED": [build_input_removing_fallback("cause", "against"), convert_conflict_to_failure],
 }
 """Maps each transition to the functions that convert its inputs for older statecharts, ordered from the newest
 statechart to the oldest.
@@ -126,13 +127,15 @@ class CompatibleBoard(Board):
         if transition == "TASK_RENEWED" and self._sends_plain_heartbeats:
             inputs = _omit_heartbeat_details(inputs)
         outcome = await super()._propose_step(transition, idem_key, **inputs)
-        if transition == "TASK_RENEWED" and is_chart_too_old(outcome):
+        if transition == "TASK_RENEWED" and is_refused_by_old_statechart(outcome):
             self._sends_plain_heartbeats = True
         for fallback in self._fallbacks.get(transition, ()):
-            if _needs_older_form(outcome) and (older := fallback(inputs)) != inputs:
+            if _should_resend_in_older_form(outcome) and (older := fallback(inputs)) != inputs:
                 inputs, outcome = older, await super()._propose_step(transition, idem_key, **older)
         is_claim = transition == "TASK_STEERED" and inputs["action"] == SteeringAction.NOTHING
-        if is_claim and is_chart_too_old(outcome):  # statechart 4 cannot choose who posts a comment, so anybody may
+        if is_claim and is_refused_by_old_statechart(
+            outcome
+        ):  # statechart 4 cannot choose who posts a comment, so anybody may
             return self._build_unrecorded_outcome(transition)
         return outcome
 
@@ -141,10 +144,12 @@ class CompatibleBoard(Board):
         return Accepted(self.project, transition, index=0, hlc="", state_pre_hash="", state_post_hash="", decision="")
 
 
-def _needs_older_form(outcome: Outcome) -> bool:
-    """Return whether ``outcome`` shows that the step should be resent in the form of an older statechart.
+def _should_resend_in_older_form(outcome: Outcome) -> bool:
+    """Return whether the step should be sent again in the form that an older statechart expects.
 
-    That is so if the statechart is too old, or if the idempotency key was already used. The latter happens on a retry
-    of a step that was applied in an older form and whose response was lost.
+    Resend it if the statechart is too old, or if the idempotency key was already used. The key is already used when an
+    earlier try was applied in the older form, and its response was lost.
     """
-    return is_chart_too_old(outcome) or (isinstance(outcome, Refused) and outcome.code == Code.IDEM_KEY_REUSED)
+    return is_refused_by_old_statechart(outcome) or (
+        isinstance(outcome, Refused) and outcome.code == Code.IDEM_KEY_REUSED
+    )

@@ -17,10 +17,10 @@ from cluster.agents.compatibility.board import (
     FALLBACKS_BY_TRANSITION,
     CompatibleBoard,
     StepInputs,
-    build_omitting_fallback,
+    build_input_removing_fallback,
     convert_conflict_to_failure,
 )
-from cluster.agents.policy.refusals import is_chart_too_old
+from cluster.agents.policy.refusals import is_refused_by_old_statechart
 from cluster.runtime.clock import Clock
 from swoosh.client import Accepted, Client, Outcome, Refused
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
@@ -48,7 +48,7 @@ cluster may have been upgraded. The constant above does the same for the deliver
 _QUEUE_RECORDING_TRANSITIONS = ("CHECK_STARTED", "CHECK_FINISHED", "TARGET_MOVED", "TASK_DELIVERED")
 
 
-class MergerBoard(CompatibleBoard):
+class MergerBoardWithMemoryFallback(CompatibleBoard):
     """Serves as one merger's board, and keeps in memory the state that an older statechart cannot record."""
 
     def __init__(self, client: Client, project: str, clock: Clock) -> None:
@@ -69,21 +69,22 @@ class MergerBoard(CompatibleBoard):
         self._rule_due = self._warnings_due = 0.0
 
     @property
-    def shares_checks(self) -> bool:
-        """Return whether checks are recorded in the cluster's log, so that the board also shows the checks of other
-        mergers and those from before a restart.
+    def records_checks_in_log(self) -> bool:
+        """Return whether checks are recorded in the cluster's log.
+
+        If so, the board also shows the checks of other mergers, and checks from before a restart.
         """
         return self._queue is None
 
     @property
-    def supports_pull_feedback(self) -> bool:
+    def supports_pull_request_feedback(self) -> bool:
         """Return whether the board can record more about a pull request than that it was merged or closed."""
         return self._delivery is None
 
     @property
     def unrecorded_warnings(self) -> list[MergeWarning]:
-        """Return the merger's warnings that the cluster's statechart is too old to record, and that only this
-        process therefore knows.
+        """Return the warnings that only this process knows, because the cluster's statechart is too old to record
+        them.
         """
         return list(self._warnings.values())
 
@@ -115,7 +116,7 @@ class MergerBoard(CompatibleBoard):
 
     async def _propose_step(self, transition: str, idem_key: str | None, **inputs: Any) -> Outcome:
         outcome = await super()._propose_step(transition, idem_key, **inputs)
-        if is_chart_too_old(outcome):
+        if is_refused_by_old_statechart(outcome):
             return await self._apply_in_memory(transition, inputs) or outcome
         if transition in ("MERGE_WARNING_RAISED", "MERGE_WARNING_CLEARED") and isinstance(outcome, Accepted):
             self._warnings.pop(_get_warning_key(inputs), None)
@@ -127,9 +128,9 @@ class MergerBoard(CompatibleBoard):
         return outcome
 
     async def _apply_in_memory(self, transition: str, inputs: StepInputs) -> Outcome | None:
-        """Apply a step that the cluster's statechart does not know to the state kept in memory, and return its outcome.
+        """Apply a step to the in-memory state, because the cluster's statechart does not know it. Return the outcome.
 
-        Return None if this kind of step cannot be kept in memory instead of the log.
+        Return None if this kind of step cannot be kept in memory.
         """
         now_ms, queue = self._clock.wall_us() // 1000, self._queue or MergeQueue()
         match transition:
@@ -183,7 +184,7 @@ class MergerBoard(CompatibleBoard):
             return inputs
         known = self._conflicts.setdefault(inputs["task"], {})
         source = known[self._get_task(inputs["task"]).claims] = ConflictSource(inputs["cause"], inputs["against"])
-        older = build_omitting_fallback("cause", "against")(inputs)
+        older = build_input_removing_fallback("cause", "against")(inputs)
         return (
             convert_conflict_to_failure(older)
             if list(known.values()).count(source) > 1 or len(known) >= FREE_RETRIES_MAX

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.agents.policy.plans.model import PlanError
 from cluster.agents.policy.plans.sync import PlanSyncDecision, SyncChangeKind
-from cluster.agents.policy.refusals import is_chart_too_old
+from cluster.agents.policy.refusals import is_refused_by_old_statechart
 from swoosh.client import Accepted, Board, Refused, Unknown
 from swoosh.outcome import Code
 
@@ -14,18 +14,19 @@ _STATECHART_4_DEPENDENCIES_MAX = 64
 
 
 async def add_tasks_with_fallback(board: Board, sync: PlanSyncDecision) -> Refused | Unknown | None:
-    """Add the tasks of a plan sync to the board, without their priorities, labels and files if the cluster's statechart
-    is too old for those.
+    """Add the new tasks of a plan to the board.
 
-    Return the outcome of the first step that is not accepted, or None if all steps are accepted. Raise ``PlanError`` if
-    the statechart does not support a task's acceptance command or its number of dependencies.
+    If the cluster's statechart is too old for priorities, labels and files, leave those out.
+
+    Return the outcome of the first step that is not accepted, or None if all are accepted. Raise ``PlanError`` if the
+    statechart does not support a task's acceptance command or its number of dependencies.
     """
     is_older = False
     for _, tasks in sync.steps:
         outcome = await board.add(tasks)
         if isinstance(outcome, Refused) and outcome.code == Code.INPUTS_INVALID:  # they are valid for the newest one
-            _reject_unsupported_items(sync)
-        if is_chart_too_old(outcome):
+            _raise_on_unsupported_plan_items(sync)
+        if is_refused_by_old_statechart(outcome):
             is_older = True
             outcome = await board.add(
                 {name: task[name] for name in _BASIC_TASK_FIELDS if name in task} for task in tasks
@@ -39,7 +40,7 @@ async def add_tasks_with_fallback(board: Board, sync: PlanSyncDecision) -> Refus
     return None
 
 
-def _reject_unsupported_items(sync: PlanSyncDecision) -> None:
+def _raise_on_unsupported_plan_items(sync: PlanSyncDecision) -> None:
     for item in sync.items:
         if item.acceptance and item.id in sync.changes[SyncChangeKind.ADDED]:
             cause = f"{item.id} has an acceptance command, and this cluster's statechart is too old for that"

@@ -18,8 +18,10 @@ _QUOTED_BRIEF_CHARS_MAX = 4_000
 _EMPTY_BRIEF_ADVICE = "Describe what you want in plain words, or write a line like `- [ ] Do this` for each task"
 
 
-def parse_brief(text: str, name: str, *, auto_accept: bool = False) -> NewGoal | Plan:
-    """Return the checklist in the brief called ``name``, or a goal if it has none. All its items may be ticked.
+def parse_design_brief(text: str, name: str, *, auto_accept: bool = False) -> NewGoal | Plan:
+    """Parse the design brief called ``name``. Return its checklist as a plan, or a goal if it has no checklist.
+
+    A checklist is valid even if all its items are ticked.
 
     Raises:
         ValueError: the brief is empty, too long for a goal, or has an invalid checklist.
@@ -31,16 +33,16 @@ def parse_brief(text: str, name: str, *, auto_accept: bool = False) -> NewGoal |
     return NewGoal.from_text(text, auto_accept=auto_accept)
 
 
-def build_brief_steps(text: str) -> list[PlanSyncStep]:
-    """Return the steps that put the brief of a webhook or a request on an empty board.
+def build_steps_from_design_brief(text: str) -> list[PlanSyncStep]:
+    """Build the steps that add a design brief's tasks or goal to an empty board.
 
-    The log does not say who wrote such a brief, so its tasks count as a stranger's. The items of a checklist quote the
-    brief, which is not in the repository.
+    The brief comes from a webhook or a request. The log does not say who wrote it, so its tasks count as written by an
+    outsider. Tasks from a checklist quote the brief, because it is not in the repository.
 
     Raises:
-        ValueError: as for ``parse_brief``, or the checklist has no open item.
+        ValueError: ``parse_design_brief`` refuses the brief, or the checklist has no open item.
     """
-    work = parse_brief(text, "the brief")
+    work = parse_design_brief(text, "the brief")
     if isinstance(work, NewGoal):
         return [PlanSyncStep(SyncStepKind.ADD, [{**work.to_task_inputs(), "outside": True}])]
     about = (

@@ -14,13 +14,13 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from cluster.agents.councils import ingestion
-from cluster.agents.councils.briefs import build_brief_steps
-from cluster.agents.councils.interfaces import ProjectContent
+from cluster.agents.councils.briefs import build_steps_from_design_brief
+from cluster.agents.councils.interfaces import CouncilRepository
 from cluster.agents.councils.policy.cycle import (
     Propose,
     RunSetupTrial,
     TakeIngestionStep,
-    WaitInCycle,
+    WaitForBoardChange,
     decide_cycle_step,
 )
 from cluster.agents.interfaces import RepositoryError, SetupFailed
@@ -29,7 +29,7 @@ from cluster.agents.policy.merging.problems import MergerProblem, format_full_wa
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.refusals import explain_unaccepted_step
 from cluster.agents.policy.text import format_count_with_noun, format_name_list, sanitize_text, to_one_line
-from cluster.agents.steps import propose_with_text
+from cluster.agents.steps import propose_with_text_or_placeholder
 from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.together import run_until_first_ends
 from swoosh import limits
@@ -46,9 +46,10 @@ _PLANNING_PHASES = ("IDLE", "PLAN")
 _LISTED_NAMES_MAX = 8
 
 
-class _NewestSource(NamedTuple):
-    """Caches the address of the branch's newest commit (``source``), the time at which it was read, and the board's
-    state concerning the branch at that time (``context``).
+class _CachedNewestCommit(NamedTuple):
+    """Caches the address of the branch's newest commit (``source``), and the time at which it was read.
+
+    ``context`` holds what the board said about the branch at that time.
     """
 
     source: str
@@ -62,10 +63,10 @@ class CouncilDriver:
     The client of ``board`` needs the role operator or ``proposer:*``.
     """
 
-    def __init__(self, board: Board, content: ProjectContent, clock: Clock, say: Callable[[str], None]) -> None:
+    def __init__(self, board: Board, content: CouncilRepository, clock: Clock, say: Callable[[str], None]) -> None:
         self._board, self._content, self._clock, self._say = board, content, clock, say
         self._changed = asyncio.Event()
-        self._newest: _NewestSource | None = None
+        self._newest: _CachedNewestCommit | None = None
         self._has_read_brief = False
         self._last_problem: str | None = None
 
@@ -113,42 +114,45 @@ class CouncilDriver:
                 "base": await self._content.find_default_branch(),
                 "target": rules.target or DEFAULT_TARGET_BRANCH,
             }
-            return self._choose_pause_seconds(await self._propose("TASK_BRANCHES_SET", branches))
+            return self._report_refusal_and_choose_wait(await self._propose_transition("TASK_BRANCHES_SET", branches))
         if not self._has_read_brief:
-            return await self._add_brief(snapshot)
-        is_current = not is_planning or await self._is_content_current(snapshot, council)
+            return await self._add_design_brief_to_board(snapshot)
+        is_current = not is_planning or await self._is_newest_commit_ingested(snapshot, council)
         decision = decide_cycle_step(snapshot, is_content_current=is_current)
-        if isinstance(decision, Propose | WaitInCycle):
-            await self._clear_warnings(snapshot)
+        if isinstance(decision, Propose | WaitForBoardChange):
+            await self._clear_resolved_warnings(snapshot)
         match decision:
             case Propose() as step:
-                outcome = await self._propose(step.transition, step.inputs, step.window_id)
+                outcome = await self._propose_transition(step.transition, step.inputs, step.window_id)
                 if isinstance(outcome, Accepted) and (news := _describe_step(step, council)):
                     self._say(news)
-                return self._choose_pause_seconds(outcome)
+                return self._report_refusal_and_choose_wait(outcome)
             case TakeIngestionStep():
                 return await self._take_ingestion_step(rules)
             case RunSetupTrial(setup):
-                return await self._run_and_record_trial(rules, setup)
-            case WaitInCycle(_, seconds):
+                return await self._run_and_record_setup_trial(rules, setup)
+            case WaitForBoardChange(_, seconds):
                 longest = self._content.poll_seconds if is_planning else IDLE_SECONDS
                 return longest if seconds is None else min(max(seconds, 0.01), longest)
 
     # --- the brief ----------------------------------------------------------------------------------------------------
 
-    async def _add_brief(self, snapshot: FullBoardSnapshot) -> float:
-        """Turn the design brief into tasks or a goal, if a webhook or a request has created the project and its
-        board is still empty. Return how many seconds to wait afterwards.
+    async def _add_design_brief_to_board(self, snapshot: FullBoardSnapshot) -> float:
+        """Add the project's design brief to the board, as tasks or as a goal.
+
+        Return how many seconds to wait afterwards.
+
+        Do so only if a webhook or a request has created the project, and its board is still empty.
         """
         state = await self._board.client.state(self._board.project, projection=["Meta"])
         meta = state.projection["Meta"] if state else {}
         if meta.get("Formation") and not snapshot.board.tasks:
             try:
-                if failure := await apply_sync_steps(self._board, build_brief_steps(meta["Brief"])):
-                    return self._choose_pause_seconds(failure)
+                if failure := await apply_sync_steps(self._board, build_steps_from_design_brief(meta["Brief"])):
+                    return self._report_refusal_and_choose_wait(failure)
             except ValueError as error:
                 advice = f"Add one: swoosh task add --project {self._board.project} 'TITLE'"
-                await self._warn(
+                await self._print_and_record_warning(
                     MergeWarning(
                         MergerProblem.BRIEF_UNUSABLE, sanitize_text(f"the brief gives no task: {error}"), advice
                     )
@@ -158,7 +162,7 @@ class CouncilDriver:
 
     # --- content and environment --------------------------------------------------------------------------------------
 
-    async def _is_content_current(self, snapshot: FullBoardSnapshot, council: BoardCouncil) -> bool:
+    async def _is_newest_commit_ingested(self, snapshot: FullBoardSnapshot, council: BoardCouncil) -> bool:
         """Return whether the newest commit of the project's branch is the commit that was ingested last.
 
         The branch is read again in each cycle, after each merge that the log records, and at the polling interval.
@@ -167,22 +171,26 @@ class CouncilDriver:
         context = council.cycle, snapshot.queue.commit, board.totals.finished, board.rules.base, board.rules.delivery
         newest = self._newest
         if newest is None or newest.context != context or now >= newest.read_at + self._content.poll_seconds:
-            newest = self._newest = _NewestSource(await self._content.find_source(board.rules), now, context)
+            newest = self._newest = _CachedNewestCommit(
+                await self._content.find_start_commit_address(board.rules), now, context
+            )
         if tuple(council.sources) != (newest.source,) and newest.read_at != now:  # another driver may know a newer one
-            newest = self._newest = _NewestSource(await self._content.find_source(board.rules), now, context)
+            newest = self._newest = _CachedNewestCommit(
+                await self._content.find_start_commit_address(board.rules), now, context
+            )
         return tuple(council.sources) == (newest.source,)
 
     async def _take_ingestion_step(self, rules: TaskRules) -> float:
         state = await self._board.client.state(self._board.project, projection=ingestion.INGESTION_REGIONS)
         assert state is not None, "the project has a board"
-        newest = self._newest.source if self._newest else await self._content.find_source(rules)
+        newest = self._newest.source if self._newest else await self._content.find_start_commit_address(rules)
         step = await ingestion.prepare_ingestion_step(state, self._content, newest)
         # Other steps of the project do not matter, but another driver's step in the same region does.
         region = "Policy" if step.transition == "INGESTION_REJECTED" else "Ingestion"
         outcome = await self._board.client.propose(
             step.transition, project=self._board.project, inputs=step.inputs, decided_on=state.hash_of(region)
         )
-        return self._choose_pause_seconds(outcome)
+        return self._report_refusal_and_choose_wait(outcome)
 
     async def _explain_quarantine(self) -> None:
         """If the project is quarantined, tell the user where suspected secrets were found, and how to release the
@@ -198,10 +206,10 @@ class CouncilDriver:
                 f"is no real secret, type: swoosh quarantine release --project {project} --reason 'A test key'"
             )
 
-    async def _run_and_record_trial(self, rules: TaskRules, setup: str) -> float:
+    async def _run_and_record_setup_trial(self, rules: TaskRules, setup: str) -> float:
         passed, output = True, ""
         try:
-            await self._content.run_trial(rules)
+            await self._content.run_setup_trial(rules)
         except SetupFailed as error:
             passed, output = False, sanitize_text(str(error))[-limits.TEXT_CHARS_MAX :]
             self._say(
@@ -209,21 +217,21 @@ class CouncilDriver:
                 "`swoosh up --setup 'COMMAND'`."
             )
         inputs = {"setup": setup, "passed": passed}
-        outcome = await propose_with_text(
-            lambda text: self._propose("ENVIRONMENT_TRIAL_RECORDED", {**inputs, "output": text}), output
+        outcome = await propose_with_text_or_placeholder(
+            lambda text: self._propose_transition("ENVIRONMENT_TRIAL_RECORDED", {**inputs, "output": text}), output
         )
         if not isinstance(outcome, Accepted):  # a trial is too expensive to repeat at every change of the board
             await self._clock.sleep(ERROR_SECONDS)
-        return self._choose_pause_seconds(outcome)
+        return self._report_refusal_and_choose_wait(outcome)
 
     # --- steps and problems -------------------------------------------------------------------------------------------
 
-    async def _propose(self, transition: str, inputs: Mapping[str, Any], window_id: str = "") -> Outcome:
+    async def _propose_transition(self, transition: str, inputs: Mapping[str, Any], window_id: str = "") -> Outcome:
         return await self._board.client.propose(
             transition, project=self._board.project, inputs=inputs, window_id=window_id, on_stale="resubmit"
         )
 
-    def _choose_pause_seconds(self, outcome: Outcome) -> float:
+    def _report_refusal_and_choose_wait(self, outcome: Outcome) -> float:
         """Return how many seconds to wait after a step with this ``outcome``.
 
         Tell the user if the step was refused for a reason that a retry will not fix.
@@ -238,14 +246,16 @@ class CouncilDriver:
     async def _report_repository_error(self, error: Exception) -> None:
         text = sanitize_text(f"the council cannot use the repository: {error}")[: limits.TEXT_CHARS_MAX]
         with suppress(Unavailable):
-            await self._warn(MergeWarning(MergerProblem.CONTENT_UNAVAILABLE, text, "SWOOSH tries again by itself."))
+            await self._print_and_record_warning(
+                MergeWarning(MergerProblem.CONTENT_UNAVAILABLE, text, "SWOOSH tries again by itself.")
+            )
 
-    async def _warn(self, warning: MergeWarning) -> None:
+    async def _print_and_record_warning(self, warning: MergeWarning) -> None:
         """Print a warning and record it on the board, unless it repeats the problem that was reported last."""
         if self._report_problem_if_new(format_full_warning(warning)):
             await self._board.warn(warning)
 
-    async def _clear_warnings(self, snapshot: FullBoardSnapshot) -> None:
+    async def _clear_resolved_warnings(self, snapshot: FullBoardSnapshot) -> None:
         """Clear the board's warnings about an unusable brief or an unavailable repository, if their cause is gone.
 
         Call this only when no work in the repository is pending.

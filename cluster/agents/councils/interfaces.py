@@ -13,7 +13,7 @@ class CommitMissing(Exception):
     """The repository does not have the commit that is being ingested, so ingestion must start again."""
 
 
-class ProjectContent(Protocol):
+class CouncilRepository(Protocol):
     """Gives a council's driver access to the project's repository.
 
     A source is the address of one commit. Every method may raise ``RepositoryError``, after which the driver waits and
@@ -29,27 +29,27 @@ class ProjectContent(Protocol):
         """Return the branch on which work begins if the board's rules name no base branch."""
         ...
 
-    async def find_source(self, rules: TaskRules) -> str:
+    async def find_start_commit_address(self, rules: TaskRules) -> str:
         """Return the address of the commit on which new work begins: the tip of the target branch, or the tip of
         the base branch if a forge merges the work.
         """
         ...
 
-    async def hash_content(self, source: str) -> str:
+    async def fetch_and_hash_commit_files(self, source: str) -> str:
         """Fetch the commit that ``source`` names, and return the content hash of its files.
 
         Raise ``CommitMissing`` if that commit does not exist.
         """
         ...
 
-    async def scan(self, source: str) -> Sequence[SecretFinding]:
+    async def scan_for_secrets(self, source: str) -> Sequence[SecretFinding]:
         """Return the secrets that the built-in scanner finds in the files of the commit ``source``.
 
         Raise ``CommitMissing`` if that commit does not exist.
         """
         ...
 
-    async def run_trial(self, rules: TaskRules) -> None:
+    async def run_setup_trial(self, rules: TaskRules) -> None:
         """Prepare a workspace on the commit on which new work begins, and run the setup and the check there.
 
         Raises:

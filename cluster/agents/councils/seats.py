@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from cluster.agents.councils.policy.seats import ClaimSeat, Seated, Standby, choose_seat
+from cluster.agents.councils.policy.seats import ClaimSeat, NoSeatAvailable, SeatHeldOrClaimed, decide_seat_action
 from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.together import run_until_first_ends
 from swoosh.board_council import BoardCouncil, build_role_label
@@ -45,7 +45,7 @@ class LocalCouncilMember:
     is_settled: bool = False
 
     @property
-    def labels(self) -> tuple[str, ...]:
+    def task_labels(self) -> tuple[str, ...]:
         """Return the task labels that the member's council role gives to the member's workers."""
         return (build_role_label(self.role),) if self.role else ()
 
@@ -54,7 +54,7 @@ class LocalCouncilMember:
         return self.descriptions.get(role, CouncilRoleDescription(role))
 
 
-class SeatKeeper:
+class CouncilSeatKeeper:
     """Claims and keeps a council seat for ``member``, and updates the member's role.
 
     The client of ``board`` signs with the member's key.
@@ -115,15 +115,15 @@ class SeatKeeper:
                 None, "has no seat: the project has no council any more; start it again to work without one"
             )
             return LOOK_SECONDS
-        decision = choose_seat(council, principal, member.name, member.wanted_role)
+        decision = decide_seat_action(council, principal, member.name, member.wanted_role)
         if not isinstance(decision, ClaimSeat):
             self._claim = None
         match decision:
-            case Seated(role):
+            case SeatHeldOrClaimed(role):
                 await self._refresh_role_descriptions(council)
                 self._set_member_role(role, "has its seat" if member.name == role else f"has the seat of {role}")
                 return LOOK_SECONDS
-            case Standby(reason):
+            case NoSeatAvailable(reason):
                 self._set_member_role(None, f"has no seat for now: {reason}")
                 return LOOK_SECONDS
             case ClaimSeat():
@@ -132,9 +132,9 @@ class SeatKeeper:
                     if council.is_held:
                         self._set_member_role(None, "has no seat for now: the project is on hold")
                     return LOOK_SECONDS
-                return await self._claim_when_due(decision)
+                return await self._claim_seat_when_due(decision)
 
-    async def _claim_when_due(self, claim: ClaimSeat) -> float:
+    async def _claim_seat_when_due(self, claim: ClaimSeat) -> float:
         now = self._clock.monotonic()
         if self._claim is None or self._claim[0] != claim:
             self._claim = claim, now

@@ -1,4 +1,4 @@
-"""Implements ``EvidenceChecker`` with git and real processes. Each run gets a new workspace, as in the merge queue.
+"""Implements ``PreReviewTestRunner`` with git and real processes. Each run gets a new workspace, as in the merge queue.
 
 The workspace gets none of the configured caches, because unreviewed work must not write to them.
 """
@@ -11,13 +11,13 @@ from tempfile import mkdtemp
 
 from cluster.agents import process
 from cluster.agents.checks.output import get_running_output_path
-from cluster.agents.checks.running import choose_check_sandbox, list_rewritten_files
+from cluster.agents.checks.running import choose_stricter_sandbox_mode, list_modified_tracked_files
 from cluster.agents.checks.turns import CheckLock
 from cluster.agents.evidence.policy.diff import FileCombination
 from cluster.agents.evidence.policy.results import RunResult, make_run_result
 from cluster.agents.evidence.reporting import ReportCollector, detect_test_runners
-from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import MERGER_NAME, Git, build_author_variables, temporary_folder
+from cluster.agents.git.branches import SharedBranches
+from cluster.agents.git.command import MERGER_NAME, Git, build_author_variables, create_temporary_git_folder
 from cluster.agents.git.dependencies import find_dependencies_commit
 from cluster.agents.git.merge import FileVersion, stage_files
 from cluster.agents.interfaces import SetupFailed, SetupInterrupted
@@ -34,31 +34,31 @@ _INDEX_SETTINGS = {"core.splitIndex": "false", "core.sparseCheckout": "false", "
 
 
 class GitEvidenceChecker:
-    """Implements ``EvidenceChecker`` with git and real processes. Each command may take at most ``seconds``."""
+    """Implements ``PreReviewTestRunner`` with git and real processes. Each command may take at most ``seconds``."""
 
     def __init__(self, workspaces: WorkspaceFactory, seconds: float) -> None:
         self._default_workspaces, self._seconds = workspaces, seconds
         self._home, self._clock = workspaces.home, workspaces.clock
         self._git = Git(self._home.git_folder)
 
-    async def conflicts(self, base: str, commit: str, rules: TaskRules) -> tuple[str, ...]:
+    async def find_target_conflicts(self, base: str, commit: str, rules: TaskRules) -> tuple[str, ...]:
         """Return the files in which the change from ``base`` to ``commit`` conflicts with the current target."""
         workspaces = self._choose_workspaces()
         if (tip := await GitRepository(workspaces).find_start_commit(rules)) == base:
             return ()
-        if rules.delivery and await find_dependencies_commit(Branches(self._home.git_folder), base, tip):
+        if rules.delivery and await find_dependencies_commit(SharedBranches(self._home.git_folder), base, tip):
             return ()  # it builds on unmerged work that the target lacks; its pull request will show any conflict
         async with TrialMerger(workspaces) as merges:
-            merged = await merges.apply(tip, base, commit, rules, runs_tools=True)
+            merged = await merges.cherry_pick_change(tip, base, commit, rules, runs_tools=True)
         return merged.files if isinstance(merged, MergeConflict) else ()
 
-    async def tree(self, commit: str) -> str:
+    async def read_tree_id(self, commit: str) -> str:
         """Return the id of a commit's tree."""
         return await self._git("rev-parse", "--verify", f"{commit}^{{tree}}")
 
     async def write_combined_commit(self, base: str, commit: str, files: FileCombination) -> str:
         """Write a commit that mixes files of ``base`` and ``commit``, without putting it on a ref."""
-        with temporary_folder(self._home.git_folder) as folder:
+        with create_temporary_git_folder(self._home.git_folder) as folder:
             git = self._git.with_variables(
                 GIT_INDEX_FILE=str(folder / "index"), **build_author_variables(MERGER_NAME, **_INDEX_SETTINGS)
             )
@@ -70,14 +70,16 @@ class GitEvidenceChecker:
             await stage_files(git, dict(sorted(versions.items(), key=lambda each: each[1].mode)))  # deletions first
             return await git("commit-tree", "-m", "Combine old and new files", "-p", commit, await git("write-tree"))
 
-    async def run(self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool) -> RunResult:
+    async def run_command_on_commit(
+        self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool
+    ) -> RunResult:
         """Run the setup command and then ``command`` in a new workspace."""
         workspaces, lock = self._choose_workspaces(), CheckLock(self._home, self._clock, self._seconds)
-        async with lock.hold_exclusive() if alone else lock.shared():
+        async with lock.hold_exclusive() if alone else lock.hold_shared():
             began = self._clock.monotonic()
-            await workspaces.remove_stray_files()
+            await workspaces.remove_files_beside_check_workspaces()
             try:
-                workspace = await workspaces.create_clean_workspace("evidence", commit, rules)
+                workspace = await workspaces.create_agentless_workspace("evidence", commit, rules)
             except SetupInterrupted:
                 raise
             except SetupFailed as error:
@@ -86,29 +88,35 @@ class GitEvidenceChecker:
                 try:
                     result = await self._run_in_workspace(workspace, command, with_report=with_report)
                 finally:
-                    await workspace.discard()
+                    await workspace.remove_ignoring_errors()
             return replace(result, total_seconds=self._clock.monotonic() - began)
 
     async def _run_in_workspace(self, workspace: GitWorkspace, script: str, *, with_report: bool) -> RunResult:
         listing = ("ls-tree", "-r", "-z", "--name-only", workspace.base)
-        runners = detect_test_runners(await self._git.read_entries(*listing), script) if with_report else set()
-        reporting = ReportCollector(runners, workspace.folder, Path(mkdtemp(prefix="reports-", dir=workspace.scratch)))
+        runners = (
+            detect_test_runners(await self._git.read_nul_terminated_entries(*listing), script) if with_report else set()
+        )
+        reporting = ReportCollector(
+            runners, workspace.folder, Path(mkdtemp(prefix="reports-", dir=workspace.scratch_folder))
+        )
         command = workspace.command(("sh", "-c", script))
         command = replace(command, environment=reporting.prepare_environment(command.environment))
-        output = process.OutputFile(get_running_output_path(self._home, workspace.folder.name))
+        output = process.CommandOutputFile(get_running_output_path(self._home, workspace.folder.name))
         try:
             ended = await process.run_command(command, output=output, seconds=self._seconds, clock=self._clock)
             output_text = reporting.make_paths_relative(
                 text.strip_terminal_effects(output.read_raw_tail(process.END_BYTES))
             )
-            report = reporting.collect(output_text, is_whole=output.path.stat().st_size <= process.END_BYTES)
+            report = reporting.collect_test_report(
+                output_text, is_whole=output.path.stat().st_size <= process.END_BYTES
+            )
         finally:
             output.path.unlink(missing_ok=True)
-        rewritten = await list_rewritten_files(workspace) if ended.succeeded else ()
+        rewritten = await list_modified_tracked_files(workspace) if ended.succeeded else ()
         return replace(make_run_result(script, ended, report, output_text), rewritten=rewritten, starts=1)
 
     def _choose_workspaces(self) -> WorkspaceFactory:
-        mode = choose_check_sandbox(self._home, self._default_workspaces.sandbox)
+        mode = choose_stricter_sandbox_mode(self._home, self._default_workspaces.sandbox)
         return (
             self._default_workspaces
             if mode is self._default_workspaces.sandbox

@@ -1,6 +1,6 @@
 """Decides which test runs a submission gets before its review, and in which order.
 
-The ``EvidenceChecker`` makes each run.
+The ``PreReviewTestRunner`` makes each run.
 
 As in the merge queue, a submission is blamed for a failed check only after three runs: the submission fails, its base
 commit passes, and the submission fails again while no other check runs. So a flaky test, an outage or a port that two
@@ -12,14 +12,14 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass, replace
 
-from cluster.agents.evidence.interfaces import EvidenceChecker
+from cluster.agents.evidence.interfaces import PreReviewTestRunner
 from cluster.agents.evidence.policy.conclusions import NOT_RUN_RESULT, SLOW_CHECK_SECONDS, EvidenceMode, RunResults
 from cluster.agents.evidence.policy.diff import ClassifiedDiff, FileCombination
 from cluster.agents.evidence.policy.reports import find_missing_tests
 from cluster.agents.evidence.policy.results import RunResult
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy import text
-from cluster.agents.policy.ecosystems.settings import InseparableSettings
+from cluster.agents.policy.ecosystems.settings import InseparableSettingsError
 from swoosh.state import RunKind, RunOutcome, TaskRules
 
 _CACHED_TREES_MAX = 64
@@ -42,7 +42,7 @@ class ExaminedWork:
 
 
 @dataclass(frozen=True, slots=True)
-class ExaminationFailure:
+class FailureCausedByWork:
     """Reports that the submitted work itself makes the check or the acceptance command fail.
 
     ``reason`` includes the command's output.
@@ -57,7 +57,7 @@ class SubmissionExaminer:
     All workers of one process share one instance, and so share its cache of results.
     """
 
-    def __init__(self, checker: EvidenceChecker, mode: EvidenceMode) -> None:
+    def __init__(self, checker: PreReviewTestRunner, mode: EvidenceMode) -> None:
         self._checker, self._mode = checker, mode
         self._cache: dict[_CheckResultCacheKey, RunResult] = {}
         self._running: dict[_CheckResultCacheKey, asyncio.Event] = {}
@@ -73,19 +73,19 @@ class SubmissionExaminer:
         if self._mode is EvidenceMode.OFF or work.commit == work.base:
             return ()
         try:
-            return await self._checker.conflicts(work.base, work.commit, work.rules)
+            return await self._checker.find_target_conflicts(work.base, work.commit, work.rules)
         except (RepositoryError, OSError):
             return ()
 
     def will_run_check(self, work: ExaminedWork) -> bool:
-        """Return whether ``examine`` will run the check on this work, which may take minutes."""
+        """Return whether ``run_pre_review_tests`` will run the check on this work, which may take minutes."""
         return self._mode is not EvidenceMode.OFF and bool(work.rules.check) and work.commit != work.base
 
-    async def examine(self, work: ExaminedWork) -> RunResults | ExaminationFailure:
-        """Run the project's check and the task's acceptance command on the work, and run the check on combinations of
-        old and new files.
+    async def run_pre_review_tests(self, work: ExaminedWork) -> RunResults | FailureCausedByWork:
+        """Test the work before its review.
 
-        Return the results of the runs, or an ``ExaminationFailure`` if the work is to blame for a failure.
+        Run the project's check and the task's acceptance command. Also run the check on combinations of old and new
+        files. Return the results, or a ``FailureCausedByWork`` if the work is to blame for a failure.
         """
         results = dict[RunKind, RunResult]()
         base = submitted = NOT_RUN_RESULT
@@ -94,34 +94,36 @@ class SubmissionExaminer:
             if submitted.failed and base.passed:
                 return _build_examination_failure("the work fails the check, which passes without it", submitted)
         if command := work.acceptance:
-            after = results[RunKind.ACCEPTANCE_AFTER] = await self._run_acceptance(
+            after = results[RunKind.ACCEPTANCE_AFTER] = await self._run_acceptance_command(
                 work, work.commit, command, alone=True
             )
             if after.failed:
                 return _build_examination_failure("the work fails the task's acceptance command", after)
-            before = after.without_cost() if work.commit == work.base else NOT_RUN_RESULT
+            before = after.copy_without_starts_and_time() if work.commit == work.base else NOT_RUN_RESULT
             if after.passed and before is NOT_RUN_RESULT:
-                before = await self._run_acceptance(work, work.base, command, alone=False)
+                before = await self._run_acceptance_command(work, work.base, command, alone=False)
             results[RunKind.ACCEPTANCE_BEFORE] = before
         if submitted.passed:
-            results |= await self._run_file_combinations(work, base, submitted)
+            results |= await self._run_old_new_file_combinations(work, base, submitted)
         return results
 
     async def _check_base_and_work(self, work: ExaminedWork) -> tuple[RunResult, RunResult]:
         """Run the check, and return the results for the base and for the submission."""
-        base, submitted = await self._get_base_result(work), await self._run(work, work.commit)
+        base, submitted = await self._get_or_run_base_check(work), await self._run_check_or_command(work, work.commit)
         may_be_outdated = not base.passed and not base.starts  # it may have failed in an outage that is over
         if (may_be_outdated and (submitted.passed or submitted.failed)) or (submitted.failed and base.passed):
-            base = (await self._run_check_on_base(work)).add_cost_of(base)
+            base = (await self._run_check_on_base(work)).add_starts_and_time_of(base)
         if submitted.failed:
-            submitted = (await self._run(work, work.commit, alone=base.passed)).as_retry_of(submitted)
+            submitted = (
+                await self._run_check_or_command(work, work.commit, alone=base.passed)
+            ).combine_with_first_failure(submitted)
         if submitted.passed and work.base not in self._without_report:
             await self._cache_result(
                 work, work.commit, submitted
             )  # after a merge, these are often the files of the next base
         return base, submitted
 
-    async def _run_file_combinations(
+    async def _run_old_new_file_combinations(
         self, work: ExaminedWork, base: RunResult, submitted: RunResult
     ) -> dict[RunKind, RunResult]:
         diff, results = work.diff, dict[RunKind, RunResult]()
@@ -138,38 +140,44 @@ class SubmissionExaminer:
             elif seconds > SLOW_CHECK_SECONDS and self._mode is not EvidenceMode.FULL:
                 results[kind] = RunResult(RunOutcome.TOO_SLOW)
             elif kind is RunKind.OLD_TESTS:
-                results[kind] = await self._run_and_confirm_failure(work, files)
+                results[kind] = await self._run_check_and_retry_alone(work, files)
             else:
-                results[kind] = await self._run_new_tests(work, files, base)
+                results[kind] = await self._run_new_tests_on_old_code(work, files, base)
         if diff.settings:
             try:
-                results[RunKind.OLD_SETTINGS] = await self._run_and_confirm_failure(
+                results[RunKind.OLD_SETTINGS] = await self._run_check_and_retry_alone(
                     work, diff.combine_with_old_settings()
                 )
-            except InseparableSettings:
+            except InseparableSettingsError:
                 results[RunKind.OLD_SETTINGS] = NOT_RUN_RESULT
         return results
 
-    async def _run_new_tests(self, work: ExaminedWork, files: FileCombination, base: RunResult) -> RunResult:
+    async def _run_new_tests_on_old_code(
+        self, work: ExaminedWork, files: FileCombination, base: RunResult
+    ) -> RunResult:
         """Run the submission's new tests on the old code, where they are expected to fail.
 
         Repeat a failed run only if all the tests that its report names as failed had passed on the base commit.
         """
-        first = await self._run(work, files)
-        if not (first.failed and first.tests.failed) or find_missing_tests(first.tests.failed, base.tests.passed):
+        first = await self._run_check_or_command(work, files)
+        if not (first.failed and first.test_report.failed) or find_missing_tests(
+            first.test_report.failed, base.test_report.passed
+        ):
             return first
-        return (await self._run(work, files)).as_retry_of(first)
+        return (await self._run_check_or_command(work, files)).combine_with_first_failure(first)
 
-    async def _run_acceptance(self, work: ExaminedWork, commit: str, command: str, *, alone: bool) -> RunResult:
+    async def _run_acceptance_command(self, work: ExaminedWork, commit: str, command: str, *, alone: bool) -> RunResult:
         """Run the acceptance command, and repeat it if it fails. If the setup fails, the result is unknown."""
-        result = await self._run(work, commit, command)
+        result = await self._run_check_or_command(work, commit, command)
         if result.failed:
-            result = (await self._run(work, commit, command, alone=alone)).as_retry_of(result)
+            result = (await self._run_check_or_command(work, commit, command, alone=alone)).combine_with_first_failure(
+                result
+            )
         return result if result.starts else replace(result, outcome=RunOutcome.UNKNOWN)
 
     # --- bases --------------------------------------------------------------------------------------------------------
 
-    async def _get_base_result(self, work: ExaminedWork) -> RunResult:
+    async def _get_or_run_base_check(self, work: ExaminedWork) -> RunResult:
         """Return the result of the check on the work's base commit, from the cache if possible.
 
         If several workers need the same result at the same time, one worker runs the check and the others wait.
@@ -178,7 +186,7 @@ class SubmissionExaminer:
         while key in self._running:
             await self._running[key].wait()
         if key in self._cache:
-            return self._cache[key].without_cost()
+            return self._cache[key].copy_without_starts_and_time()
         self._running[key] = asyncio.Event()
         try:
             return await self._run_check_on_base(work)
@@ -186,10 +194,10 @@ class SubmissionExaminer:
             self._running.pop(key).set()
 
     async def _run_check_on_base(self, work: ExaminedWork) -> RunResult:
-        result = await self._run_and_confirm_failure(work, work.base)
+        result = await self._run_check_and_retry_alone(work, work.base)
         if result.failed and result.starts and work.base not in self._without_report:
-            plain = await self._run(work, work.base, work.rules.check)
-            result = plain.add_cost_of(result) if plain.passed else result.add_cost_of(plain)
+            plain = await self._run_check_or_command(work, work.base, work.rules.check)
+            result = plain.add_starts_and_time_of(result) if plain.passed else result.add_starts_and_time_of(plain)
             if plain.passed:
                 self._without_report.add(work.base)
         await self._cache_result(work, work.base, result)
@@ -202,16 +210,20 @@ class SubmissionExaminer:
             del self._cache[next(iter(self._cache))]
 
     async def _build_cache_key(self, work: ExaminedWork, commit: str) -> _CheckResultCacheKey:
-        return await self._checker.tree(commit), work.rules.check_hash
+        return await self._checker.read_tree_id(commit), work.rules.check_hash
 
     # --- single runs --------------------------------------------------------------------------------------------------
 
-    async def _run_and_confirm_failure(self, work: ExaminedWork, files: str | FileCombination) -> RunResult:
+    async def _run_check_and_retry_alone(self, work: ExaminedWork, files: str | FileCombination) -> RunResult:
         """Run the check. If it fails, repeat it while no other check runs."""
-        first = await self._run(work, files)
-        return (await self._run(work, files, alone=True)).as_retry_of(first) if first.failed else first
+        first = await self._run_check_or_command(work, files)
+        return (
+            (await self._run_check_or_command(work, files, alone=True)).combine_with_first_failure(first)
+            if first.failed
+            else first
+        )
 
-    async def _run(
+    async def _run_check_or_command(
         self, work: ExaminedWork, files: str | FileCombination, command: str | None = None, *, alone: bool = False
     ) -> RunResult:
         """Run ``command`` unchanged, or else run the check and ask it for a report of individual tests.
@@ -224,11 +236,13 @@ class SubmissionExaminer:
             commit = (
                 files if isinstance(files, str) else await checker.write_combined_commit(work.base, work.commit, files)
             )
-            return await checker.run(commit, rules, command or rules.check, alone=alone, with_report=with_report)
+            return await checker.run_command_on_commit(
+                commit, rules, command or rules.check, alone=alone, with_report=with_report
+            )
         except (RepositoryError, OSError) as error:
-            return RunResult(RunOutcome.UNKNOWN, output=text.sanitize_head(str(error)))
+            return RunResult(RunOutcome.UNKNOWN, output=text.sanitize_text_beginning(str(error)))
 
 
-def _build_examination_failure(what: str, result: RunResult) -> ExaminationFailure:
-    names = text.format_path_list((*result.tests.failed, *result.tests.broken), 3)
-    return ExaminationFailure(text.sanitize_text(f"{what}{f' ({names})' if names else ''}. {result.output}"))
+def _build_examination_failure(what: str, result: RunResult) -> FailureCausedByWork:
+    names = text.format_path_list((*result.test_report.failed, *result.test_report.broken), 3)
+    return FailureCausedByWork(text.sanitize_text(f"{what}{f' ({names})' if names else ''}. {result.output}"))

@@ -15,14 +15,14 @@ from importlib.resources import files
 from pathlib import Path
 
 from cluster.agents.evidence.policy import reports
-from cluster.agents.evidence.policy.reports import NoReport, RunnerReport
+from cluster.agents.evidence.policy.reports import NoReportReason, RunnerReport
 from cluster.agents.policy.ecosystems.files import detect_ecosystems
 from cluster.agents.policy.ecosystems.model import KnownTestRunner
 
 REPORT_BYTES_MAX = 16 << 20
 """Limits the total size of all test reports of one run. It is enough for about 100,000 tests of pytest."""
 _NODE_HOOK = "node_reports.cjs"
-_ReportParser = Callable[[str], RunnerReport | NoReport]
+_ReportParser = Callable[[str], RunnerReport | NoReportReason]
 _FILE_READERS: Mapping[str, _ReportParser] = {".xml": reports.parse_junit_report, ".json": reports.parse_jest_report}
 _OUTPUT_READERS: Mapping[KnownTestRunner, _ReportParser] = {
     KnownTestRunner.NODE: reports.parse_node_test_output,
@@ -66,24 +66,24 @@ class ReportCollector:
             add("GOFLAGS", "-v")
         return variables
 
-    def collect(self, output: str, *, is_whole: bool) -> RunnerReport | NoReport:
+    def collect_test_report(self, output: str, *, is_whole: bool) -> RunnerReport | NoReportReason:
         """Return the results of all individual tests, from the report files and from the run's ``output``.
 
         ``is_whole`` is False if ``output`` is only the end of what was printed.
         """
         printed = [read(output) for runner, read in _OUTPUT_READERS.items() if runner in self._runners]
         if not is_whole and any(isinstance(each, RunnerReport) for each in printed):
-            return NoReport.UNREADABLE
+            return NoReportReason.UNREADABLE
         try:
             return reports.merge_reports([*printed, *self._read_report_files()])
         except OSError:
-            return NoReport.UNREADABLE
+            return NoReportReason.UNREADABLE
 
     def make_paths_relative(self, text: str) -> str:
         """Remove the workspace's path from the paths in a text, since it differs in each run."""
         return text.replace(f"{self._top}/", "")
 
-    def _read_report_files(self) -> list[RunnerReport | NoReport]:
+    def _read_report_files(self) -> list[RunnerReport | NoReportReason]:
         """Read the report files that the test runners have written.
 
         Accept only regular files, because the check could replace a report with a pipe, or with a link to a file that
@@ -93,7 +93,7 @@ class ReportCollector:
         statuses = [os.lstat(path) for path in paths]
         are_files = not self._folder.is_symlink() and all(stat.S_ISREG(each.st_mode) for each in statuses)
         if not are_files or sum(each.st_size for each in statuses) > REPORT_BYTES_MAX:
-            return [NoReport.UNREADABLE]
+            return [NoReportReason.UNREADABLE]
         return [
             _FILE_READERS[path.suffix](self.make_paths_relative(path.read_text("utf-8", "replace"))) for path in paths
         ]

@@ -9,22 +9,22 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from cluster.agents.following.policy.decision import BranchComparison, build_comparison
+from cluster.agents.following.policy.decision import BranchComparison, build_branch_comparison
 from cluster.agents.following.policy.taken_work import (
-    ContainmentProbe,
+    ChangeContainmentQuery,
     TakenWorkMatches,
     TakenWorkSearch,
-    list_changes_to_read,
+    list_changes_needed_for_search,
 )
 from cluster.agents.following.policy.work import (
     BranchHistories,
     TargetChange,
-    WorkDoubt,
-    list_taken_records,
+    UnclearWorkReason,
+    list_taken_work_records,
     list_untaken_changes,
 )
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
-from cluster.agents.policy.changelogs.merge import is_changelog
+from cluster.agents.policy.changelogs.merge import is_changelog_path
 from cluster.agents.policy.commits.model import HistoryCommit
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState
 from cluster.agents.target_branch.keeper import is_recorded_reset_pending
@@ -32,7 +32,7 @@ from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import Following, MergeQueue, TaskState
 
 
-class ReplayResult(NamedTuple):
+class ChangeReplayResult(NamedTuple):
     """Holds the result of applying the target branch's changes to the user's newest commit, one after the other.
 
     ``applied`` pairs each applied change with the resulting tree. The ``needless`` changes had no effect, and those in
@@ -57,37 +57,39 @@ class BranchComparer:
         self._following = queue.following or Following()
         self._recorded = queue.commit if queue.branch == target.branch else target.tip
 
-    async def compare(self) -> BranchComparison:
+    async def compare_branches(self) -> BranchComparison:
         """Compare the two branches to find out which merged work the user has taken into their branch, and which
         commits they have removed from it.
         """
         target, tasks = self._target, self._tasks
-        is_pruned = self._recorded != target.tip and not await self._repository.fetch_if_missing(self._recorded)
+        is_pruned = self._recorded != target.tip and not await self._repository.fetch_commit_if_missing(self._recorded)
         histories = await self._read_histories(target.tip if is_pruned else self._recorded)
         work = list_untaken_changes(histories, tasks, target.rules.base)
         if is_pruned:
-            work = self._restore_recorded_ids(work)
+            work = self._restore_recorded_merge_ids(work)
         # work that was taken stays on the former base branch
         if self._following.branch not in ("", target.rules.base):
             work = [each for each in work if not each.formerly_taken_in]
-        edits = await self._repository.read_edits(list_changes_to_read(histories, work))
+        edits = await self._repository.read_file_edits(list_changes_needed_for_search(histories, work))
         matches = await self._run_taken_work_search(TakenWorkSearch(histories, work, edits, tasks, target.base_tip))
         for each in work:  # the user may have undone a squash, and merged instead
-            if each.id in histories.others and await self._repository.contains(target.base_tip, each.id):
+            if each.id in histories.others and await self._repository.has_ancestor(target.base_tip, each.id):
                 matches.taken[each.id] = each.id
-        comparison = build_comparison(histories, work, matches, edits, tasks, self._following)
+        comparison = build_branch_comparison(histories, work, matches, edits, tasks, self._following)
         return replace(comparison, is_outdated=await self._is_target_rewritten()) if is_pruned else comparison
 
-    async def replay_on_user_branch(self, work: Sequence[TargetChange]) -> ReplayResult:
+    async def replay_on_user_branch(self, work: Sequence[TargetChange]) -> ChangeReplayResult:
         """Apply the changes in ``work`` to the newest commit of the user's branch, and skip the changes that
         conflict.
         """
         base, rules = self._target.base_tip, self._target.rules
-        replay = ReplayResult(TrialMerge(base, await self._repository.tree(base)), [], [], [])
+        replay = ChangeReplayResult(TrialMerge(base, await self._repository.read_tree_id(base)), [], [], [])
         for each in work:
-            result = each.change and await self._repository.apply(replay.result.commit, each.change, rules)
+            result = each.change and await self._repository.apply_change_as_trial_merge(
+                replay.result.commit, each.change, rules
+            )
             if not isinstance(result, TrialMerge):
-                replay.conflicts.append(replace(each, doubt=WorkDoubt.CONFLICT))
+                replay.conflicts.append(replace(each, doubt=UnclearWorkReason.CONFLICT))
             elif result.tree == replay.result.tree:
                 replay.needless.append(each)
             else:
@@ -100,11 +102,11 @@ class BranchComparer:
         moved: list[HistoryCommit] = []
         if tip != recorded and await is_recorded_reset_pending(repository, self._queue, tip):
             tip = recorded
-        elif tip != recorded and not await repository.contains(tip, recorded):
+        elif tip != recorded and not await repository.has_ancestor(tip, recorded):
             moved, tip = await self._list_commits_only_in(tip, recorded), recorded
         ours, theirs = await self._list_commits_only_in(tip, base), await self._list_commits_only_in(base, tip)
-        records = [each for _, each in list_taken_records(self._tasks) if each.branch == self._target.rules.base]
-        lost = await repository.find_missing_from(base, [each.commit for each in records])
+        records = [each for _, each in list_taken_work_records(self._tasks) if each.branch == self._target.rules.base]
+        lost = await repository.find_commits_missing_from_tip(base, [each.commit for each in records])
         named = {commit for each in records if each.commit in lost for commit in (each.merge, each.commit)}
         others = await repository.read_commits(sorted(named - {each.id for each in ours}))
         unsearched = []
@@ -119,14 +121,14 @@ class BranchComparer:
     async def _find_dropped_commits(self) -> set[str]:
         """Return the commits that the user's branch once had and no longer has.
 
-        They are found from the branch's tip that a merger last recorded in the cluster's log, and from git's reflog for
-        the time since then.
+        The earlier commits are known from two sources: the branch tip that a merger last recorded in the cluster's log,
+        and git's reflog since then.
         """
         repository, target, followed = self._repository, self._target, self._following.commit
         dropped = set[str]()
         if target.branch == DEFAULT_TARGET_BRANCH:  # people commit directly to a target that they have named themselves
-            dropped = await repository.find_former_commits(target.rules.base) - set(self._queue.foreign)
-        if followed not in ("", target.base_tip) and await repository.fetch_if_missing(followed):
+            dropped = await repository.find_commits_dropped_from_branch(target.rules.base) - set(self._queue.foreign)
+        if followed not in ("", target.base_tip) and await repository.fetch_commit_if_missing(followed):
             dropped |= {each.id for each in await self._list_commits_only_in(followed, target.base_tip)}
         return dropped
 
@@ -134,7 +136,7 @@ class BranchComparer:
         return [] if tip == other else await self._repository.history(tip, without=[other], first_parent=False)
 
     async def _run_taken_work_search(self, search: TakenWorkSearch) -> TakenWorkMatches:
-        probes = search.run()
+        probes = search.search_user_commits()
         try:
             probe = next(probes)
             while True:
@@ -143,21 +145,24 @@ class BranchComparer:
             matches: TakenWorkMatches = end.value
             return matches
 
-    async def _is_change_contained(self, probe: ContainmentProbe) -> bool:
-        result = await self._repository.apply(probe.commit, probe.change, self._target.rules, runs_tools=False)
+    async def _is_change_contained(self, probe: ChangeContainmentQuery) -> bool:
+        result = await self._repository.apply_change_as_trial_merge(
+            probe.commit, probe.change, self._target.rules, runs_tools=False
+        )
         if isinstance(result, MergeConflict):
             return False
-        changed = await self._repository.changed_files(probe.commit, result.commit)
-        return all(is_changelog(path) and not probe.counts_changelogs for path in changed)
+        changed = await self._repository.list_changed_files(probe.commit, result.commit)
+        return all(is_changelog_path(path) and not probe.counts_changelogs for path in changed)
 
     # --- after a tool such as `git filter-repo` has rewritten all refs, and deleted the old commits -------------------
 
-    def _restore_recorded_ids(self, work: Sequence[TargetChange]) -> list[TargetChange]:
-        """Return ``work`` with the merge ids that the cluster's log has recorded, in place of the new ids that a
-        rewrite of the git history has given to those merges.
+    def _restore_recorded_merge_ids(self, work: Sequence[TargetChange]) -> list[TargetChange]:
+        """Return ``work`` with the merge commit ids that the cluster's log has recorded.
+
+        A rewrite of the git history has given those merges new ids.
         """
         last = {each.task: each.id for each in work}
-        taken = {record.merge for _, record in list_taken_records(self._tasks)}
+        taken = {record.merge for _, record in list_taken_work_records(self._tasks)}
         restored = []
         for each in work:
             if each.task in self._tasks and last[each.task] == each.id:
@@ -174,7 +179,9 @@ class BranchComparer:
         """
         merged = {name: task for name, task in self._tasks.items() if task.state == TaskState.MERGED and not task.taken}
         if not merged:
-            return bool(self._following.commit) and not await self._repository.fetch_if_missing(self._following.commit)
+            return bool(self._following.commit) and not await self._repository.fetch_commit_if_missing(
+                self._following.commit
+            )
         name = max(merged, key=lambda each: merged[each].since_ms)
         history = await self._repository.history(self._target.tip, first_parent=False)
         merges = [each.id for each in history if each.task == name]

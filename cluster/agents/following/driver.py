@@ -10,19 +10,19 @@ import shlex
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from cluster.agents.following.comparison import BranchComparer, ReplayResult
+from cluster.agents.following.comparison import BranchComparer, ChangeReplayResult
 from cluster.agents.following.policy import decision, texts
 from cluster.agents.following.policy.decision import BranchComparison
 from cluster.agents.following.policy.work import TargetChange
-from cluster.agents.following.rebuild import RebuiltTarget, write_rebuilt_target
+from cluster.agents.following.rebuild import RebuiltTarget, write_rebuilt_target_commits
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
-from cluster.agents.merging.log import MergerLog, QueueSnapshot, RecordOutcome
+from cluster.agents.merging.log import MergerLog, QueueSnapshot, StepRecordingOutcome
 from cluster.agents.merging.messages import MergeMessageWriter
 from cluster.agents.merging.notes import MergerReporter
-from cluster.agents.merging.progress import PassOutcome
+from cluster.agents.merging.progress import MergerPassOutcome
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState
-from cluster.agents.target_branch.keeper import CommitsRejected, TargetKeeper, format_rebuilt_branch_name
+from cluster.agents.target_branch.keeper import CommitsRejected, TargetBranchManager, format_rebuilt_branch_name
 from swoosh.client.tasks import WorkLocation
 from swoosh.state import MergeWarning
 
@@ -35,27 +35,28 @@ FOLLOWING_WARNINGS = (*NOT_FOLLOWED_WARNINGS, MergerProblem.BASE_MISSING)
 """Lists the warnings that apply only in a project whose target branch follows the user's branch."""
 
 
-class _BranchState(NamedTuple):
-    """Holds everything on which a comparison of the target branch with the user's branch depends: both branches,
-    the target's recorded commit, and the version of the ``Following`` record.
+class _ComparisonCacheKey(NamedTuple):
+    """Holds all inputs of a comparison of the target branch with the user's branch.
+
+    They are the state of both branches, the target's recorded commit, and the version of the ``Following`` record.
     """
 
     target: TargetBranchState
     recorded: str
     version: int
 
-    def differs_only_in_target_tip(self, other: _BranchState) -> bool:
+    def differs_only_in_target_tip(self, other: _ComparisonCacheKey) -> bool:
         return (self.target._replace(tip=other.target.tip), self.version) == (other.target, other.version)
 
 
-class _CannotFollow(Exception):
+class _CannotFollowUserBranch(Exception):
     """The target cannot follow the user's branch, for the reason in ``warning``."""
 
     def __init__(self, warning: MergeWarning) -> None:
         self.warning = warning
 
 
-class FollowingDriver:
+class UserBranchFollower:
     """Makes the target branch follow the user's branch, for one merger.
 
     It keeps only cached results, so a restart loses nothing.
@@ -65,62 +66,72 @@ class FollowingDriver:
         self,
         repository: MergeRepository,
         log: MergerLog,
-        keeper: TargetKeeper,
+        keeper: TargetBranchManager,
         messages: MergeMessageWriter,
         notes: MergerReporter,
     ) -> None:
         self._repository, self._log, self._keeper, self._messages = repository, log, keeper, messages
         self._notes, self._warnings = notes, notes.warnings
-        self._up_to_date: _BranchState | None = None
-        self._stuck: tuple[_BranchState, MergeWarning] | None = None
-        self._compared: tuple[_BranchState, BranchComparison] | None = None
+        self._up_to_date: _ComparisonCacheKey | None = None
+        self._stuck: tuple[_ComparisonCacheKey, MergeWarning] | None = None
+        self._compared: tuple[_ComparisonCacheKey, BranchComparison] | None = None
 
-    async def follow(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
+    async def follow_user_branch(self, snapshot: QueueSnapshot, target: TargetBranchState) -> MergerPassOutcome:
         """Take the next step to make the target branch follow the user's branch.
 
         The target branch must be at the commit that the log has recorded for it.
         """
         await self._warn_if_base_branch_missing(target)
-        if not target.base_tip or target.rules.base == target.branch or await self._is_up_to_date(snapshot, target):
+        if (
+            not target.base_tip
+            or target.rules.base == target.branch
+            or await self._is_target_up_to_date(snapshot, target)
+        ):
             self._set_not_followed_warning(target, None)
-            return PassOutcome.NOTHING
+            return MergerPassOutcome.NOTHING
         if self._should_skip_retry(snapshot, target):
-            return PassOutcome.NOTHING
-        return await self._try_following_step(snapshot, target)
+            return MergerPassOutcome.NOTHING
+        return await self._follow_or_warn(snapshot, target)
 
-    async def rebuild_after_history_rewrite(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
-        """Rebuild a target branch that has lost its recorded commit, if restoring that commit would bring back
-        history that the user has removed.
+    async def rebuild_after_history_rewrite(
+        self, snapshot: QueueSnapshot, target: TargetBranchState
+    ) -> MergerPassOutcome:
+        """Rebuild the target branch after the user has rewritten its history.
+
+        This applies if the branch has lost its recorded commit, and restoring that commit would bring back history that
+        the user has removed.
         """
-        if not target.base_tip or not (await self._compare(snapshot, target)).is_outdated:
-            return PassOutcome.NOTHING
-        if not (self._stuck and self._stuck[0] == _build_branch_state(snapshot, target)):
-            progress = await self._try_following_step(snapshot, target)
-            if progress is not PassOutcome.NOTHING:
+        if not target.base_tip or not (await self._compare_branches_cached(snapshot, target)).is_outdated:
+            return MergerPassOutcome.NOTHING
+        if not (self._stuck and self._stuck[0] == _build_comparison_cache_key(snapshot, target)):
+            progress = await self._follow_or_warn(snapshot, target)
+            if progress is not MergerPassOutcome.NOTHING:
                 return progress
         assert self._stuck, "an outdated target is rebuilt, unless something is in the way"
         self._notes.add_delay(self._stuck[1], quietly=True)
-        return PassOutcome.BLOCKED
+        return MergerPassOutcome.BLOCKED
 
     async def _warn_if_base_branch_missing(self, target: TargetBranchState) -> None:
         if target.base_tip or not (base := target.rules.base):
             self._warnings.clear(MergerProblem.BASE_MISSING)
             return
-        default_branch = shlex.quote(await self._repository.default_branch() or "BRANCH")
+        default_branch = shlex.quote(await self._repository.find_default_branch() or "BRANCH")
         message = (
             f"there is no branch {base} any more, so agents get no new commits of yours; "
             f"name the new one: `swoosh up --base {default_branch}`"
         )
-        self._warnings.warn(MergeWarning(MergerProblem.BASE_MISSING, message), about=(base, default_branch))
+        self._warnings.raise_warning_once(
+            MergeWarning(MergerProblem.BASE_MISSING, message), about=(base, default_branch)
+        )
 
-    async def _is_up_to_date(self, snapshot: QueueSnapshot, target: TargetBranchState) -> bool:
+    async def _is_target_up_to_date(self, snapshot: QueueSnapshot, target: TargetBranchState) -> bool:
         """Return whether the target branch was up to date with the user's branch at the last comparison, and has
         only gained commits since.
         """
-        last, now = self._up_to_date, _build_branch_state(snapshot, target)
+        last, now = self._up_to_date, _build_comparison_cache_key(snapshot, target)
         if last is None or not last.differs_only_in_target_tip(now):
             return False
-        if last != now and not await self._repository.contains(target.tip, last.target.tip):
+        if last != now and not await self._repository.has_ancestor(target.tip, last.target.tip):
             return False
         self._up_to_date = now
         return True
@@ -131,7 +142,7 @@ class FollowingDriver:
         A new try is made once the user's branch or the rules have changed. If only the target branch has moved, a new
         try is made only while no submissions are waiting for a check.
         """
-        now = _build_branch_state(snapshot, target)
+        now = _build_comparison_cache_key(snapshot, target)
         if self._stuck is None or not self._stuck[0].differs_only_in_target_tip(now):
             return False
         return bool(snapshot.waiting) or self._stuck[0] == now
@@ -140,106 +151,116 @@ class FollowingDriver:
         for code in NOT_FOLLOWED_WARNINGS:
             if warning and warning.code == code:
                 about = warning.text if code is MergerProblem.WORK_IN_DOUBT else None
-                self._warnings.warn(warning, about=(target.rules.check_hash, about))
+                self._warnings.raise_warning_once(warning, about=(target.rules.check_hash, about))
             else:
                 self._warnings.clear(code)
 
-    def _make_comparer(self, snapshot: QueueSnapshot, target: TargetBranchState) -> BranchComparer:
+    def _create_branch_comparer(self, snapshot: QueueSnapshot, target: TargetBranchState) -> BranchComparer:
         return BranchComparer(self._repository, snapshot.board, snapshot.queue, target)
 
-    async def _compare(self, snapshot: QueueSnapshot, target: TargetBranchState) -> BranchComparison:
-        if self._compared is None or self._compared[0] != _build_branch_state(snapshot, target):
+    async def _compare_branches_cached(self, snapshot: QueueSnapshot, target: TargetBranchState) -> BranchComparison:
+        if self._compared is None or self._compared[0] != _build_comparison_cache_key(snapshot, target):
             self._compared = (
-                _build_branch_state(snapshot, target),
-                await self._make_comparer(snapshot, target).compare(),
+                _build_comparison_cache_key(snapshot, target),
+                await self._create_branch_comparer(snapshot, target).compare_branches(),
             )
         return self._compared[1]
 
     # --- the steps ----------------------------------------------------------------------------------------------------
 
-    async def _try_following_step(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
+    async def _follow_or_warn(self, snapshot: QueueSnapshot, target: TargetBranchState) -> MergerPassOutcome:
         self._stuck = self._up_to_date = None
         try:
             return await self._take_following_step(snapshot, target)
-        except _CannotFollow as error:
-            self._stuck = _build_branch_state(snapshot, target), error.warning
+        except _CannotFollowUserBranch as error:
+            self._stuck = _build_comparison_cache_key(snapshot, target), error.warning
             self._set_not_followed_warning(target, error.warning)
-            return PassOutcome.NOTHING
+            return MergerPassOutcome.NOTHING
 
-    async def _take_following_step(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
-        comparison = await self._compare(snapshot, target)
+    async def _take_following_step(self, snapshot: QueueSnapshot, target: TargetBranchState) -> MergerPassOutcome:
+        comparison = await self._compare_branches_cached(snapshot, target)
         if await self._log.record_work_locations(snapshot, taken=comparison.located):
-            return PassOutcome.CHANGED
+            return MergerPassOutcome.CHANGED
         is_shared = self._repository.is_remote or target.branch != DEFAULT_TARGET_BRANCH
         step = decision.decide_following_step(
-            comparison, is_shared=is_shared, is_requested=snapshot.following.requested
+            comparison, is_shared=is_shared, is_requested=snapshot.following_state.requested
         )
         if not comparison.is_outdated and await self._log.record_base_commit(
             snapshot, target.rules.base, target.base_tip
         ):
-            return PassOutcome.CHANGED
+            return MergerPassOutcome.CHANGED
         match step:
-            case decision.KeepTarget():
-                self._up_to_date = _build_branch_state(snapshot, target)
+            case decision.LeaveTargetUnchanged():
+                self._up_to_date = _build_comparison_cache_key(snapshot, target)
                 self._set_not_followed_warning(target, None)
-                return PassOutcome.NOTHING
-            case decision.AskAboutWork(work):
-                raise _CannotFollow(texts.build_work_in_doubt_warning(target, work, is_outdated=comparison.is_outdated))
+                return MergerPassOutcome.NOTHING
+            case decision.AskUserAboutUnclearWork(work):
+                raise _CannotFollowUserBranch(
+                    texts.build_unclear_work_warning(target, work, is_outdated=comparison.is_outdated)
+                )
             case decision.AwaitRebuildRequest():
-                raise _CannotFollow(texts.build_rebuild_request_warning(target))
+                raise _CannotFollowUserBranch(texts.build_rebuild_request_warning(target))
             case _:
                 pass
         if not await self._keeper.can_move_target(target):
-            return PassOutcome.BLOCKED
+            return MergerPassOutcome.BLOCKED
         match step:
-            case decision.FastForward():
-                newest = TrialMerge(target.base_tip, await self._repository.tree(target.base_tip))
-                if await self._ensure_checked(snapshot, target, newest):
-                    await self._keeper.move(snapshot, target, newest.commit)
+            case decision.FastForwardTarget():
+                newest = TrialMerge(target.base_tip, await self._repository.read_tree_id(target.base_tip))
+                if await self._ensure_trial_merge_checked(snapshot, target, newest):
+                    await self._keeper.move_target_branch(snapshot, target, newest.commit)
             case decision.MergeBaseBranch():
                 merged = await self._repository.merge(target.tip, target.base_tip, target.rules)
                 if isinstance(merged, MergeConflict):
-                    raise _CannotFollow(texts.build_conflicting_commits_warning(target, merged.files))
+                    raise _CannotFollowUserBranch(texts.build_conflicting_commits_warning(target, merged.files))
                 await self._merge_base_branch(snapshot, target, merged)
-            case decision.MergeBranchWithCopies(work):
+            case decision.MergeBranchWithCopiedWork(work):
                 await self._merge_base_branch(
-                    snapshot, target, (await self._replay_without_conflicts(snapshot, target, work)).result
+                    snapshot, target, (await self._replay_or_raise_on_conflict(snapshot, target, work)).result
                 )
             case decision.RebuildTarget(work):
                 await self._rebuild_target(
-                    snapshot, target, comparison, await self._replay_without_conflicts(snapshot, target, work)
+                    snapshot, target, comparison, await self._replay_or_raise_on_conflict(snapshot, target, work)
                 )
-        return PassOutcome.CHANGED
+        return MergerPassOutcome.CHANGED
 
-    async def _replay_without_conflicts(
+    async def _replay_or_raise_on_conflict(
         self, snapshot: QueueSnapshot, target: TargetBranchState, work: Sequence[TargetChange]
-    ) -> ReplayResult:
-        replay = await self._make_comparer(snapshot, target).replay_on_user_branch(work)
+    ) -> ChangeReplayResult:
+        replay = await self._create_branch_comparer(snapshot, target).replay_on_user_branch(work)
         if replay.conflicts:
-            is_outdated = (await self._compare(snapshot, target)).is_outdated
-            raise _CannotFollow(texts.build_work_in_doubt_warning(target, replay.conflicts, is_outdated=is_outdated))
+            is_outdated = (await self._compare_branches_cached(snapshot, target)).is_outdated
+            raise _CannotFollowUserBranch(
+                texts.build_unclear_work_warning(target, replay.conflicts, is_outdated=is_outdated)
+            )
         return replay
 
-    async def _ensure_checked(self, snapshot: QueueSnapshot, target: TargetBranchState, merged: TrialMerge) -> bool:
+    async def _ensure_trial_merge_checked(
+        self, snapshot: QueueSnapshot, target: TargetBranchState, merged: TrialMerge
+    ) -> bool:
         try:
-            return await self._keeper.ensure_checked(snapshot, target, merged)
+            return await self._keeper.confirm_passed_or_run_check(snapshot, target, merged)
         except CommitsRejected as error:
-            raise _CannotFollow(texts.build_failing_commits_warning(target, str(error))) from None
+            raise _CannotFollowUserBranch(texts.build_failing_commits_warning(target, str(error))) from None
 
     async def _merge_base_branch(self, snapshot: QueueSnapshot, target: TargetBranchState, merged: TrialMerge) -> None:
-        if await self._ensure_checked(snapshot, target, merged):
+        if await self._ensure_trial_merge_checked(snapshot, target, merged):
             message = f"Merge {target.rules.base} into {target.branch}\n"
-            commit = await self._repository.commit(merged.tree, [target.tip, target.base_tip], message)
-            await self._keeper.move(snapshot, target, commit)
+            commit = await self._repository.write_merger_commit(merged.tree, [target.tip, target.base_tip], message)
+            await self._keeper.move_target_branch(snapshot, target, commit)
 
     # --- rebuilding ---------------------------------------------------------------------------------------------------
 
     async def _rebuild_target(
-        self, snapshot: QueueSnapshot, target: TargetBranchState, comparison: BranchComparison, replay: ReplayResult
+        self,
+        snapshot: QueueSnapshot,
+        target: TargetBranchState,
+        comparison: BranchComparison,
+        replay: ChangeReplayResult,
     ) -> None:
         """Build the commits of the new target branch, check them, and record the rebuild in the log.
 
-        ``TargetKeeper`` then moves the branch, even after a crash.
+        ``TargetBranchManager`` then moves the branch, even after a crash.
         """
         repository, rebased = self._repository, [each for each, _ in replay.applied]
         settled = (*comparison.settled, *replay.needless)
@@ -249,29 +270,33 @@ class FollowingDriver:
         if await self._log.record_work_locations(snapshot, taken=taken):
             return
         try:
-            if not await self._keeper.ensure_checked(snapshot, target, replay.result, for_receipts=bool(rebased)):
+            if not await self._keeper.confirm_passed_or_run_check(
+                snapshot, target, replay.result, for_receipts=bool(rebased)
+            ):
                 return
         except CommitsRejected as error:
-            raise _CannotFollow(texts.build_failing_rebuild_warning(target, rebased, str(error))) from None
+            raise _CannotFollowUserBranch(texts.build_failing_rebuild_warning(target, rebased, str(error))) from None
         new = RebuiltTarget(target.base_tip)
         if rebased:
-            check = snapshot.check_results(replay.result.tree).list_tree_checks(replay.result.tree)[-1]
-            new = await write_rebuilt_target(repository, self._messages, snapshot, new.tip, replay.applied, check)
+            check = snapshot.get_recorded_check_results(replay.result.tree).list_checks_of_tree(replay.result.tree)[-1]
+            new = await write_rebuilt_target_commits(
+                repository, self._messages, snapshot, new.tip, replay.applied, check
+            )
         if await self._keeper.read(target.rules) != target or not await self._log.is_snapshot_current(snapshot):
             return
-        await repository.pin_target(new.tip)
+        await repository.protect_target_commit_from_pruning(new.tip)
         if repository.is_remote:  # push the commit, so that any merger can finish the move
-            await repository.move(format_rebuilt_branch_name(new.tip), new.tip, "")
+            await repository.move_branch_if_unchanged(format_rebuilt_branch_name(new.tip), new.tip, "")
         match await self._log.record_rebuild(snapshot, target, new.tip, comparison.removed, new.foreign):
-            case RecordOutcome.YES:
+            case StepRecordingOutcome.YES:
                 await self._report_rebuild(snapshot, target, comparison, rebased)
-            case RecordOutcome.OVERTAKEN if repository.is_remote:
-                await repository.move(format_rebuilt_branch_name(new.tip), "", new.tip)
-            case RecordOutcome.UNSUPPORTED if rebased or comparison.located or comparison.settled:
-                raise _CannotFollow(texts.build_upgrade_needed_warning(target))
-            case RecordOutcome.UNSUPPORTED:
-                await self._keeper.move(snapshot, target, new.tip)
-            case RecordOutcome.OVERTAKEN:
+            case StepRecordingOutcome.OVERTAKEN if repository.is_remote:
+                await repository.move_branch_if_unchanged(format_rebuilt_branch_name(new.tip), "", new.tip)
+            case StepRecordingOutcome.UNSUPPORTED if rebased or comparison.located or comparison.settled:
+                raise _CannotFollowUserBranch(texts.build_upgrade_needed_warning(target))
+            case StepRecordingOutcome.UNSUPPORTED:
+                await self._keeper.move_target_branch(snapshot, target, new.tip)
+            case StepRecordingOutcome.OVERTAKEN:
                 pass
 
     async def _report_rebuild(
@@ -293,10 +318,10 @@ class FollowingDriver:
         refs = await self._repository.list_refs_containing(comparison.removed)
         refs = [each for each in refs if each.removeprefix("refs/heads/") != target.branch]
         if refs or (comparison.removed and target.tip != snapshot.queue.commit):
-            self._warnings.warn_of_event(
+            self._warnings.raise_warning_for_event(
                 texts.build_old_history_warning(target, [f"the reflog of {target.branch}", *refs])
             )
 
 
-def _build_branch_state(snapshot: QueueSnapshot, target: TargetBranchState) -> _BranchState:
-    return _BranchState(target, snapshot.queue.commit, snapshot.following.version)
+def _build_comparison_cache_key(snapshot: QueueSnapshot, target: TargetBranchState) -> _ComparisonCacheKey:
+    return _ComparisonCacheKey(target, snapshot.queue.commit, snapshot.following_state.version)

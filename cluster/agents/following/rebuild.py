@@ -20,7 +20,7 @@ class RebuiltTarget(NamedTuple):
     foreign: Sequence[str] = ()
 
 
-async def write_rebuilt_target(
+async def write_rebuilt_target_commits(
     repository: MergeRepository,
     messages: MergeMessageWriter,
     snapshot: QueueSnapshot,
@@ -28,16 +28,16 @@ async def write_rebuilt_target(
     applied: Sequence[tuple[TargetChange, str]],
     check: Check,
 ) -> RebuiltTarget:
-    """Write the commits of a rebuilt target branch on top of ``base``, for each change in ``applied`` with its
-    resulting tree.
+    """Write the commits of a rebuilt target branch on top of ``base``.
 
-    ``check`` is the check that the last tree has passed.
+    ``applied`` lists each change with the tree that results from it. ``check`` is the check that the last tree has
+    passed.
     """
     tasks = snapshot.board.tasks
     approved = {
         work.id: BatchItem(work.task, tasks[work.task], tree)
         for work, tree in applied
-        if work.task in tasks and await _is_approved_change(repository, work, tasks[work.task])
+        if work.task in tasks and await _do_approvals_still_apply(repository, work, tasks[work.task])
     }
     batch, positions = list(approved.values()), {name: index for index, name in enumerate(approved)}
     tip, foreign, merges = base, [], []
@@ -49,18 +49,20 @@ async def write_rebuilt_target(
             foreign.append(tip := copy)
             continue
         task = tasks.get(work.task)
-        submission = task.commit if task and task.merged == work.id else work.commit.submission
+        submission = task.commit if task and task.merged == work.id else work.commit.submitted_commit
         message = f"{work.commit.subject}\n\nTask: {work.task}\nSubmission: {submission}\n"
         if (index := positions.get(work.id)) is not None:
             batch[index] = batch[index]._replace(rebased_commit=copy)
-            message = await messages.write_message(batch, index, tip, check, snapshot.rules, len(applied) - len(batch))
-        tip = await repository.commit(tree, [tip, copy], message)
+            message = await messages.build_merge_commit_message(
+                batch, index, tip, check, snapshot.rules, len(applied) - len(batch)
+            )
+        tip = await repository.write_merger_commit(tree, [tip, copy], message)
         merges.append(tip)
-    await repository.store_receipts(merges, messages.sign)
+    await repository.store_merge_receipts(merges, messages.sign)
     return RebuiltTarget(tip, foreign)
 
 
-async def _is_approved_change(repository: MergeRepository, work: TargetChange, task: BoardTask) -> bool:
+async def _do_approvals_still_apply(repository: MergeRepository, work: TargetChange, task: BoardTask) -> bool:
     """Return whether the approvals of ``task`` still apply to the change ``work``.
 
     The approvals do not apply if the user's rewrite of the history has altered the change. A task that was removed
@@ -68,12 +70,13 @@ async def _is_approved_change(repository: MergeRepository, work: TargetChange, t
     """
     if task.removed:
         return False
-    if (task.state, task.merged) != (TaskState.MERGED, work.id) or not (work.commit and work.commit.receipt):
+    if (task.state, task.merged) != (TaskState.MERGED, work.id) or not (work.commit and work.commit.receipt_signature):
         return False
     if work.commit.id == work.id:
         return True
     original_ids = [
-        await repository.compute_change_id(each.change) for each in await repository.read_commits([work.id])
+        await repository.compute_change_id(each.first_parent_change)
+        for each in await repository.read_commits([work.id])
     ]
-    change = await repository.compute_change_id(work.commit.change)
+    change = await repository.compute_change_id(work.commit.first_parent_change)
     return change in original_ids if original_ids else change == task.change

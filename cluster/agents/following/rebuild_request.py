@@ -26,8 +26,10 @@ _RECORD_ATTEMPTS_MAX = 5
 
 
 class RebuildRequestResult(NamedTuple):
-    """Holds the result of `swoosh target rebuild`: the changes for which the user's choice was recorded
-    (``answered``), and the changes that still need a choice (``in_doubt``).
+    """Holds the result of `swoosh target rebuild`.
+
+    ``answered`` lists the changes for which the user's choice was recorded. ``in_doubt`` lists the changes that still
+    need a choice.
     """
 
     target: TargetBranchState
@@ -35,7 +37,7 @@ class RebuildRequestResult(NamedTuple):
     in_doubt: Sequence[TargetChange]
 
 
-async def request_rebuild(
+async def request_target_rebuild(
     board: Board, repository: MergeRepository, choice: RebuildChoice | None, names: Sequence[str] = ()
 ) -> RebuildRequestResult:
     """Request a rebuild, and record ``choice`` for the named tasks or commits, or else for all work in doubt.
@@ -46,13 +48,13 @@ async def request_rebuild(
     """
     target, untaken, in_doubt = await _read_untaken_work(board, repository)
     if choice is None and in_doubt:
-        raise ValueError(format_full_warning(texts.build_work_in_doubt_warning(target, in_doubt)))
-    chosen = _select_work(choice, names, untaken, in_doubt) if choice else []
+        raise ValueError(format_full_warning(texts.build_unclear_work_warning(target, in_doubt)))
+    chosen = _select_work_for_choice(choice, names, untaken, in_doubt) if choice else []
     if choice is RebuildChoice.REDO:
-        await _reject_removed_tasks(board, chosen)
+        await _raise_if_task_text_expired(board, chosen)
     answers = [RebuildAnswer(each.id, choice, each.task or "") for each in chosen if choice]
     for start in range(0, len(answers) or 1, limits.LOCATIONS_MAX):
-        await _record_answers(board, answers[start : start + limits.LOCATIONS_MAX])
+        await _record_rebuild_request(board, answers[start : start + limits.LOCATIONS_MAX])
     return RebuildRequestResult(target, chosen, (await _read_untaken_work(board, repository))[2] if chosen else [])
 
 
@@ -63,10 +65,10 @@ async def read_target_branch_state(repository: MergeRepository, rules: TaskRules
         ValueError: one of the branches is missing.
     """
     branch = rules.target or DEFAULT_TARGET_BRANCH
-    tips = await repository.tips(branch, *filter(None, [rules.base]))
+    tips = await repository.read_branch_tips(branch, *filter(None, [rules.base]))
     if missing := [name or "for agents to begin on" for name in (branch, rules.base) if name not in tips]:
         raise ValueError(
-            f"{repository.location} has no branch {missing[0]}; run `swoosh up` in the project's repository"
+            f"{repository.branch_location} has no branch {missing[0]}; run `swoosh up` in the project's repository"
         )
     return TargetBranchState(branch, tips[branch], tips[rules.base], rules)
 
@@ -82,7 +84,7 @@ async def _read_untaken_work(
         raise ValueError(f"this project's work goes straight into {current.rules.base}, so there is nothing to rebuild")
     target = await read_target_branch_state(repository, current.rules)
     comparer = BranchComparer(repository, current, queue, target)
-    untaken = (await comparer.compare()).untaken
+    untaken = (await comparer.compare_branches()).untaken
     return (
         target,
         untaken,
@@ -90,7 +92,7 @@ async def _read_untaken_work(
     )
 
 
-def _select_work(
+def _select_work_for_choice(
     choice: RebuildChoice, names: Sequence[str], untaken: Sequence[TargetChange], in_doubt: Sequence[TargetChange]
 ) -> list[TargetChange]:
     candidates = {each.id: each for each in (*untaken, *in_doubt)}.values()
@@ -108,7 +110,7 @@ def _select_work(
     return chosen
 
 
-async def _reject_removed_tasks(board: Board, work: Sequence[TargetChange]) -> None:
+async def _raise_if_task_text_expired(board: Board, work: Sequence[TargetChange]) -> None:
     tasks = (await board.read()).tasks
     if removed := [each.task for each in work if each.task in tasks and tasks[each.task].removed]:
         raise ValueError(
@@ -118,11 +120,11 @@ async def _reject_removed_tasks(board: Board, work: Sequence[TargetChange]) -> N
         )
 
 
-async def _record_answers(board: Board, answers: Sequence[RebuildAnswer]) -> None:
-    """Record the rebuild request with the user's ``answers``, and retry if a concurrent step of a merger makes the
-    cluster refuse it.
+async def _record_rebuild_request(board: Board, answers: Sequence[RebuildAnswer]) -> None:
+    """Record the rebuild request with the user's ``answers``.
 
-    Each answer names its commit, so the answer stays valid whatever a merger has recorded meanwhile.
+    Retry if the cluster refuses it because a merger has taken a step at the same time. Each answer names its commit, so
+    it stays valid whatever the merger has recorded.
     """
     for tries_left in reversed(range(_RECORD_ATTEMPTS_MAX)):
         outcome = await board.request_rebuild((await board.read_with_queue())[1], answers)

@@ -31,23 +31,23 @@ class RemoteUrl:
     path: str
 
     @property
-    def is_web(self) -> bool:
+    def is_http_url(self) -> bool:
         """Return whether git reaches the remote over HTTP or HTTPS."""
         return self.scheme in _WEB_PORTS
 
     @property
-    def origin(self) -> str:
+    def web_origin(self) -> str:
         """Return the origin (scheme, host and port) of the host's web pages.
 
         For an SSH remote, assume HTTPS on the default port.
         """
         host = f"[{self.host}]" if ":" in self.host else self.host
-        if not self.is_web:
+        if not self.is_http_url:
             return f"https://{host}"
         return f"{self.scheme}://{host}" + ("" if self.port in (None, _WEB_PORTS[self.scheme]) else f":{self.port}")
 
     @property
-    def known_kind(self) -> ForgeKind | None:
+    def known_forge_kind(self) -> ForgeKind | None:
         """Return the kind of forge if the host is well known, such as github.com, and otherwise None."""
         return next(
             (each.kind for each in FORGES.values() for host in each.hosts if fnmatchcase(self.host, host)), None
@@ -77,8 +77,8 @@ def parse_remote_url(url: str) -> RemoteUrl:
 def derive_forge_address(kind: ForgeKind, remote: str, api: str | None = None) -> ForgeAddress:
     """Return the addresses of a remote's repository at a forge of this kind.
 
-    ``api`` is the address of the REST API, if it is not the default. For a forge with subgroups, only ``api`` can show
-    that the forge is served below a path.
+    ``api`` is the address of the REST API, if it is not the default. If a forge with subgroups is served below a path,
+    ``api`` must be given, because the remote's URL does not show that path.
 
     Raises:
         ValueError: the remote is not at a forge, or ``api`` is not a URL.
@@ -88,13 +88,13 @@ def derive_forge_address(kind: ForgeKind, remote: str, api: str | None = None) -
     api_site = api.removesuffix(forge.api_path) if api and api.endswith(forge.api_path) else None
     if not forge.has_subgroups:
         path = "/".join(url.path.split("/")[-2:])
-    elif url.is_web and api_site:
+    elif url.is_http_url and api_site:
         path = f"/{url.path}".removeprefix(f"{urlsplit(api_site).path}/").lstrip("/")
     else:
         path = url.path
     prefix = f"/{url.path.removesuffix(path)}".rstrip("/")
-    site = url.origin + prefix if url.is_web else api_site or url.origin
-    hosted = forge.build_hosted_api_url(url.host) if kind is url.known_kind else None
+    site = url.web_origin + prefix if url.is_http_url else api_site or url.web_origin
+    hosted = forge.build_hosted_api_url(url.host) if kind is url.known_forge_kind else None
     return ForgeAddress(kind, api or hosted or site + forge.api_path, site, path)
 
 

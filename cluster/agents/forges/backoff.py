@@ -37,7 +37,7 @@ class ForgeBackoff:
         if (remaining := self._until - self._clock.monotonic()) > 0:
             raise self._error(self._text, remaining)
 
-    def pause(self, text: str, seconds: float, error: type[ForgeUnusable] = ForgeUnusable) -> ForgeUnusable:
+    def pause_requests(self, text: str, seconds: float, error: type[ForgeUnusable] = ForgeUnusable) -> ForgeUnusable:
         """Pause requests to the forge for ``seconds``, unless a longer pause is already running.
 
         Return the error that the caller should raise.
@@ -63,7 +63,7 @@ class ForgeBackoff:
 def is_throttled(reply: HttpReply) -> bool:
     """Return whether a request was refused because of a rate limit. GitHub also uses status 403 for that."""
     if reply.status == 403:
-        message = LenientJson.parse(reply.body)["message"].text.lower()
+        message = LenientJson.from_json_bytes(reply.body)["message"].text.lower()
         return "retry-after" in reply.headers or is_rate_limit_exhausted(reply) or "rate limit" in message
     return reply.status == 429
 
@@ -73,7 +73,7 @@ def is_rate_limit_exhausted(reply: HttpReply) -> bool:
     return _read_rate_limit_header(reply, "remaining") == "0"
 
 
-def read_retry_delay(reply: HttpReply, now_ms: int) -> float:
+def read_retry_delay_seconds(reply: HttpReply, now_ms: int) -> float:
     """Return how many seconds the forge asks to wait, at most an hour, or 0 if it names no delay.
 
     ``now_ms`` is the time by the forge's clock.
@@ -86,7 +86,7 @@ def read_retry_delay(reply: HttpReply, now_ms: int) -> float:
     return min(max(seconds, parse_retry_after(reply)), THROTTLED_PAUSE_SECONDS[1])
 
 
-def read_response_time_ms(reply: HttpReply) -> int | None:
+def read_date_header_ms(reply: HttpReply) -> int | None:
     """Return the time of a response by the forge's own clock, or None if it has no valid Date header."""
     with suppress(ValueError, OverflowError):
         return round(parsedate_to_datetime(reply.headers.get("date", "")).timestamp() * 1000)

@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from typing import ClassVar
 
 from cluster.agents.forges.documents import GHOST_LOGIN, LenientJson
-from cluster.agents.forges.http import ForgeHttp, RequestRejected
-from cluster.agents.forges.interface import TITLE_CHARS_MAX, Forge, ForgeAddress, ForgeError, NotFound
+from cluster.agents.forges.http import ForgeHttpClient, RequestRejected
+from cluster.agents.forges.interface import TITLE_CHARS_MAX, Forge, ForgeAddress, ForgeError, ForgeItemNotFound
 from cluster.agents.forges.policy.items import (
     ForgeComment,
     ForgeConversation,
@@ -25,8 +25,9 @@ from swoosh.state import ForgeKind, PullState
 WRITE_ACCESS_CACHE_SECONDS = 600.0
 """Sets how long the forge's answer about a person's write access is cached."""
 LISTING_LAG_MS = 3_000
-"""Is the time that a change may take to appear in a forge's lists, while a list is being read or the forge's
-replicas catch up.
+"""Sets how long a change may take to appear in a forge's lists.
+
+The delay occurs while a list is being read, or while the forge's replicas catch up.
 """
 LABEL_COLOR = "1f6feb"
 
@@ -46,7 +47,7 @@ class ForgeClient(Forge):
     DRAFT_PREFIX: ClassVar[str]
     DRAFT_TITLE: ClassVar[re.Pattern[str]]
 
-    def __init__(self, address: ForgeAddress, http: ForgeHttp, clock: Clock) -> None:
+    def __init__(self, address: ForgeAddress, http: ForgeHttpClient, clock: Clock) -> None:
         self._address, self._http, self._clock = address, http, clock
         self._rights: dict[str, tuple[bool, float]] = {}
 
@@ -62,45 +63,47 @@ class ForgeClient(Forge):
             return cached[0]
         try:
             may_write = await self._read_write_access(login)
-        except NotFound:
+        except ForgeItemNotFound:
             may_write = False
         self._rights = {name: each for name, each in self._rights.items() if now < each[1]}
         self._rights[login] = (may_write, now + WRITE_ACCESS_CACHE_SECONDS)
         return may_write
 
-    async def open_pull(self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False) -> ForgePull:
+    async def open_pull_request(
+        self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False
+    ) -> ForgePull:
         try:
-            return await (self._create_draft if is_draft else self._create_pull)(branch, base, title, text)
+            return await (self._create_draft_pull if is_draft else self._create_pull)(branch, base, title, text)
         except RequestRejected:
             for pull in await self.list_open_pulls():
-                if is_pull_between(pull, branch, base):
+                if is_pull_from_branch_into_base(pull, branch, base):
                     return pull
             raise
 
-    async def set_draft(self, number: int, *, is_draft: bool) -> None:
-        pull = await self.pull(number)
+    async def set_pull_draft_state(self, number: int, *, is_draft: bool) -> None:
+        pull = await self.read_pull_request(number)
         if pull.is_draft != is_draft:
             ready = self.DRAFT_TITLE.sub("", pull.title) or pull.branch
-            await self._set_title(number, self._format_draft_title(ready) if is_draft else ready)
+            await self._set_pull_title(number, self._format_draft_title(ready) if is_draft else ready)
 
-    async def _create_draft(self, branch: str, base: str, title: str, text: str) -> ForgePull:
+    async def _create_draft_pull(self, branch: str, base: str, title: str, text: str) -> ForgePull:
         return await self._create_pull(branch, base, self._format_draft_title(title), text)
 
     def _format_draft_title(self, title: str) -> str:
         return (self.DRAFT_PREFIX + title)[:TITLE_CHARS_MAX]
 
-    def _is_draft(self, item: LenientJson) -> bool:
+    def _is_draft_pull(self, item: LenientJson) -> bool:
         return bool(item["draft"] or self.DRAFT_TITLE.match(item["title"].text))
 
     @abstractmethod
-    async def _set_title(self, number: int, title: str) -> None:
+    async def _set_pull_title(self, number: int, title: str) -> None:
         """Replace only the title of a pull request."""
 
     @abstractmethod
     async def _read_write_access(self, login: str) -> bool:
         """Ask the forge whether the person ``login`` may write to the repository.
 
-        An implementation may raise ``NotFound`` instead of returning False.
+        An implementation may raise ``ForgeItemNotFound`` instead of returning False.
         """
 
     @abstractmethod
@@ -111,17 +114,18 @@ class ForgeClient(Forge):
         """
 
     def _compute_updated_ms(self, item: LenientJson) -> int:
-        """Return the ``updated_ms`` of an issue or pull request that was just read, from which a caller can continue to
-        poll for changes.
+        """Compute the ``updated_ms`` of an issue or pull request that was just read.
 
-        The result is never later than the forge's time minus ``LISTING_LAG_MS``, so no earlier change can still appear
+        Callers poll for later changes from that time.
+
+        The result is at least ``LISTING_LAG_MS`` before the forge's current time. So all earlier changes already appear
         in the forge's lists.
         """
-        stamped = item["updated_at"].time_ms
+        stamped = item["updated_at"].as_epoch_ms
         passed = max(self._http.now_ms - stamped, 0) - LISTING_LAG_MS
         return stamped and stamped + min(passed - passed % self.HIDDEN_STEP_MS, self.HIDDEN_MS)
 
-    def _earliest_timestamp_ms(self, since_ms: int) -> int:
+    def _compute_earliest_ms(self, since_ms: int) -> int:
         """Return the earliest timestamp that a forge may show for an item that was changed at ``since_ms`` or later."""
         return max(since_ms - self.HIDDEN_MS + 1, 1)
 
@@ -132,28 +136,28 @@ class ForgeClient(Forge):
         return item
 
 
-def is_pull_between(pull: ForgePull, branch: str, base: str) -> bool:
+def is_pull_from_branch_into_base(pull: ForgePull, branch: str, base: str) -> bool:
     """Return whether a pull request merges the repository's own ``branch`` into ``base``."""
     return (pull.branch, pull.base) == (branch, base) and not pull.is_from_fork
 
 
-def find_newest_pull(pulls: Iterable[ForgePull], branch: str, base: str) -> ForgePull | None:
+def find_open_or_newest_pull(pulls: Iterable[ForgePull], branch: str, base: str) -> ForgePull | None:
     """Return the open pull request from ``branch`` into ``base``.
 
     If none is open, return the newest pull request between those branches, or None.
     """
-    matching = (pull for pull in pulls if is_pull_between(pull, branch, base))
+    matching = (pull for pull in pulls if is_pull_from_branch_into_base(pull, branch, base))
     return max(matching, key=lambda pull: (pull.state is PullState.OPEN, pull.number), default=None)
 
 
-def build_conversation(events: Iterable[ForgeEvent], comments: Iterable[ForgeComment]) -> ForgeConversation:
+def build_sorted_conversation(events: Iterable[ForgeEvent], comments: Iterable[ForgeComment]) -> ForgeConversation:
     """Return a conversation with these events and comments, sorted oldest first."""
     return ForgeConversation(
         tuple(sorted(events, key=_get_item_time_ms)), tuple(sorted(comments, key=_get_item_time_ms))
     )
 
 
-def build_reviews(verdicts: Iterable[ForgeReview], comments: Iterable[ReviewComment]) -> ForgeReviews:
+def build_sorted_reviews(verdicts: Iterable[ForgeReview], comments: Iterable[ReviewComment]) -> ForgeReviews:
     """Return these reviews and their comments, sorted oldest first."""
     return ForgeReviews(tuple(sorted(verdicts, key=_get_item_time_ms)), tuple(sorted(comments, key=_get_item_time_ms)))
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from itertools import count
 
-from cluster.agents.forges.policy.handled_events import make_undated_event
+from cluster.agents.forges.policy.handled_events import build_undated_event_entry
 from cluster.runtime.clock import Clock
 from swoosh.client import Accepted, Board
 from swoosh.state import BoardTask, SteeringAction
@@ -21,10 +21,10 @@ COMMENT_CLAIM_SECONDS = 45.0
 The time is longer than a request to the forge may take.
 """
 _CLAIM_BACKOFF_FACTOR = 4
-"""Multiplies the time that a helper waits for another helper's claim, once for each claim that the waiting helper has
-itself made for the same comment.
+"""Multiplies the time that a helper waits for another helper's claim on a comment.
 
-Otherwise helpers would take turns forever at a comment that the forge lets nobody post.
+The factor applies once for each of the helper's own earlier claims on that comment. Otherwise helpers would take turns
+forever at a comment that the forge lets nobody post.
 """
 
 
@@ -40,7 +40,7 @@ class CommentClaims:
         self._seen_at: dict[tuple[str, str], float] = {}
         """When another helper's claim was first seen while its comment was missing, by task and event."""
 
-    async def claim(self, name: str, task: BoardTask, comment: str) -> bool:
+    async def try_claim_comment(self, name: str, task: BoardTask, comment: str) -> bool:
         """Try to claim the right to post a task's missing ``comment``, which is identified by its marker.
 
         Return whether this helper may post the comment now.
@@ -55,7 +55,7 @@ class CommentClaims:
             if now < self._seen_at.setdefault(last, now) + COMMENT_CLAIM_SECONDS * _CLAIM_BACKOFF_FACTOR**own:
                 return False
             del self._seen_at[last]
-        events = make_undated_event(task, _format_claim_event_id(comment, number))
+        events = build_undated_event_entry(task, _format_claim_event_id(comment, number))
         outcome = await self._board.steer(name, SteeringAction.NOTHING.value, "", by=self._by, events=events)
         if isinstance(outcome, Accepted):
             self._own.add((name, _format_claim_event_id(comment, number)))

@@ -9,14 +9,14 @@ from urllib.parse import urlsplit
 
 from cluster.agents.credentials import FORGE_CREDENTIALS, GitLogin
 from cluster.agents.forges.address import parse_remote_url
-from cluster.agents.forges.interface import Forbidden, Forge, ForgeAddress
+from cluster.agents.forges.interface import Forge, ForgeAddress, TokenLacksPermission
 from cluster.agents.forges.policy.items import ForgeRepository
 from cluster.agents.forges.registry import FORGES, create_forge_client
 from cluster.agents.forges.ssh_aliases import find_forge_behind_alias
-from cluster.agents.forges.tokens import ForgeToken, HostChosenBy, NoToken, TokenFinder
-from cluster.agents.git.branches import Branches
+from cluster.agents.forges.tokens import ForgeToken, ForgeTokenMissing, HostChosenBy, TokenFinder
+from cluster.agents.git.branches import SharedBranches
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.git.remote import GitRemoteUnavailable, NotPushed, RefUpdate
+from cluster.agents.git.remote import GitRemoteUnavailable, PushNotCompleted, RefUpdate
 from cluster.agents.policy.submissions.pushes import SECRETS_ONLY_SCAN
 from cluster.agents.policy.text import to_one_line
 from cluster.runtime.clock import Clock, run_with_timeout
@@ -35,9 +35,9 @@ class GitRemote:
     name: str
 
     @property
-    def branches(self) -> Branches:
+    def branches(self) -> SharedBranches:
         """Return the ``Branches`` object that reads and moves the branches of this remote."""
-        return Branches(self.git_folder, self.name)
+        return SharedBranches(self.git_folder, self.name)
 
     async def url(self) -> str:
         """Return the URL from which git fetches. It may contain a password.
@@ -113,7 +113,7 @@ async def connect_to_forge(
     and pushes with the token from now on, unless git has its own credentials.
 
     Raises:
-        NoToken: there is no token for this forge.
+        ForgeTokenMissing: there is no token for this forge.
         ValueError, GitError: the remote is not at a forge.
         ForgeUnusable: the forge had to be asked, and is down.
     """
@@ -121,13 +121,13 @@ async def connect_to_forge(
     address = await find_forge_behind_alias(url, kind, api, remote.branches.git, clock)
     scheme, host = _get_api_scheme_and_host(address)
     if scheme != "https" and chosen_by is HostChosenBy.PROJECT:
-        raise NoToken(
+        raise ForgeTokenMissing(
             f"the project names {address.url}, and this helper sends no token over plain http unless you name the "
             "forge with --forge-api, or the project with --project"
         )
-    token = await tokens.find(address.kind, host, chosen_by)
+    token = await tokens.find_token(address.kind, host, chosen_by)
     remote_url = parse_remote_url(url)
-    fits_git = for_git and remote_url.is_web and remote_url.origin == f"{scheme}://{host}"
+    fits_git = for_git and remote_url.is_http_url and remote_url.web_origin == f"{scheme}://{host}"
 
     async def update_git_login(current: ForgeToken) -> None:
         """Give git the token if it needs one. It may start to, since it erases a password that was refused."""
@@ -137,8 +137,8 @@ async def connect_to_forge(
     async def renew_token() -> str:
         nonlocal token
         try:
-            token = await tokens.find(address.kind, host, chosen_by)
-        except NoToken:  # the forge will show whether the last token still works
+            token = await tokens.find_token(address.kind, host, chosen_by)
+        except ForgeTokenMissing:  # the forge will show whether the last token still works
             return token.value
         await update_git_login(token)
         return token.value
@@ -149,15 +149,15 @@ async def connect_to_forge(
     return ForgeConnection(remote, address, create_forge_client(address, renew_token, clock), token.origin, renew_token)
 
 
-async def check_token_rights(connection: ForgeConnection) -> ForgeRepository:
+async def verify_token_permissions(connection: ForgeConnection) -> ForgeRepository:
     """Check that the token may write to the repository and read its issues, without changing anything.
 
     Raises:
         ForgeError: the token lacks a right, or the forge does not respond.
     """
-    repository = await connection.forge.repository()
+    repository = await connection.forge.read_repository()
     if not repository.may_push:
-        raise Forbidden(
+        raise TokenLacksPermission(
             f"The token from {connection.token_origin} belongs to {repository.user or 'an account'}, "
             f"who may not write to {repository.url}. "
             "Give that account write access, or use the token of another one."
@@ -177,8 +177,8 @@ async def check_push_access(connection: ForgeConnection, base: str, clock: Clock
     """
     name, branches = connection.remote.name, connection.remote.branches
     try:
-        base = base or await run_with_timeout(clock, GIT_TIMEOUT_SECONDS, branches.default_branch())
-        if tip := await run_with_timeout(clock, GIT_TIMEOUT_SECONDS * 10, branches.tip(base)):
+        base = base or await run_with_timeout(clock, GIT_TIMEOUT_SECONDS, branches.find_default_branch())
+        if tip := await run_with_timeout(clock, GIT_TIMEOUT_SECONDS * 10, branches.read_branch_tip(base)):
             pushing = branches.shared.push(
                 [RefUpdate("refs/heads/swoosh/tasks/_", tip)], SECRETS_ONLY_SCAN, "--dry-run"
             )
@@ -186,7 +186,7 @@ async def check_push_access(connection: ForgeConnection, base: str, clock: Clock
             return
     except (GitError, TimeoutError) as error:
         message = to_one_line(str(error))
-        if not isinstance(error, NotPushed):
+        if not isinstance(error, PushNotCompleted):
             raise GitRemoteUnavailable(
                 f"the remote {name} does not answer ({message}); try again when it does"
             ) from None

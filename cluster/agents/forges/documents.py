@@ -30,7 +30,7 @@ class LenientJson:
         self.value = value
 
     @classmethod
-    def parse(cls, body: bytes) -> LenientJson:
+    def from_json_bytes(cls, body: bytes) -> LenientJson:
         """Parse a response body, and return a null value if the body is not JSON.
 
         This uses the standard library's parser, because that parser accepts unpaired Unicode surrogates.
@@ -47,14 +47,14 @@ class LenientJson:
         return bool(self.value)
 
     @property
-    def objects(self) -> list[LenientJson]:
+    def as_objects(self) -> list[LenientJson]:
         """Return the JSON objects in this array, and skip its other elements."""
         return (
             [LenientJson(each) for each in self.value if isinstance(each, dict)] if isinstance(self.value, list) else []
         )
 
     @property
-    def strings(self) -> list[str]:
+    def as_strings(self) -> list[str]:
         """Return the strings in this array, and skip its other elements."""
         elements = self.value if isinstance(self.value, list) else []
         return [LenientJson(each).text for each in elements if isinstance(each, str)]
@@ -70,7 +70,7 @@ class LenientJson:
         return self.value.encode(errors="replace").decode().replace("\r\n", "\n")
 
     @property
-    def cleaned(self) -> str:
+    def as_sanitized_text(self) -> str:
         """Return this string or number as sanitized text that is safe to send to the cluster in a proposal.
 
         Return an empty string for any other type.
@@ -78,12 +78,12 @@ class LenientJson:
         return sanitize_text(str(self.value)) if type(self.value) in (str, int, float) else ""
 
     @property
-    def members(self) -> dict[str, Any]:
+    def as_dict(self) -> dict[str, Any]:
         """Return this JSON object as a dictionary, or an empty dictionary if the value is not an object."""
         return self.value if isinstance(self.value, dict) else {}
 
     @property
-    def login(self) -> str:
+    def user_login(self) -> str:
         """Return the login name in this user object, or ``GHOST_LOGIN`` if the object has no login name."""
         return self["login"].text or self["username"].text or GHOST_LOGIN
 
@@ -93,12 +93,12 @@ class LenientJson:
         return max(self.value, 0) if type(self.value) is int else 0
 
     @property
-    def commit(self) -> str | None:
+    def as_commit_id(self) -> str | None:
         """Return this value if it is a full commit id, and otherwise None."""
         return self.text if _COMMIT_ID_PATTERN.fullmatch(self.text) else None
 
     @property
-    def time_ms(self) -> int:
+    def as_epoch_ms(self) -> int:
         """Return this RFC 3339 timestamp in milliseconds since the epoch, or 0 if it is not valid."""
         try:
             return max(round(datetime.fromisoformat(self.text).timestamp() * 1000), 0)

@@ -14,11 +14,11 @@ from urllib.parse import quote
 
 from cluster.agents.forges.base import ForgeClient
 from cluster.agents.forges.documents import LenientJson
-from cluster.agents.forges.http import HttpDialect
+from cluster.agents.forges.http import ForgeHttpConventions
 from swoosh.state import ForgeKind
 
 RunForgeProgram = Callable[..., Awaitable[str]]
-"""Is the type of a function that runs the forge's command line client with arguments.
+"""Describes a function that runs the forge's command line client with arguments.
 
 The function returns the client's output, or an empty string on failure.
 """
@@ -43,7 +43,7 @@ class ForgeType(ABC):
 
     kind: ClassVar[ForgeKind]
     client: ClassVar[type[ForgeClient]]
-    dialect: ClassVar[HttpDialect]
+    dialect: ClassVar[ForgeHttpConventions]
 
     api_path: ClassVar[str]
     hosts: ClassVar[tuple[str, ...]]

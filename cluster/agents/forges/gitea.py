@@ -10,17 +10,22 @@ from urllib.parse import quote
 
 from cluster.agents.forges.base import (
     LABEL_COLOR,
-    build_conversation,
-    build_reviews,
-    find_newest_pull,
+    build_sorted_conversation,
+    build_sorted_reviews,
+    find_open_or_newest_pull,
     is_same_second_or_later,
 )
 from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.forge_type import ForgeType
-from cluster.agents.forges.github_style import GitHubStyleClient, extract_quoted_lines, parse_author, parse_comment
-from cluster.agents.forges.http import HttpDialect, RequestRejected
-from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound
-from cluster.agents.forges.policy.branch_rules import BranchRules, RulesForbidden, UnreadableRules
+from cluster.agents.forges.github_style import (
+    GitHubStyleClient,
+    extract_quoted_lines,
+    parse_author_login,
+    parse_comment,
+)
+from cluster.agents.forges.http import ForgeHttpConventions, RequestRejected
+from cluster.agents.forges.interface import ForgeError, ForgeItemNotFound, TokenLacksPermission
+from cluster.agents.forges.policy.branch_rules import BranchRules, BranchRulesAccessDenied, UnreadableRules
 from cluster.agents.forges.policy.items import (
     ForgeCheck,
     ForgeCheckState,
@@ -52,49 +57,50 @@ _EDIT_TIME_PATTERN = re.compile(r'datetime="([^"]+)"')
 
 
 class GiteaClient(GitHubStyleClient):
-    """Is the API client for one repository at Gitea or Forgejo. ``Forge`` describes the methods."""
+    """Implements the API client for one repository at Gitea or Forgejo. ``Forge`` describes the methods."""
 
     DRAFT_PREFIX, DRAFT_TITLE = "WIP: ", re.compile(r"^(?:(?:WIP:|\[WIP\])\s*)+", re.IGNORECASE)
 
-    async def repository(self) -> ForgeRepository:
+    async def read_repository(self) -> ForgeRepository:
         item = await self._http.get("")
         user = await self._http.get(self._http.build_api_url("/user"))
-        return self._parse_repository(item, user.login, may_push=bool(item["permissions"]["push"]))
+        return self._parse_repository(item, user.user_login, may_push=bool(item["permissions"]["push"]))
 
     async def _read_write_access(self, login: str) -> bool:
         """Return whether the person ``login`` may write to the repository.
 
         Only admins may ask Gitea for another person's permission, and its response omits the rights of most teams. So
-        this also checks the list of possible issue assignees, which everybody may read. That list includes members of
-        read-only teams besides the writers, so the person's teams are checked too.
+        also check the list of possible issue assignees, which everybody may read. That list includes members of
+        read-only teams too, so check the person's teams as well.
         """
-        with suppress(Forbidden):
+        with suppress(TokenLacksPermission):
             response = await self._http.get(f"/collaborators/{quote(login, safe='')}/permission")
             if response["permission"].text in _WRITE_PERMISSION_NAMES:
                 return True
-        if login not in (each.login for each in (await self._http.get("/assignees")).objects):
+        if login not in (each.user_login for each in (await self._http.get("/assignees")).as_objects):
             return False
         try:
-            teams = (await self._http.get("/teams")).objects
+            teams = (await self._http.get("/teams")).as_objects
         except RequestRejected:  # the repository belongs to a person
             return True
         writing = [each for each in teams if each["units_map"]["repo.code"].text in _WRITE_PERMISSION_NAMES]
         return len(writing) == len(teams) or await self._is_in_any_team(writing, login)
 
     async def _is_in_any_team(self, teams: list[LenientJson], login: str) -> bool:
-        """Return whether the person ``login`` is in one of ``teams`` or owns the organization, as far as the token can
-        see.
+        """Return whether the person ``login`` is in one of ``teams``, or owns the organization.
 
-        The token can see only the organization's owners, and the members of the teams to which the token's own user
-        belongs.
+        The answer may be incomplete. The token can see only the organization's owners, and the members of its own
+        user's teams.
         """
-        if login == (own := await self.repository()).user:
+        if login == (own := await self.read_repository()).user:
             return own.may_push
-        name, organization = quote(login, safe=""), quote((await self._read_full_name()).partition("/")[0])
+        name, organization = quote(login, safe=""), quote((await self._read_repository_full_name()).partition("/")[0])
         for each in teams:
-            if await self._http.get_optional(self._http.build_api_url(f"/teams/{each['id'].number}/members/{name}")):
+            if await self._http.get_json_if_exists(
+                self._http.build_api_url(f"/teams/{each['id'].number}/members/{name}")
+            ):
                 return True
-        permissions = await self._http.get_optional(
+        permissions = await self._http.get_json_if_exists(
             self._http.build_api_url(f"/users/{name}/orgs/{organization}/permissions")
         )
         return bool(permissions["is_owner"])
@@ -103,35 +109,44 @@ class GiteaClient(GitHubStyleClient):
         """Read a branch's rules. Everybody sees the required checks, but only admins see the other rules."""
         try:
             item = await self._http.get(f"/branches/{quote(branch)}")
-        except NotFound:
+        except ForgeItemNotFound:
             return BranchRules()
-        except Forbidden:
+        except TokenLacksPermission:
             right = "the scope write:repository"
-            return BranchRules(forbidden=RulesForbidden.create(UnreadableRules.ALL, self._http.name, branch, right))
+            return BranchRules(
+                forbidden=BranchRulesAccessDenied.from_missing_permission(
+                    UnreadableRules.ALL, self._http.name, branch, right
+                )
+            )
         if not item["protected"]:
             return BranchRules()
-        checks = item["status_check_contexts"].strings if item["enable_status_check"] else []
+        checks = item["status_check_contexts"].as_strings if item["enable_status_check"] else []
         rules = BranchRules(tuple(checks), are_patterns=True)
         name = item["effective_branch_protection_name"].text
-        if name and (rule := await self._http.get_optional(f"/branch_protections/{quote(name, safe='')}")):
+        if name and (rule := await self._http.get_json_if_exists(f"/branch_protections/{quote(name, safe='')}")):
             return replace(rules, requires_signatures=bool(rule["require_signed_commits"]))
         right = "admin access to the repository"
         return replace(
-            rules, forbidden=RulesForbidden.create(UnreadableRules.SIGNATURES, self._http.name, branch, right)
+            rules,
+            forbidden=BranchRulesAccessDenied.from_missing_permission(
+                UnreadableRules.SIGNATURES, self._http.name, branch, right
+            ),
         )
 
     async def ensure_label(self, name: str, description: str) -> None:
         if await self._find_label_spellings(name):
             return
         owner = quote(self._address.path.partition("/")[0])
-        with suppress(Forbidden, NotFound):  # the owner is a person, or the token may not read the organization
-            shared = await self._http.list_items(self._http.build_api_url(f"/orgs/{owner}/labels"))
+        with suppress(
+            TokenLacksPermission, ForgeItemNotFound
+        ):  # the owner is a person, or the token may not read the organization
+            shared = await self._http.list_all_items(self._http.build_api_url(f"/orgs/{owner}/labels"))
             if any(each["name"].text.lower() == name.lower() for each in shared):
                 return
         await self._http.write("POST", "/labels", name=name, description=description, color=f"#{LABEL_COLOR}")
 
     async def _find_label_spellings(self, name: str) -> list[str]:
-        names = (each["name"].text for each in await self._http.list_items("/labels"))
+        names = (each["name"].text for each in await self._http.list_all_items("/labels"))
         return [each for each in names if each.lower() == name.lower()]
 
     # --- issues -------------------------------------------------------------------------------------------------------
@@ -146,22 +161,22 @@ class GiteaClient(GitHubStyleClient):
         query = {"state": "open", "type": "issues"} | ({"labels": names[0]} if len(names) == 1 else {})
         return [
             each
-            for each in self._parse_issues(await self._http.list_items("/issues", query))
+            for each in self._parse_issues(await self._http.list_all_items("/issues", query))
             if label.lower() in each.labels
         ]
 
     async def list_changed_issues(self, since_ms: int) -> list[ForgeIssue]:
-        query = {"state": "all", "type": "issues", "since": self._format_since(since_ms)}
-        return self._parse_issues(await self._http.list_items("/issues", query))
+        query = {"state": "all", "type": "issues", "since": self._format_since_parameter(since_ms)}
+        return self._parse_issues(await self._http.list_all_items("/issues", query))
 
     async def read_issue_conversation(self, number: int) -> ForgeConversation:
         timeline = await self._read_timeline(number)
         comments = (parse_comment(each) for each in timeline if each["type"].text == "comment")
-        return build_conversation(filter(None, map(_parse_timeline_event, timeline)), comments)
+        return build_sorted_conversation(filter(None, map(_parse_timeline_event, timeline)), comments)
 
     async def _read_timeline(self, number: int) -> list[LenientJson]:
         try:
-            return [each for each in await self._http.list_items(f"/issues/{number}/timeline") if each["id"].number]
+            return [each for each in await self._http.list_all_items(f"/issues/{number}/timeline") if each["id"].number]
         except ForgeError:
             await self._http.get(f"/issues/{number}")  # raises NotFound; a deleted issue's timeline is an HTTP 500
             raise
@@ -174,29 +189,29 @@ class GiteaClient(GitHubStyleClient):
         edit.
         """
         renames = (each for each in await self._read_timeline(issue.number) if each["type"].text == "change_title")
-        if any(is_same_second_or_later(each["created_at"].time_ms, at_ms) for each in renames):
+        if any(is_same_second_or_later(each["created_at"].as_epoch_ms, at_ms) for each in renames):
             return True
-        page = f"/{quote(await self._read_full_name())}/issues/{issue.number}"
-        history = await self._http.get_public(f"{page}/content-history/list")
+        page = f"/{quote(await self._read_repository_full_name())}/issues/{issue.number}"
+        history = await self._http.get_json_without_token(f"{page}/content-history/list")
         if isinstance(history.value, dict) and "results" in history.value:
-            edits = [_EDIT_TIME_PATTERN.findall(each["name"].text) or [""] for each in history["results"].objects]
-            return any(is_same_second_or_later(LenientJson(each[-1]).time_ms, at_ms) for each in edits)
+            edits = [_EDIT_TIME_PATTERN.findall(each["name"].text) or [""] for each in history["results"].as_objects]
+            return any(is_same_second_or_later(LenientJson(each[-1]).as_epoch_ms, at_ms) for each in edits)
         item = await self._http.get(f"/issues/{issue.number}")
-        return item["content_version"].value != 0 and not 0 < item["updated_at"].time_ms <= at_ms
+        return item["content_version"].value != 0 and not 0 < item["updated_at"].as_epoch_ms <= at_ms
 
     # --- pull requests ------------------------------------------------------------------------------------------------
 
-    async def pull(self, number: int) -> ForgePull:
+    async def read_pull_request(self, number: int) -> ForgePull:
         """Read one pull request.
 
         For a closed or merged request, Gitea returns the current tip of its branch as the head, except in lists. So the
         real head is read from the request's ref.
         """
-        pull = await super().pull(number)
+        pull = await super().read_pull_request(number)
         if pull.state is PullState.OPEN:
             return pull
-        refs = (await self._http.get_optional(f"/git/refs/pull/{number}/head")).objects
-        return replace(pull, head=next((each["object"]["sha"].commit for each in refs), pull.head))
+        refs = (await self._http.get_json_if_exists(f"/git/refs/pull/{number}/head")).as_objects
+        return replace(pull, head=next((each["object"]["sha"].as_commit_id for each in refs), pull.head))
 
     async def list_changed_pulls(self, since_ms: int) -> list[ForgePull]:
         latest = await self._read_latest_pulls(_POLL_PAGE_SIZE)
@@ -206,23 +221,25 @@ class GiteaClient(GitHubStyleClient):
         return self._parse_pulls(recent)
 
     async def _read_latest_pulls(self, most: int) -> list[LenientJson]:
-        return (await self._http.get("/pulls", state="all", **_LATEST_FIRST, limit=most)).objects
+        return (await self._http.get("/pulls", state="all", **_LATEST_FIRST, limit=most)).as_objects
 
-    async def find_pull(self, branch: str, base: str) -> ForgePull | None:
+    async def find_pull_request(self, branch: str, base: str) -> ForgePull | None:
         """Return the newest pull request from ``branch`` into ``base``, or None.
 
         Gitea's own lookup finds only the oldest such pull request, and does not exist before version 1.22. So the list
         of pull requests is searched too.
         """
-        oldest = self._parse_pulls([await self._http.get_optional(f"/pulls/{quote(base, safe='')}/{quote(branch)}")])
+        oldest = self._parse_pulls(
+            [await self._http.get_json_if_exists(f"/pulls/{quote(base, safe='')}/{quote(branch)}")]
+        )
         if not oldest:
-            return find_newest_pull(self._parse_pulls(await self._read_latest_pulls(_PAGE_SIZE)), branch, base)
+            return find_open_or_newest_pull(self._parse_pulls(await self._read_latest_pulls(_PAGE_SIZE)), branch, base)
         if oldest[0].state is PullState.OPEN:
             return oldest[0]
-        async for page in self._http.list_pages("/pulls", {"state": "all"}):  # the newest first
-            if pull := find_newest_pull(self._parse_pulls(page), branch, base):
+        async for page in self._http.iterate_pages("/pulls", {"state": "all"}):  # the newest first
+            if pull := find_open_or_newest_pull(self._parse_pulls(page), branch, base):
                 return pull
-        return find_newest_pull(oldest, branch, base)
+        return find_open_or_newest_pull(oldest, branch, base)
 
     def _parse_branch_name(self, side: LenientJson) -> str:
         """Return the name of a pull request's head or base branch.
@@ -234,28 +251,28 @@ class GiteaClient(GitHubStyleClient):
     async def read_pull_conversation(self, number: int) -> ForgeConversation:
         return await self.read_issue_conversation(number)
 
-    async def reviews(self, number: int) -> ForgeReviews:
+    async def read_pull_reviews(self, number: int) -> ForgeReviews:
         verdicts, comments = [], list[ReviewComment]()
-        for each in await self._http.list_items(f"/pulls/{number}/reviews"):
+        for each in await self._http.list_all_items(f"/pulls/{number}/reviews"):
             if (kind := _REVIEW_KINDS_BY_STATE.get(each["state"].text)) is None:  # a draft, or a request for a review
                 continue
             review = ForgeReview(
                 id=f"review-{each['id'].number}",
                 kind=kind,
-                by=parse_author(each),
-                at_ms=each["submitted_at"].time_ms,
+                by=parse_author_login(each),
+                at_ms=each["submitted_at"].as_epoch_ms,
                 text=each["body"].text,
-                commit=each["commit_id"].commit,
+                commit=each["commit_id"].as_commit_id,
                 by_writer=bool(each["official"]),
             )
             if not each["dismissed"]:
                 verdicts.append(review)
             if each["comments_count"].number:
                 response = await self._http.get(f"/pulls/{number}/reviews/{each['id'].number}/comments")
-                comments += _parse_review_comments(response.objects, each)
-        return build_reviews(verdicts, comments)
+                comments += _parse_review_comments(response.as_objects, each)
+        return build_sorted_reviews(verdicts, comments)
 
-    async def checks(self, commit: str) -> list[ForgeCheck]:
+    async def read_commit_checks(self, commit: str) -> list[ForgeCheck]:
         """Read a commit's CI checks.
 
         Correct the states of Gitea Actions, which reports cancelled jobs as failed and skipped jobs as passed.
@@ -269,7 +286,7 @@ class GiteaClient(GitHubStyleClient):
             )
             if (job := _ACTIONS_JOB_URL_PATTERN.search(each.url or ""))
             else each
-            for each in await self._read_statuses(commit)
+            for each in await self._read_commit_statuses(commit)
         ]
 
     async def read_check_log(self, check: ForgeCheck) -> str | None:
@@ -280,9 +297,11 @@ class GiteaClient(GitHubStyleClient):
         if (page := _ACTIONS_JOB_URL_PATTERN.search(check.url or "")) is None:
             return None
         commit = check.id.split("-")[1]
-        with suppress(Forbidden, NotFound):  # only Gitea 1.25 and later list runs, and only for an owner
-            for run in await self._http.list_items("/actions/runs", {"head_sha": commit}, member="workflow_runs"):
-                for job in await self._http.list_items(f"/actions/runs/{run['id'].number}/jobs", member="jobs"):
+        with suppress(
+            TokenLacksPermission, ForgeItemNotFound
+        ):  # only Gitea 1.25 and later list runs, and only for an owner
+            for run in await self._http.list_all_items("/actions/runs", {"head_sha": commit}, member="workflow_runs"):
+                for job in await self._http.list_all_items(f"/actions/runs/{run['id'].number}/jobs", member="jobs"):
                     if job["html_url"].text.endswith(page[0]):
                         return await self._read_job_log(job["id"].number)
         return None
@@ -299,7 +318,9 @@ def _parse_timeline_event(item: LenientJson) -> ForgeEvent | None:
             kind = ForgeEventKind.REOPENED
         case _:
             return None
-    return ForgeEvent(f"event-{item['id'].number}", kind, item["user"].login, item["created_at"].time_ms, label)
+    return ForgeEvent(
+        f"event-{item['id'].number}", kind, item["user"].user_login, item["created_at"].as_epoch_ms, label
+    )
 
 
 def _parse_review_comments(items: list[LenientJson], review: LenientJson) -> list[ReviewComment]:
@@ -313,18 +334,22 @@ def _parse_review_comments(items: list[LenientJson], review: LenientJson) -> lis
     def position(item: LenientJson) -> tuple[str, int, int]:
         return item["path"].text, item["position"].number, item["original_position"].number
 
-    finished_ms = max(review["submitted_at"].time_ms, review["updated_at"].time_ms)  # the first may be its draft's
+    finished_ms = max(
+        review["submitted_at"].as_epoch_ms, review["updated_at"].as_epoch_ms
+    )  # the first may be its draft's
 
     def is_optional(item: LenientJson) -> bool:
-        is_own = parse_author(item) == parse_author(review) and item["created_at"].time_ms <= finished_ms
+        is_own = (
+            parse_author_login(item) == parse_author_login(review) and item["created_at"].as_epoch_ms <= finished_ms
+        )
         return is_own and (review["state"].text == "APPROVED" or bool(review["dismissed"]))
 
     resolved = {position(each) for each in items if each["resolver"]}
     return [
         ReviewComment(
             id=f"comment-{each['id'].number}",
-            by=parse_author(each),
-            at_ms=max(each["created_at"].time_ms, review["submitted_at"].time_ms),
+            by=parse_author_login(each),
+            at_ms=max(each["created_at"].as_epoch_ms, review["submitted_at"].as_epoch_ms),
             text=each["body"].text,
             file=each["path"].text,
             line=each["position"].number or each["original_position"].number,
@@ -332,7 +357,7 @@ def _parse_review_comments(items: list[LenientJson], review: LenientJson) -> lis
             removed=bool(each["original_position"].number and not each["position"].number),
             is_resolved=position(each) in resolved,
             thread=repr((*position(each), extract_quoted_lines(each["diff_hunk"].text))),
-            edited_ms=each["updated_at"].time_ms,
+            edited_ms=each["updated_at"].as_epoch_ms,
             is_optional=is_optional(each),
         )
         for each in items
@@ -344,7 +369,7 @@ class GiteaType(ForgeType):
     """Describes the addresses and tokens of Gitea. See ``ForgeType``."""
 
     kind, client = ForgeKind.GITEA, GiteaClient
-    dialect = HttpDialect(
+    dialect = ForgeHttpConventions(
         name="Gitea",
         rights="write access and the scopes write:repository, write:issue, read:user and read:organization",
         authorization=lambda token: {"Authorization": f"token {token}"},

@@ -13,9 +13,9 @@ from urllib.parse import quote
 
 from cluster.agents.forges.base import (
     LABEL_COLOR,
-    build_conversation,
-    build_reviews,
-    find_newest_pull,
+    build_sorted_conversation,
+    build_sorted_reviews,
+    find_open_or_newest_pull,
     is_same_second_or_later,
     parse_item_number,
 )
@@ -23,9 +23,9 @@ from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.forge_type import ForgeType, RunForgeProgram
 from cluster.agents.forges.github_checks import read_check_runs
 from cluster.agents.forges.github_style import GitHubStyleClient, extract_quoted_lines, parse_comment
-from cluster.agents.forges.http import HttpDialect, RequestRejected
-from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound
-from cluster.agents.forges.policy.branch_rules import BranchRules, RulesForbidden, UnreadableRules
+from cluster.agents.forges.http import ForgeHttpConventions, RequestRejected
+from cluster.agents.forges.interface import ForgeError, ForgeItemNotFound, TokenLacksPermission
+from cluster.agents.forges.policy.branch_rules import BranchRules, BranchRulesAccessDenied, UnreadableRules
 from cluster.agents.forges.policy.items import (
     CommentRangeStart,
     ForgeCheck,
@@ -93,23 +93,23 @@ _NO_DRAFTS, _NO_RULESETS = "Draft pull requests are not supported", "Upgrade to 
 
 
 class GitHubClient(GitHubStyleClient):
-    """Is the API client for one repository at GitHub. ``Forge`` describes the methods."""
+    """Implements the API client for one repository at GitHub. ``Forge`` describes the methods."""
 
     DRAFT_PREFIX, DRAFT_TITLE = "[Draft] ", re.compile(r"^\[Draft\] ")  # only where the repository has no drafts
 
-    async def repository(self) -> ForgeRepository:
+    async def read_repository(self) -> ForgeRepository:
         reply = await self._http.request("GET", "")
-        item, user = LenientJson.parse(reply.body), await self._read_own_login()
+        item, user = LenientJson.from_json_bytes(reply.body), await self._read_own_login()
         scopes = reply.headers.get("x-oauth-scopes")  # only classic and OAuth tokens have scopes
         if scopes and not {"repo", "public_repo"} & set(re.findall(r"[\w:]+", scopes)):
-            raise Forbidden(f"The token for {self._http.name} may only read. Give it the scope repo.")
+            raise TokenLacksPermission(f"The token for {self._http.name} may only read. Give it the scope repo.")
         return self._parse_repository(item, user, may_push=bool(item["permissions"]["push"]) or _is_app_login(user))
 
     async def _read_own_login(self) -> str:
         try:
-            return (await self._http.get(self._http.build_api_url("/user"))).login
-        except Forbidden:  # the token of an app's installation, such as that of a workflow
-            return (await self._run_graphql("query { viewer { login } }"))["viewer"].login
+            return (await self._http.get(self._http.build_api_url("/user"))).user_login
+        except TokenLacksPermission:  # the token of an app's installation, such as that of a workflow
+            return (await self._run_graphql("query { viewer { login } }"))["viewer"].user_login
 
     async def _read_write_access(self, login: str) -> bool:
         """Return whether the person or GitHub App ``login`` may write to the repository.
@@ -127,44 +127,46 @@ class GitHubClient(GitHubStyleClient):
         checks, is_signed, unread, has_other_rules = list[str](), False, None, False
         try:
             for rule in await self._read_rulesets(branch):
-                checks += (each["context"].text for each in rule["parameters"]["required_status_checks"].objects)
+                checks += (each["context"].text for each in rule["parameters"]["required_status_checks"].as_objects)
                 is_signed |= rule["type"].text == "required_signatures"
                 has_other_rules |= rule["type"].text not in _RULES_WITHOUT_UNNAMED_CHECKS
             protection = (await self._http.get(f"/branches/{quote(branch)}"))["protection"]
             if protection["required_status_checks"]["enforcement_level"].text != "off":
-                checks += protection["required_status_checks"]["contexts"].strings
+                checks += protection["required_status_checks"]["contexts"].as_strings
             if protection["enabled"] and not is_signed:
-                rule = (await self._query_repository(_BRANCH_PROTECTION_QUERY, ref=f"refs/heads/{branch}"))["ref"][
-                    "refUpdateRule"
-                ]
+                rule = (await self._run_repository_graphql_query(_BRANCH_PROTECTION_QUERY, ref=f"refs/heads/{branch}"))[
+                    "ref"
+                ]["refUpdateRule"]
                 is_signed, unread = bool(rule["requiresSignatures"]), None if rule else UnreadableRules.SIGNATURES
-        except NotFound:  # the branch does not exist yet
+        except ForgeItemNotFound:  # the branch does not exist yet
             pass
-        except Forbidden:
+        except TokenLacksPermission:
             checks, unread = [], UnreadableRules.ALL
         right = "read access to Administration" if unread is UnreadableRules.SIGNATURES else "read access to Contents"
-        forbidden = RulesForbidden.create(unread, self._http.name, branch, right) if unread else None
+        forbidden = (
+            BranchRulesAccessDenied.from_missing_permission(unread, self._http.name, branch, right) if unread else None
+        )
         names = tuple(dict.fromkeys(checks))
         return BranchRules(names, is_signed, forbidden=forbidden, may_require_other_checks=has_other_rules)
 
     async def _read_rulesets(self, branch: str) -> list[LenientJson]:
         try:
-            return await self._http.list_items(f"/rules/branches/{quote(branch)}")
-        except NotFound:  # an old Enterprise Server
+            return await self._http.list_all_items(f"/rules/branches/{quote(branch)}")
+        except ForgeItemNotFound:  # an old Enterprise Server
             return []
-        except Forbidden as error:
+        except TokenLacksPermission as error:
             if _NO_RULESETS not in str(error):
                 raise
             return []
 
     async def ensure_label(self, name: str, description: str) -> None:
         path = f"/labels/{quote(name, safe='')}"
-        if await self._http.get_optional(path):
+        if await self._http.get_json_if_exists(path):
             return
         try:
             await self._http.write("POST", "/labels", name=name, description=description[:100], color=LABEL_COLOR)
         except RequestRejected:
-            if not await self._http.get_optional(path):  # otherwise another helper has just created it
+            if not await self._http.get_json_if_exists(path):  # otherwise another helper has just created it
                 raise
 
     @property
@@ -174,63 +176,63 @@ class GitHubClient(GitHubStyleClient):
     async def _run_graphql(self, query: str, **variables: object) -> LenientJson:
         """Run a GraphQL query, and return its data. An item that is missing or hidden from the token is null."""
         reply = await self._http.request("POST", self._graphql_url, body={"query": query, "variables": variables})
-        body = LenientJson.parse(reply.body)
+        body = LenientJson.from_json_bytes(reply.body)
         if body["errors"] and not body["data"]:
             raise ForgeError(
                 f"{self._http.name} has not answered a GraphQL query. If that continues, check its status."
             )
         return body["data"]
 
-    async def _query_repository(self, query: str, **variables: object) -> LenientJson:
+    async def _run_repository_graphql_query(self, query: str, **variables: object) -> LenientJson:
         """Run a GraphQL query about this repository, and return the repository's data."""
-        owner, _, name = (await self._read_full_name()).partition("/")
+        owner, _, name = (await self._read_repository_full_name()).partition("/")
         return (await self._run_graphql(query, owner=owner, name=name, **variables))["repository"]
 
     # --- issues -------------------------------------------------------------------------------------------------------
 
     async def list_labelled_issues(self, label: str) -> list[ForgeIssue]:
-        return self._parse_issues(await self._http.list_items("/issues", {"state": "open", "labels": label}))
+        return self._parse_issues(await self._http.list_all_items("/issues", {"state": "open", "labels": label}))
 
     async def list_changed_issues(self, since_ms: int) -> list[ForgeIssue]:
-        query = {"state": "all", "since": self._format_since(since_ms), **_LATEST_FIRST}
-        return self._parse_issues(await self._http.list_items("/issues", query))
+        query = {"state": "all", "since": self._format_since_parameter(since_ms), **_LATEST_FIRST}
+        return self._parse_issues(await self._http.list_all_items("/issues", query))
 
     async def read_issue_conversation(self, number: int) -> ForgeConversation:
-        timeline = [each for each in await self._http.list_items(f"/issues/{number}/timeline") if each["id"].number]
+        timeline = [each for each in await self._http.list_all_items(f"/issues/{number}/timeline") if each["id"].number]
         events = (
             ForgeEvent(
                 id=f"event-{each['id'].number}",
                 kind=kind,
-                by=each["actor"].login,
-                at_ms=each["created_at"].time_ms,
+                by=each["actor"].user_login,
+                at_ms=each["created_at"].as_epoch_ms,
                 label=each["label"]["name"].text.lower() or None,
             )
             for each in timeline
             if (kind := _EVENT_KINDS_BY_NAME.get(each["event"].text))
         )
-        return build_conversation(
+        return build_sorted_conversation(
             events, (parse_comment(each) for each in timeline if each["event"].text == "commented")
         )
 
     async def may_be_edited_since(self, issue: ForgeIssue, at_ms: int) -> bool:
-        item = (await self._query_repository(_ISSUE_EDITS_QUERY, number=issue.number))["issue"]
-        times = [each["createdAt"] for each in item["timelineItems"]["nodes"].objects]
+        item = (await self._run_repository_graphql_query(_ISSUE_EDITS_QUERY, number=issue.number))["issue"]
+        times = [each["createdAt"] for each in item["timelineItems"]["nodes"].as_objects]
         times += filter(None, [item["lastEditedAt"]])
-        return not item or any(is_same_second_or_later(each.time_ms, at_ms) for each in times)
+        return not item or any(is_same_second_or_later(each.as_epoch_ms, at_ms) for each in times)
 
     # --- pull requests ------------------------------------------------------------------------------------------------
 
     async def list_changed_pulls(self, since_ms: int) -> list[ForgePull]:
         return await self._list_pulls_since(since_ms, _LATEST_FIRST)
 
-    async def find_pull(self, branch: str, base: str) -> ForgePull | None:
-        had_moved, owner = self._http.has_moved, (await self._read_full_name()).partition("/")[0]
-        items = await self._http.list_items("/pulls", {"state": "all", "head": f"{owner}:{branch}", "base": base})
+    async def find_pull_request(self, branch: str, base: str) -> ForgePull | None:
+        had_moved, owner = self._http.has_moved, (await self._read_repository_full_name()).partition("/")[0]
+        items = await self._http.list_all_items("/pulls", {"state": "all", "head": f"{owner}:{branch}", "base": base})
         if self._http.has_moved != had_moved:
-            return await self.find_pull(branch, base)
-        return find_newest_pull(self._parse_pulls(items), branch, base)
+            return await self.find_pull_request(branch, base)
+        return find_open_or_newest_pull(self._parse_pulls(items), branch, base)
 
-    async def _create_draft(self, branch: str, base: str, title: str, text: str) -> ForgePull:
+    async def _create_draft_pull(self, branch: str, base: str, title: str, text: str) -> ForgePull:
         try:
             created = await self._http.write(
                 "POST", "/pulls", head=branch, base=base, title=title, body=text, draft=True
@@ -238,12 +240,12 @@ class GitHubClient(GitHubStyleClient):
         except RequestRejected as error:
             if _NO_DRAFTS not in str(error):
                 raise
-            return await super()._create_draft(branch, base, title, text)
+            return await super()._create_draft_pull(branch, base, title, text)
         return self._parse_pull(self._require_field(created, "number"))
 
-    async def set_draft(self, number: int, *, is_draft: bool) -> None:
+    async def set_pull_draft_state(self, number: int, *, is_draft: bool) -> None:
         item = self._require_field(await self._http.get(f"/pulls/{number}"), "number")
-        if self._is_draft(item) == is_draft:
+        if self._is_draft_pull(item) == is_draft:
             return
         if is_draft or item["draft"]:
             query, variables = (
@@ -251,28 +253,28 @@ class GitHubClient(GitHubStyleClient):
                 {"id": item["node_id"].text},
             )
             response = await self._http.write("POST", self._graphql_url, query=query, variables=variables)
-            message = to_short_line(" ".join(each["message"].text for each in response["errors"].objects), 300)
+            message = to_short_line(" ".join(each["message"].text for each in response["errors"].as_objects), 300)
             if not response["data"]["done"] and _NO_DRAFTS not in message:
                 what = "a draft" if is_draft else "ready for review"
-                raise Forbidden(
+                raise TokenLacksPermission(
                     f"{self._http.name} does not let the token make #{number} {what} ({message}). "
                     "Give the token write access to Contents and Pull requests."
                 )
-        await super().set_draft(number, is_draft=is_draft)
+        await super().set_pull_draft_state(number, is_draft=is_draft)
 
     async def read_pull_conversation(self, number: int) -> ForgeConversation:
         return await self.read_issue_conversation(number)
 
-    async def reviews(self, number: int) -> ForgeReviews:
-        items = await self._http.list_items(f"/pulls/{number}/reviews")
+    async def read_pull_reviews(self, number: int) -> ForgeReviews:
+        items = await self._http.list_all_items(f"/pulls/{number}/reviews")
         verdicts = (
             ForgeReview(
                 id=f"review-{each['id'].number}",
                 kind=kind,
-                by=each["user"].login,
-                at_ms=each["submitted_at"].time_ms,
+                by=each["user"].user_login,
+                at_ms=each["submitted_at"].as_epoch_ms,
                 text=each["body"].text,
-                commit=each["commit_id"].commit,
+                commit=each["commit_id"].as_commit_id,
             )
             for each in items
             if (kind := _REVIEW_KINDS_BY_STATE.get(each["state"].text))
@@ -280,30 +282,30 @@ class GitHubClient(GitHubStyleClient):
         by_id = {each["id"].number: each for each in items}
         lines = [
             (each, review)
-            for each in await self._http.list_items(f"/pulls/{number}/comments")
+            for each in await self._http.list_all_items(f"/pulls/{number}/comments")
             if (review := by_id.get(each["pull_request_review_id"].number, LenientJson()))["state"].text != "PENDING"
         ]
         resolved = await self._read_resolved_threads(number) if lines else set()
-        return build_reviews(verdicts, (_parse_review_comment(each, review, resolved) for each, review in lines))
+        return build_sorted_reviews(verdicts, (_parse_review_comment(each, review, resolved) for each, review in lines))
 
     async def _read_resolved_threads(self, number: int) -> set[str]:
         """Return the id of the first comment in each resolved review thread of a pull request."""
-        with suppress(Forbidden, NotFound):
-            threads = (await self._query_repository(_REVIEW_THREADS_QUERY, number=number))["pullRequest"][
+        with suppress(TokenLacksPermission, ForgeItemNotFound):
+            threads = (await self._run_repository_graphql_query(_REVIEW_THREADS_QUERY, number=number))["pullRequest"][
                 "reviewThreads"
-            ]["nodes"].objects
-            firsts = (first for each in threads if each["isResolved"] for first in each["comments"]["nodes"].objects)
+            ]["nodes"].as_objects
+            firsts = (first for each in threads if each["isResolved"] for first in each["comments"]["nodes"].as_objects)
             return {str(first["fullDatabaseId"].value) for first in firsts}
         return set()
 
-    async def checks(self, commit: str) -> list[ForgeCheck]:
-        return await self._read_statuses(commit) + await read_check_runs(self._http, commit)
+    async def read_commit_checks(self, commit: str) -> list[ForgeCheck]:
+        return await self._read_commit_statuses(commit) + await read_check_runs(self._http, commit)
 
     async def read_check_log(self, check: ForgeCheck) -> str | None:
         if check.id.startswith("job-"):
             return await self._read_job_log(parse_item_number(check.id))
         if check.id.startswith("check-"):
-            return (await self._http.get_optional(f"/check-runs/{parse_item_number(check.id)}"))["output"][
+            return (await self._http.get_json_if_exists(f"/check-runs/{parse_item_number(check.id)}"))["output"][
                 "text"
             ].text or None
         return None
@@ -327,8 +329,8 @@ def _parse_review_comment(item: LenientJson, review: LenientJson, resolved: set[
     count = max(last - first + 1, 1) if is_range and starts_removed == is_removed else 1
     return ReviewComment(
         id=f"line-{item['id'].number}",
-        by=item["user"].login,
-        at_ms=max(item["created_at"].time_ms, review["submitted_at"].time_ms),
+        by=item["user"].user_login,
+        at_ms=max(item["created_at"].as_epoch_ms, review["submitted_at"].as_epoch_ms),
         text=item["body"].text,
         file=item["path"].text,
         line=0 if is_on_file else last,
@@ -337,7 +339,7 @@ def _parse_review_comment(item: LenientJson, review: LenientJson, resolved: set[
         is_resolved=thread in resolved,
         start=CommentRangeStart(first, starts_removed) if is_range else None,
         thread=thread,
-        edited_ms=item["updated_at"].time_ms,
+        edited_ms=item["updated_at"].as_epoch_ms,
         is_optional=review["state"].text in ("APPROVED", "DISMISSED"),
     )
 
@@ -346,7 +348,7 @@ class GitHubType(ForgeType):
     """Describes the addresses and tokens of GitHub. See ``ForgeType``."""
 
     kind, client = ForgeKind.GITHUB, GitHubClient
-    dialect = HttpDialect(
+    dialect = ForgeHttpConventions(
         name="GitHub",
         rights=(
             "the scope repo or, if it is fine-grained, write access to Contents, Issues and Pull requests "
@@ -378,8 +380,9 @@ class GitHubType(ForgeType):
         return "x-github-request-id" in headers or "x-github-enterprise-version" in headers
 
     def select_token_variables(self, host: str, named: str | None) -> tuple[tuple[str, ...], str | None]:
-        """Return the environment variables that may hold a token for ``host``, and the host that those variables
-        are meant for. GitHub Enterprise Server uses different variables than github.com.
+        """Return the environment variables that may hold a token for ``host``, and the host that they are meant for.
+
+        GitHub Enterprise Server uses different variables than github.com.
         """
         if host == self.public_host:
             return self.token_variables, host

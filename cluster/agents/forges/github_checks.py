@@ -10,9 +10,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cluster.agents.forges.documents import LenientJson
-from cluster.agents.forges.http import ForgeHttp
-from cluster.agents.forges.interface import Forbidden, NotFound
-from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, MayFail
+from cluster.agents.forges.http import ForgeHttpClient
+from cluster.agents.forges.interface import ForgeItemNotFound, TokenLacksPermission
+from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, JobMayFail
 
 _CHECK_STATES_BY_CONCLUSION = {
     "": ForgeCheckState.PENDING,
@@ -27,17 +27,21 @@ _SETUP_STEP = 1
 _JOBLESS_WORKFLOW_CONCLUSIONS = ("action_required", "startup_failure")
 
 
-async def read_check_runs(http: ForgeHttp, commit: str) -> list[ForgeCheck]:
+async def read_check_runs(http: ForgeHttpClient, commit: str) -> list[ForgeCheck]:
     """Read the check runs of a commit, except the jobs of workflow runs that a later run has replaced."""
     try:
-        runs = await http.list_items(f"/commits/{commit}/check-runs", member="check_runs")
-    except Forbidden:  # a fine-grained token cannot be given the permission Checks
+        runs = await http.list_all_items(f"/commits/{commit}/check-runs", member="check_runs")
+    except TokenLacksPermission:  # a fine-grained token cannot be given the permission Checks
         workflows = _select_latest_runs(await _read_workflow_runs(http, commit))
-        jobs = [_parse_job(job, workflow) for workflow in workflows for job in await _read_jobs(http, workflow)]
+        jobs = [
+            _parse_job_as_check(job, workflow)
+            for workflow in workflows
+            for job in await _read_workflow_jobs(http, workflow)
+        ]
         return jobs + _build_jobless_workflow_checks(workflows)
     try:
         all_workflows = await _read_workflow_runs(http, commit)
-    except (Forbidden, NotFound):  # Actions is turned off, or the token may not read it
+    except (TokenLacksPermission, ForgeItemNotFound):  # Actions is turned off, or the token may not read it
         all_workflows = []
     workflows, by_suite, checks = (
         _select_latest_runs(all_workflows),
@@ -57,23 +61,26 @@ async def read_check_runs(http: ForgeHttp, commit: str) -> list[ForgeCheck]:
         elif (workflow := by_suite.get(run["check_suite"]["id"].number)) is None:
             checks.append(_parse_check_run("job", run))
         elif workflow in workflows:
-            checks.append(_parse_job(jobs_by_id.get(run["id"].number, run), workflow))
+            checks.append(_parse_job_as_check(jobs_by_id.get(run["id"].number, run), workflow))
     return checks + _build_jobless_workflow_checks(workflows)
 
 
-async def _read_workflow_runs(http: ForgeHttp, commit: str) -> list[LenientJson]:
-    return await http.list_items("/actions/runs", {"head_sha": commit}, member="workflow_runs")
+async def _read_workflow_runs(http: ForgeHttpClient, commit: str) -> list[LenientJson]:
+    return await http.list_all_items("/actions/runs", {"head_sha": commit}, member="workflow_runs")
 
 
-async def _read_jobs(http: ForgeHttp, workflow: LenientJson) -> list[LenientJson]:
-    return await http.list_items(f"/actions/runs/{workflow['id'].number}/jobs", member="jobs")
+async def _read_workflow_jobs(http: ForgeHttpClient, workflow: LenientJson) -> list[LenientJson]:
+    return await http.list_all_items(f"/actions/runs/{workflow['id'].number}/jobs", member="jobs")
 
 
-async def _read_jobs_if_allowed(http: ForgeHttp, workflow: LenientJson) -> list[LenientJson]:
-    """Read the jobs of a workflow run, which unlike check runs list their steps. Return none if the token may not."""
+async def _read_jobs_if_allowed(http: ForgeHttpClient, workflow: LenientJson) -> list[LenientJson]:
+    """Read the jobs of a workflow run. Unlike check runs, jobs list their steps.
+
+    Return an empty list if the token may not read them.
+    """
     try:
-        return await _read_jobs(http, workflow)
-    except (Forbidden, NotFound):
+        return await _read_workflow_jobs(http, workflow)
+    except (TokenLacksPermission, ForgeItemNotFound):
         return []
 
 
@@ -86,23 +93,23 @@ def _select_latest_runs(workflows: list[LenientJson]) -> list[LenientJson]:
     return list({(each["workflow_id"].number, each["event"].text): each for each in ranked}.values())
 
 
-def _parse_job(run: LenientJson, workflow: LenientJson) -> ForgeCheck:
+def _parse_job_as_check(run: LenientJson, workflow: LenientJson) -> ForgeCheck:
     check = replace(_parse_check_run("job", run), workflow_run=workflow["id"].number)
     if check.state is not ForgeCheckState.FAILED:
         return check
-    may_fail = {"success": MayFail.YES, "": MayFail.NOT_YET_KNOWN}.get(workflow["conclusion"].text, MayFail.NO)
-    if "steps" in run.members and not any(map(_is_own_failed_step, run["steps"].objects)):
+    may_fail = {"success": JobMayFail.YES, "": JobMayFail.NOT_YET_KNOWN}.get(workflow["conclusion"].text, JobMayFail.NO)
+    if "steps" in run.as_dict and not any(map(_is_failed_non_setup_step, run["steps"].as_objects)):
         return replace(check, state=ForgeCheckState.STOPPED, may_fail=may_fail, summary="none of its own steps failed")
     return replace(check, may_fail=may_fail)
 
 
-def _is_own_failed_step(step: LenientJson) -> bool:
+def _is_failed_non_setup_step(step: LenientJson) -> bool:
     return step["conclusion"].text == "failure" and step["number"].number != _SETUP_STEP
 
 
 def _build_jobless_workflow_checks(workflows: list[LenientJson]) -> list[ForgeCheck]:
     return [
-        replace(_parse_check_run("workflow", each), at_ms=each["updated_at"].time_ms, is_workflow=True)
+        replace(_parse_check_run("workflow", each), at_ms=each["updated_at"].as_epoch_ms, is_workflow=True)
         for each in workflows
         if each["conclusion"].text in _JOBLESS_WORKFLOW_CONCLUSIONS
     ]
@@ -119,8 +126,8 @@ def _parse_check_run(kind: str, run: LenientJson) -> ForgeCheck:
         id=f"{kind}-{run['id'].number}",
         name=run["name"].text or kind,
         state=ForgeCheckState.AWAITS_APPROVAL if run["status"].text == "waiting" else state,
-        at_ms=run["completed_at"].time_ms or run["started_at"].time_ms,
+        at_ms=run["completed_at"].as_epoch_ms or run["started_at"].as_epoch_ms,
         summary="\n".join(filter(None, (output["title"].text, output["summary"].text))),
         url=run["html_url"].text or None,
-        started_ms=run["started_at"].time_ms,
+        started_ms=run["started_at"].as_epoch_ms,
     )

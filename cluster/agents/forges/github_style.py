@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from cluster.agents.forges.base import ForgeClient, parse_item_number
 from cluster.agents.forges.documents import GHOST_LOGIN, LenientJson
 from cluster.agents.forges.http import Query
-from cluster.agents.forges.interface import NotFound
+from cluster.agents.forges.interface import ForgeItemNotFound
 from cluster.agents.forges.policy.items import (
     ForgeCheck,
     ForgeCheckState,
@@ -36,7 +36,7 @@ class GitHubStyleClient(ForgeClient):
     async def issue(self, number: int) -> ForgeIssue:
         issues = self._parse_issues([self._require_field(await self._http.get(f"/issues/{number}"), "number")])
         if not issues:
-            raise NotFound(f"#{number} at {self._http.name} is a pull request, not an issue.")
+            raise ForgeItemNotFound(f"#{number} at {self._http.name} is a pull request, not an issue.")
         return issues[0]
 
     async def comment_on_issue(self, number: int, text: str) -> None:
@@ -49,15 +49,15 @@ class GitHubStyleClient(ForgeClient):
         await self._http.write("PATCH", f"/issues/{number}", state="closed")
 
     async def list_open_pulls(self) -> list[ForgePull]:
-        return self._parse_pulls(await self._http.list_items("/pulls", {"state": "open"}))
+        return self._parse_pulls(await self._http.list_all_items("/pulls", {"state": "open"}))
 
-    async def pull(self, number: int) -> ForgePull:
+    async def read_pull_request(self, number: int) -> ForgePull:
         return self._parse_pull(self._require_field(await self._http.get(f"/pulls/{number}"), "number"))
 
     async def edit_pull(self, number: int, title: str, text: str) -> None:
         await self._http.write("PATCH", f"/pulls/{number}", title=title, body=text)
 
-    async def _set_title(self, number: int, title: str) -> None:
+    async def _set_pull_title(self, number: int, title: str) -> None:
         await self._http.write("PATCH", f"/pulls/{number}", title=title)
 
     async def close_pull(self, number: int) -> None:
@@ -66,7 +66,7 @@ class GitHubStyleClient(ForgeClient):
     async def comment_on_pull(self, number: int, text: str) -> None:
         await self.comment_on_issue(number, text)
 
-    async def _read_full_name(self) -> str:
+    async def _read_repository_full_name(self) -> str:
         """Return the repository's current owner and name, such as ``team/atlas``."""
         return (await self._http.get(""))["full_name"].text if self._http.has_moved else self._address.path
 
@@ -81,7 +81,7 @@ class GitHubStyleClient(ForgeClient):
         older pull request.
         """
         pulls: list[ForgePull] = []
-        async for page in self._http.list_pages("/pulls", {"state": "all", **latest_first}):
+        async for page in self._http.iterate_pages("/pulls", {"state": "all", **latest_first}):
             recent = self._filter_changed_since(page, since_ms)
             pulls += self._parse_pulls(recent)
             if len(recent) < len(page):
@@ -92,13 +92,12 @@ class GitHubStyleClient(ForgeClient):
         """Return the items that may have been changed at ``since_ms`` or later, and the items that have no
         timestamp.
         """
-        return [each for each in items if not 0 < each["updated_at"].time_ms < self._earliest_timestamp_ms(since_ms)]
+        return [each for each in items if not 0 < each["updated_at"].as_epoch_ms < self._compute_earliest_ms(since_ms)]
 
-    def _format_since(self, since_ms: int) -> str:
+    def _format_since_parameter(self, since_ms: int) -> str:
         """Format ``since_ms`` as the timestamp for the query parameter ``since``, in whole seconds."""
-        return (
-            f"{datetime.fromtimestamp(math.ceil(self._earliest_timestamp_ms(since_ms) / 1000), UTC):%Y-%m-%dT%H:%M:%SZ}"
-        )
+        seconds = math.ceil(self._compute_earliest_ms(since_ms) / 1000)
+        return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%SZ}"
 
     def _parse_repository(self, item: LenientJson, user: str, *, may_push: bool) -> ForgeRepository:
         return ForgeRepository(
@@ -118,8 +117,8 @@ class GitHubStyleClient(ForgeClient):
                 url=each["html_url"].text,
                 title=each["title"].text,
                 text=each["body"].text,
-                author=parse_author(each),
-                labels=frozenset(label["name"].text.lower() for label in each["labels"].objects),
+                author=parse_author_login(each),
+                labels=frozenset(label["name"].text.lower() for label in each["labels"].as_objects),
                 is_open=each["state"].text != "closed",
                 updated_ms=self._compute_updated_ms(each),
             )
@@ -140,21 +139,23 @@ class GitHubStyleClient(ForgeClient):
             state=PullState.MERGED if is_merged else unmerged,
             branch=self._parse_branch_name(head),
             base=self._parse_branch_name(base),
-            head=head["sha"].commit,
+            head=head["sha"].as_commit_id,
             title=item["title"].text,
             text=item["body"].text,
-            author=parse_author(item),
+            author=parse_author_login(item),
             updated_ms=self._compute_updated_ms(item),
-            merged=item["merge_commit_sha"].commit if is_merged else None,  # before that, GitHub names a trial merge
+            merged=item["merge_commit_sha"].as_commit_id
+            if is_merged
+            else None,  # before that, GitHub names a trial merge
             is_from_fork=head["repo"]["id"].number != base["repo"]["id"].number,
-            is_draft=self._is_draft(item),
+            is_draft=self._is_draft_pull(item),
         )
 
     def _parse_branch_name(self, side: LenientJson) -> str:
         """Return the name of a pull request's head or base branch."""
         return side["ref"].text
 
-    async def _read_statuses(self, commit: str) -> list[ForgeCheck]:
+    async def _read_commit_statuses(self, commit: str) -> list[ForgeCheck]:
         """Read the latest commit status of each CI context for ``commit``.
 
         Gitea numbers statuses separately for each commit, so the ids of the resulting checks include the commit.
@@ -164,11 +165,11 @@ class GitHubStyleClient(ForgeClient):
                 id=f"status-{commit}-{each['id'].number}",
                 name=each["context"].text or "status",
                 state=_CHECK_STATES_BY_STATUS.get(each["state"].text or each["status"].text, ForgeCheckState.STOPPED),
-                at_ms=each["created_at"].time_ms,
+                at_ms=each["created_at"].as_epoch_ms,
                 summary=each["description"].text,
                 url=self._make_absolute_url(each["target_url"].text),
             )
-            for each in await self._http.list_items(f"/commits/{commit}/status", member="statuses")
+            for each in await self._http.list_all_items(f"/commits/{commit}/status", member="statuses")
         ]
 
     def _make_absolute_url(self, url: str) -> str | None:
@@ -180,22 +181,25 @@ class GitHubStyleClient(ForgeClient):
         return extract_failed_steps(await self._http.download_log(f"/actions/jobs/{job}/logs") or "") or None
 
 
-def parse_author(item: LenientJson) -> str:
-    """Return the login of an item's author, or ``GHOST`` for an imported item, which Gitea credits to the importer."""
-    return GHOST_LOGIN if item["original_author"] else item["user"].login
+def parse_author_login(item: LenientJson) -> str:
+    """Return the login of an item's author.
+
+    Return ``GHOST_LOGIN`` for an imported item, because Gitea credits it to the importer.
+    """
+    return GHOST_LOGIN if item["original_author"] else item["user"].user_login
 
 
 def parse_comment(item: LenientJson) -> ForgeComment:
     """Parse a comment in the timeline of an issue or a pull request."""
     return ForgeComment(
-        f"comment-{item['id'].number}", parse_author(item), item["created_at"].time_ms, item["body"].text
+        f"comment-{item['id'].number}", parse_author_login(item), item["created_at"].as_epoch_ms, item["body"].text
     )
 
 
 def extract_quoted_lines(diff_hunk: str, count: int = 1) -> str:
-    """Return the ``count`` lines of code that a review comment is about, which are the last ones of its diff hunk.
+    """Return the ``count`` lines of code that a review comment is about. They are the last lines of its diff hunk.
 
-    Only lines on the same side of the diff as the last line are counted.
+    Count only lines on the same side of the diff as the very last line.
     """
     rows = [each for each in diff_hunk.rstrip("\n").split("\n")[1:] if not each.startswith("\\")]
     other_side = "+" if rows and rows[-1].startswith("-") else "-"

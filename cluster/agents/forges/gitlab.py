@@ -14,18 +14,18 @@ from urllib.parse import quote
 from cluster.agents.forges.base import (
     LABEL_COLOR,
     ForgeClient,
-    build_conversation,
-    build_reviews,
-    find_newest_pull,
+    build_sorted_conversation,
+    build_sorted_reviews,
+    find_open_or_newest_pull,
     is_same_second_or_later,
     parse_item_number,
 )
 from cluster.agents.forges.documents import GHOST_LOGIN, LenientJson
 from cluster.agents.forges.forge_type import ForgeType, RunForgeProgram
 from cluster.agents.forges.gitlab_checks import GitLabCheckReader
-from cluster.agents.forges.http import ForgeHttp, HttpDialect, Query, RequestRejected
-from cluster.agents.forges.interface import Forbidden, ForgeAddress, NotFound
-from cluster.agents.forges.policy.branch_rules import BranchRules, RulesForbidden, UnreadableRules
+from cluster.agents.forges.http import ForgeHttpClient, ForgeHttpConventions, Query, RequestRejected
+from cluster.agents.forges.interface import ForgeAddress, ForgeItemNotFound, TokenLacksPermission
+from cluster.agents.forges.policy.branch_rules import BranchRules, BranchRulesAccessDenied, UnreadableRules
 from cluster.agents.forges.policy.items import (
     CommentRangeStart,
     ForgeCheck,
@@ -41,7 +41,7 @@ from cluster.agents.forges.policy.items import (
     ReviewComment,
     ReviewKind,
 )
-from cluster.agents.forges.policy.job_logs import extract_failed_script
+from cluster.agents.forges.policy.job_logs import extract_failed_gitlab_job_log
 from cluster.runtime.clock import Clock
 from swoosh.state import ForgeKind, PullState
 
@@ -70,24 +70,24 @@ It matches the note about a ticked checkbox too, because an edit that also ticks
 
 
 class GitLabClient(ForgeClient):
-    """Is the API client for one project at GitLab. ``Forge`` describes the methods."""
+    """Implements the API client for one project at GitLab. ``Forge`` describes the methods."""
 
     HIDDEN_MS = 60_000  # a comment updates the time of its issue or merge request at most once a minute
     HIDDEN_STEP_MS = 10_000
     DRAFT_PREFIX, DRAFT_TITLE = "Draft: ", re.compile(r"^(?:(?:\[draft\]|\(draft\)|draft:)\s*)+", re.IGNORECASE)
 
-    def __init__(self, address: ForgeAddress, http: ForgeHttp, clock: Clock) -> None:
+    def __init__(self, address: ForgeAddress, http: ForgeHttpClient, clock: Clock) -> None:
         super().__init__(address, http, clock)
         self._checks = GitLabCheckReader(address, http, clock)
 
-    async def repository(self) -> ForgeRepository:
+    async def read_repository(self) -> ForgeRepository:
         item = self._require_field(await self._http.get(""), "id")
-        user = (await self._http.get(self._http.build_api_url("/user"))).login
-        scopes = (await self._http.get_optional(self._http.build_api_url("/personal_access_tokens/self")))[
+        user = (await self._http.get(self._http.build_api_url("/user"))).user_login
+        scopes = (await self._http.get_json_if_exists(self._http.build_api_url("/personal_access_tokens/self")))[
             "scopes"
-        ].strings
+        ].as_strings
         if "read_api" in scopes and "api" not in scopes:
-            raise Forbidden(f"The token for {self._http.name} may only read. Give it the scope api.")
+            raise TokenLacksPermission(f"The token for {self._http.name} may only read. Give it the scope api.")
         return ForgeRepository(
             url=item["web_url"].text or self._address.url,
             default_branch=item["default_branch"].text,
@@ -98,8 +98,8 @@ class GitLabClient(ForgeClient):
         )
 
     async def _read_write_access(self, login: str) -> bool:
-        for user in (await self._http.get(self._http.build_api_url("/users"), username=login)).objects:
-            if user.login.lower() == login.lower():
+        for user in (await self._http.get(self._http.build_api_url("/users"), username=login)).as_objects:
+            if user.user_login.lower() == login.lower():
                 member = await self._http.get(f"/members/all/{user['id'].number}")
                 states = {member["state"].text, member["membership_state"].text}
                 return member["access_level"].number >= _DEVELOPER_ACCESS_LEVEL and states <= {"active", ""}
@@ -114,12 +114,14 @@ class GitLabClient(ForgeClient):
             return BranchRules(
                 requires_signatures=bool((await self._http.get("/push_rule"))["reject_unsigned_commits"])
             )
-        except NotFound:
+        except ForgeItemNotFound:
             return BranchRules()
-        except Forbidden:
+        except TokenLacksPermission:
             right = "the role Maintainer"
             return BranchRules(
-                forbidden=RulesForbidden.create(UnreadableRules.SIGNATURES, self._http.name, branch, right)
+                forbidden=BranchRulesAccessDenied.from_missing_permission(
+                    UnreadableRules.SIGNATURES, self._http.name, branch, right
+                )
             )
 
     async def ensure_label(self, name: str, description: str) -> None:
@@ -133,11 +135,11 @@ class GitLabClient(ForgeClient):
 
     async def _find_label_spellings(self, name: str) -> list[str]:
         """Return the spellings of a label in the project and its groups. GitLab's labels are case-sensitive."""
-        names = {each["name"].text for each in await self._http.list_items("/labels", {"search": name})}
+        names = {each["name"].text for each in await self._http.list_all_items("/labels", {"search": name})}
         return sorted(each for each in names if each.lower() == name.lower())
 
     def _build_since_query(self, since_ms: int) -> Query:
-        after = datetime.fromtimestamp(self._earliest_timestamp_ms(since_ms) / 1000, UTC).isoformat(
+        after = datetime.fromtimestamp(self._compute_earliest_ms(since_ms) / 1000, UTC).isoformat(
             timespec="milliseconds"
         )
         return {"updated_after": after.replace("+00:00", "Z"), "order_by": "updated_at", "sort": "desc"}
@@ -146,8 +148,8 @@ class GitLabClient(ForgeClient):
         """Read the notes of an issue or a merge request, each with the id of its thread if it is in one."""
         return [
             (note, None if thread["individual_note"] else thread["id"].text)
-            for thread in await self._http.list_items(f"{item}/discussions")
-            for note in thread["notes"].objects
+            for thread in await self._http.list_all_items(f"{item}/discussions")
+            for note in thread["notes"].as_objects
         ]
 
     async def _read_conversation(self, item: str, notes: list[tuple[LenientJson, str | None]]) -> ForgeConversation:
@@ -155,28 +157,28 @@ class GitLabClient(ForgeClient):
             ForgeEvent(
                 id=f"{name}-{each['id'].number}",
                 kind=kind,
-                by=_parse_user(each, "user"),
-                at_ms=each["created_at"].time_ms,
+                by=_parse_user_login(each, "user"),
+                at_ms=each["created_at"].as_epoch_ms,
                 label=each["label"]["name"].text.lower() or None,
             )
             for name in ("label", "state")
-            for each in await self._http.list_items(f"{item}/resource_{name}_events")
+            for each in await self._http.list_all_items(f"{item}/resource_{name}_events")
             if (kind := _EVENT_KINDS_BY_ACTION.get(each["action"].text or each["state"].text))
             and (name == "state" or each["label"])
         ]
         comments = (
             ForgeComment(
                 id=f"comment-{each['id'].number}",
-                by=_parse_user(each),
-                at_ms=each["created_at"].time_ms,
+                by=_parse_user_login(each),
+                at_ms=each["created_at"].as_epoch_ms,
                 text=each["body"].text,
                 thread=thread,
-                edited_ms=each["updated_at"].time_ms if thread else 0,
+                edited_ms=each["updated_at"].as_epoch_ms if thread else 0,
             )
             for each, thread in notes
             if _is_public_comment(each) and not each["position"]
         )
-        return build_conversation(
+        return build_sorted_conversation(
             [*events, *filter(None, (_parse_merge_train_event(each) for each, _ in notes))], comments
         )
 
@@ -185,16 +187,18 @@ class GitLabClient(ForgeClient):
     async def list_labelled_issues(self, label: str) -> list[ForgeIssue]:
         issues = []
         for name in await self._find_label_spellings(label):
-            issues += self._parse_issues(await self._http.list_items("/issues", {"state": "opened", "labels": name}))
+            issues += self._parse_issues(
+                await self._http.list_all_items("/issues", {"state": "opened", "labels": name})
+            )
         return list({each.number: each for each in issues}.values())
 
     async def list_changed_issues(self, since_ms: int) -> list[ForgeIssue]:
-        return self._parse_issues(await self._http.list_items("/issues", self._build_since_query(since_ms)))
+        return self._parse_issues(await self._http.list_all_items("/issues", self._build_since_query(since_ms)))
 
     async def issue(self, number: int) -> ForgeIssue:
         item = self._require_field(await self._http.get(f"/issues/{number}"), "iid")
         if item["moved_to_id"]:
-            raise NotFound(f"The issue #{number} at {self._http.name} was moved to another project.")
+            raise ForgeItemNotFound(f"The issue #{number} at {self._http.name} was moved to another project.")
         return self._parse_issue(item)
 
     def _parse_issues(self, items: Iterable[LenientJson]) -> list[ForgeIssue]:
@@ -206,20 +210,20 @@ class GitLabClient(ForgeClient):
             url=item["web_url"].text,
             title=item["title"].text,
             text=item["description"].text,
-            author=_parse_user(item),
-            labels=frozenset(map(str.lower, item["labels"].strings)),
+            author=_parse_user_login(item),
+            labels=frozenset(map(str.lower, item["labels"].as_strings)),
             is_open=item["state"].text != "closed",
             updated_ms=self._compute_updated_ms(item),
         )
 
     async def read_issue_conversation(self, number: int) -> ForgeConversation:
-        notes = await self._http.list_items(f"/issues/{number}/notes", _OLDEST_FIRST)
+        notes = await self._http.list_all_items(f"/issues/{number}/notes", _OLDEST_FIRST)
         return await self._read_conversation(f"/issues/{number}", [(each, None) for each in notes])
 
     async def may_be_edited_since(self, issue: ForgeIssue, at_ms: int) -> bool:
-        notes = await self._http.list_items(f"/issues/{issue.number}/notes", _OLDEST_FIRST)
+        notes = await self._http.list_all_items(f"/issues/{issue.number}/notes", _OLDEST_FIRST)
         edits = (each for each in notes if each["system"] and _EDIT_NOTE_PATTERN.search(each["body"].text))
-        return any(is_same_second_or_later(each["created_at"].time_ms, at_ms) for each in edits)
+        return any(is_same_second_or_later(each["created_at"].as_epoch_ms, at_ms) for each in edits)
 
     async def comment_on_issue(self, number: int, text: str) -> None:
         await self._http.write("POST", f"/issues/{number}/notes", body=text)
@@ -238,24 +242,26 @@ class GitLabClient(ForgeClient):
     async def list_changed_pulls(self, since_ms: int) -> list[ForgePull]:
         return await self._list_pulls({"state": "all", **self._build_since_query(since_ms)})
 
-    async def pull(self, number: int) -> ForgePull:
+    async def read_pull_request(self, number: int) -> ForgePull:
         return self._parse_pull(self._require_field(await self._http.get(f"/merge_requests/{number}"), "iid"))
 
-    async def find_pull(self, branch: str, base: str) -> ForgePull | None:
+    async def find_pull_request(self, branch: str, base: str) -> ForgePull | None:
         pulls = await self._list_pulls({"state": "all", "source_branch": branch, "target_branch": base})
-        return find_newest_pull(pulls, branch, base)
+        return find_open_or_newest_pull(pulls, branch, base)
 
     async def _list_pulls(self, query: Query) -> list[ForgePull]:
         return [
             self._parse_pull(each)
-            for each in await self._http.list_items("/merge_requests", query)
+            for each in await self._http.list_all_items("/merge_requests", query)
             if each["iid"].number
         ]
 
     def _parse_pull(self, item: LenientJson) -> ForgePull:
         state = _PULL_STATES.get(item["state"].text, PullState.OPEN)  # it is "locked" while it is being merged
-        head = item["sha"].commit
-        merged = item["merge_commit_sha"].commit or item["squash_commit_sha"].commit or head  # head: a fast-forward
+        head = item["sha"].as_commit_id
+        merged = (
+            item["merge_commit_sha"].as_commit_id or item["squash_commit_sha"].as_commit_id or head
+        )  # head: a fast-forward
         return ForgePull(
             number=item["iid"].number,
             url=item["web_url"].text,
@@ -265,11 +271,11 @@ class GitLabClient(ForgeClient):
             head=head,
             title=item["title"].text,
             text=item["description"].text,
-            author=_parse_user(item),
+            author=_parse_user_login(item),
             updated_ms=self._compute_updated_ms(item),
             merged=merged if state is PullState.MERGED else None,
             is_from_fork=item["source_project_id"].number != item["target_project_id"].number,
-            is_draft=self._is_draft(item),
+            is_draft=self._is_draft_pull(item),
         )
 
     async def _create_pull(self, branch: str, base: str, title: str, text: str) -> ForgePull:
@@ -281,7 +287,7 @@ class GitLabClient(ForgeClient):
     async def edit_pull(self, number: int, title: str, text: str) -> None:
         await self._http.write("PUT", f"/merge_requests/{number}", title=title, description=text)
 
-    async def _set_title(self, number: int, title: str) -> None:
+    async def _set_pull_title(self, number: int, title: str) -> None:
         await self._http.write("PUT", f"/merge_requests/{number}", title=title)
 
     async def close_pull(self, number: int) -> None:
@@ -294,7 +300,7 @@ class GitLabClient(ForgeClient):
         item = f"/merge_requests/{number}"
         return await self._read_conversation(item, await self._read_notes(item))
 
-    async def reviews(self, number: int) -> ForgeReviews:
+    async def read_pull_reviews(self, number: int) -> ForgeReviews:
         """Read the approvals and requests for changes of a merge request, and the comments on its lines.
 
         GitLab lists only who currently approves or requests changes. The id and time of each verdict come from the
@@ -302,10 +308,10 @@ class GitLabClient(ForgeClient):
         """
         item = f"/merge_requests/{number}"
         all_notes = await self._read_notes(item)
-        approvers = (await self._http.get(f"{item}/approvals"))["approved_by"].objects
+        approvers = (await self._http.get(f"{item}/approvals"))["approved_by"].as_objects
         objectors = [
             each
-            for each in await self._http.list_items(f"{item}/reviewers")
+            for each in await self._http.list_all_items(f"{item}/reviewers")
             if each["state"].text == "requested_changes"
         ]
         notes = [note for note, _ in all_notes if note["system"]]
@@ -313,21 +319,28 @@ class GitLabClient(ForgeClient):
         verdicts += (_parse_review(number, ReviewKind.CHANGES_REQUESTED, each, notes) for each in objectors)
         approvals = [each for each in notes if each["body"].text == _VERDICT_NOTES[ReviewKind.APPROVED]]
         lines = ((note, thread) for note, thread in all_notes if _is_public_comment(note) and note["position"])
-        return build_reviews(verdicts, (_parse_review_comment(note, thread, approvals) for note, thread in lines))
+        return build_sorted_reviews(
+            verdicts, (_parse_review_comment(note, thread, approvals) for note, thread in lines)
+        )
 
-    async def checks(self, commit: str) -> list[ForgeCheck]:
+    async def read_commit_checks(self, commit: str) -> list[ForgeCheck]:
         return await self._checks.read_checks(commit)
 
     async def read_check_log(self, check: ForgeCheck) -> str | None:
         return (
-            extract_failed_script(await self._http.download_log(f"/jobs/{parse_item_number(check.id)}/trace") or "")
+            extract_failed_gitlab_job_log(
+                await self._http.download_log(f"/jobs/{parse_item_number(check.id)}/trace") or ""
+            )
             or None
         )
 
 
-def _parse_user(item: LenientJson, member: str = "author") -> str:
-    """Return the login of an item's user, or ``GHOST`` for an imported item, which GitLab credits to the importer."""
-    return GHOST_LOGIN if item["imported"] else item[member].login
+def _parse_user_login(item: LenientJson, member: str = "author") -> str:
+    """Return the login of an item's user.
+
+    Return ``GHOST_LOGIN`` for an imported item, because GitLab credits it to the importer.
+    """
+    return GHOST_LOGIN if item["imported"] else item[member].user_login
 
 
 def _is_public_comment(note: LenientJson) -> bool:
@@ -340,12 +353,16 @@ def _is_public_comment(note: LenientJson) -> bool:
 
 def _parse_review(number: int, kind: ReviewKind, reviewer: LenientJson, notes: list[LenientJson]) -> ForgeReview:
     user = reviewer["user"]
-    own = (each for each in notes if each["author"].login == user.login and each["body"].text == _VERDICT_NOTES[kind])
+    own = (
+        each
+        for each in notes
+        if each["author"].user_login == user.user_login and each["body"].text == _VERDICT_NOTES[kind]
+    )
     note = max(own, key=lambda each: each["id"].number, default=None)
     if note is None:
-        at_ms = reviewer["approved_at"].time_ms or reviewer["created_at"].time_ms
-        return ForgeReview(f"{kind.name.lower()}-{number}-{user['id'].number}", kind, user.login, at_ms, "")
-    return ForgeReview(f"review-{note['id'].number}", kind, user.login, note["created_at"].time_ms, "")
+        at_ms = reviewer["approved_at"].as_epoch_ms or reviewer["created_at"].as_epoch_ms
+        return ForgeReview(f"{kind.name.lower()}-{number}-{user['id'].number}", kind, user.user_login, at_ms, "")
+    return ForgeReview(f"review-{note['id'].number}", kind, user.user_login, note["created_at"].as_epoch_ms, "")
 
 
 def _parse_review_comment(note: LenientJson, thread: str | None, approvals: list[LenientJson]) -> ReviewComment:
@@ -354,11 +371,11 @@ def _parse_review_comment(note: LenientJson, thread: str | None, approvals: list
     A note does not say which review it belongs to. So the comment counts as optional if its author has approved the
     merge request afterwards.
     """
-    position, at_ms = note["position"], note["created_at"].time_ms
+    position, at_ms = note["position"], note["created_at"].as_epoch_ms
     last, first = _parse_line_position(position), _parse_line_position(position["line_range"]["start"])
     return ReviewComment(
         id=f"comment-{note['id'].number}",
-        by=_parse_user(note),
+        by=_parse_user_login(note),
         at_ms=at_ms,
         text=note["body"].text,
         file=position["new_path"].text or position["old_path"].text,
@@ -367,9 +384,10 @@ def _parse_review_comment(note: LenientJson, thread: str | None, approvals: list
         is_resolved=bool(note["resolved"]),
         start=first if first.line and first != last else None,
         thread=thread,
-        edited_ms=note["updated_at"].time_ms,
+        edited_ms=note["updated_at"].as_epoch_ms,
         is_optional=any(
-            _parse_user(each) == _parse_user(note) and each["id"].number > note["id"].number for each in approvals
+            _parse_user_login(each) == _parse_user_login(note) and each["id"].number > note["id"].number
+            for each in approvals
         ),
     )
 
@@ -386,7 +404,11 @@ def _parse_merge_train_event(note: LenientJson) -> ForgeEvent | None:
         return None
     kind = ForgeEventKind.QUEUED if match["added"] else ForgeEventKind.DEQUEUED
     return ForgeEvent(
-        f"train-{note['id'].number}", kind, _parse_user(note), note["created_at"].time_ms, reason=match["reason"]
+        f"train-{note['id'].number}",
+        kind,
+        _parse_user_login(note),
+        note["created_at"].as_epoch_ms,
+        reason=match["reason"],
     )
 
 
@@ -399,7 +421,7 @@ class GitLabType(ForgeType):
     """Describes the addresses and tokens of GitLab. See ``ForgeType``."""
 
     kind, client = ForgeKind.GITLAB, GitLabClient
-    dialect = HttpDialect(
+    dialect = ForgeHttpConventions(
         name="GitLab",
         rights="the scope api and at least the role Developer",
         authorization=_build_authorization_headers,

@@ -8,9 +8,9 @@ from urllib.parse import quote
 
 from cluster.agents.forges.base import WRITE_ACCESS_CACHE_SECONDS
 from cluster.agents.forges.documents import LenientJson
-from cluster.agents.forges.http import ForgeHttp
-from cluster.agents.forges.interface import Forbidden, ForgeAddress, NotFound
-from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, MayFail
+from cluster.agents.forges.http import ForgeHttpClient
+from cluster.agents.forges.interface import ForgeAddress, ForgeItemNotFound, TokenLacksPermission
+from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, JobMayFail
 from cluster.runtime.clock import Clock
 
 _CHECK_STATES_BY_STATUS = {
@@ -28,7 +28,7 @@ _CACHED_REASONS_MAX = 4_096
 class GitLabCheckReader:
     """Reads the CI checks of the commits of one GitLab project."""
 
-    def __init__(self, address: ForgeAddress, http: ForgeHttp, clock: Clock) -> None:
+    def __init__(self, address: ForgeAddress, http: ForgeHttpClient, clock: Clock) -> None:
         self._address, self._http, self._clock = address, http, clock
         self._merged_results = (False, -math.inf)
         """Whether pipelines run on the result of the merge, and the time until which that setting is cached."""
@@ -39,27 +39,27 @@ class GitLabCheckReader:
 
         If several statuses have the same name, keep only the newest.
         """
-        statuses, commits = [], [commit, *await self._find_merged_result_commit(commit)]
+        statuses, commits = [], [commit, *await self._list_pipeline_merge_commits(commit)]
         for tested in commits:
-            with suppress(NotFound):
-                statuses += await self._http.list_items(f"/repository/commits/{tested}/statuses")
+            with suppress(ForgeItemNotFound):
+                statuses += await self._http.list_all_items(f"/repository/commits/{tested}/statuses")
         newest = {each["name"].text: each for each in sorted(statuses, key=lambda each: each["id"].number)}
-        return [await self._parse_status(each) for each in newest.values()] or await self._read_invalid_pipeline(
-            commits[-1]
-        )
+        return [
+            await self._parse_status_as_check(each) for each in newest.values()
+        ] or await self._read_invalid_pipeline_checks(commits[-1])
 
-    async def _read_invalid_pipeline(self, commit: str) -> list[ForgeCheck]:
+    async def _read_invalid_pipeline_checks(self, commit: str) -> list[ForgeCheck]:
         """Return a check for a failed pipeline without statuses, which happens if its configuration is not valid."""
         try:
-            latest = (await self._http.get("/pipelines", sha=commit, per_page=1)).objects
-        except (Forbidden, NotFound):  # CI is turned off
+            latest = (await self._http.get("/pipelines", sha=commit, per_page=1)).as_objects
+        except (TokenLacksPermission, ForgeItemNotFound):  # CI is turned off
             return []
         return [
             ForgeCheck(
                 id=f"pipeline-{each['id'].number}",
                 name="pipeline",
                 state=ForgeCheckState.STOPPED,
-                at_ms=each["updated_at"].time_ms,
+                at_ms=each["updated_at"].as_epoch_ms,
                 url=each["web_url"].text or None,
                 is_workflow=True,
             )
@@ -67,7 +67,7 @@ class GitLabCheckReader:
             if each["status"].text == "failed"
         ]
 
-    async def _find_merged_result_commit(self, commit: str) -> list[str]:
+    async def _list_pipeline_merge_commits(self, commit: str) -> list[str]:
         """Find the trial merge of ``commit`` on which its merge request's latest pipeline has run.
 
         Return a list with that merge commit, or an empty list if there is no such merge.
@@ -77,19 +77,21 @@ class GitLabCheckReader:
             self._merged_results = (is_enabled, self._clock.monotonic() + WRITE_ACCESS_CACHE_SECONDS)
         if not self._merged_results[0]:
             return []
-        for pull in (await self._http.get_optional(f"/repository/commits/{commit}/merge_requests")).objects:
-            if pull["sha"].commit == commit and pull["state"].text == "opened":
+        for pull in (await self._http.get_json_if_exists(f"/repository/commits/{commit}/merge_requests")).as_objects:
+            if pull["sha"].as_commit_id == commit and pull["state"].text == "opened":
                 pipeline = (await self._http.get(f"/merge_requests/{pull['iid'].number}"))["head_pipeline"]
-                if (tested := pipeline["sha"].commit) and tested != commit:
-                    parents = (await self._http.get_optional(f"/repository/commits/{tested}"))["parent_ids"].strings
+                if (tested := pipeline["sha"].as_commit_id) and tested != commit:
+                    parents = (await self._http.get_json_if_exists(f"/repository/commits/{tested}"))[
+                        "parent_ids"
+                    ].as_strings
                     return [tested] if commit in parents else []
         return []
 
-    async def _parse_status(self, status: LenientJson) -> ForgeCheck:
+    async def _parse_status_as_check(self, status: LenientJson) -> ForgeCheck:
         state, number = _CHECK_STATES_BY_STATUS.get(status["status"].text, ForgeCheckState.PENDING), status["id"].number
-        may_fail = MayFail.YES if status["allow_failure"] else MayFail.NO
+        may_fail = JobMayFail.YES if status["allow_failure"] else JobMayFail.NO
         summary = status["description"].text
-        if (state, may_fail) == (ForgeCheckState.FAILED, MayFail.NO):
+        if (state, may_fail) == (ForgeCheckState.FAILED, JobMayFail.NO):
             reason = await self._read_failure_reason(number)
             if reason and reason != _SCRIPT_FAILURE:
                 state, summary = ForgeCheckState.STOPPED, reason
@@ -97,18 +99,18 @@ class GitLabCheckReader:
             id=f"job-{number}",
             name=status["name"].text or "status",
             state=state,
-            at_ms=status["finished_at"].time_ms or status["created_at"].time_ms,
+            at_ms=status["finished_at"].as_epoch_ms or status["created_at"].as_epoch_ms,
             summary=summary,
             url=status["target_url"].text or f"{self._address.site}/{quote(self._address.path)}/-/jobs/{number}",
             may_fail=may_fail,
             workflow_run=status["pipeline_id"].number or None,
-            started_ms=status["started_at"].time_ms,
+            started_ms=status["started_at"].as_epoch_ms,
         )
 
     async def _read_failure_reason(self, job: int) -> str:
         """Return why a job has failed. The reason is empty for a status from another system, which is not a job."""
         if job not in self._failure_reasons:
-            reason = (await self._http.get_optional(f"/jobs/{job}"))["failure_reason"].text
+            reason = (await self._http.get_json_if_exists(f"/jobs/{job}"))["failure_reason"].text
             if len(self._failure_reasons) >= _CACHED_REASONS_MAX:
                 self._failure_reasons.clear()
             self._failure_reasons[job] = reason

@@ -20,12 +20,18 @@ from cluster.agents.forges.backoff import (
     ForgeBackoff,
     is_rate_limit_exhausted,
     is_throttled,
-    read_response_time_ms,
-    read_retry_delay,
+    read_date_header_ms,
+    read_retry_delay_seconds,
 )
 from cluster.agents.forges.documents import LenientJson
-from cluster.agents.forges.interface import Forbidden, ForgeAddress, ForgeError, NotFound, TokenRefused
-from cluster.agents.forges.transport import ForgeRequest, NoResponse, SendRequest
+from cluster.agents.forges.interface import (
+    ForgeAddress,
+    ForgeError,
+    ForgeItemNotFound,
+    TokenLacksPermission,
+    TokenRefused,
+)
+from cluster.agents.forges.transport import ForgeRequest, NoForgeResponse, SendRequest
 from cluster.agents.policy.text import to_short_line
 from cluster.runtime.clock import Clock
 from swoosh.client.transport import HttpReply
@@ -55,7 +61,7 @@ class RequestRejected(ForgeError):
 
 
 @dataclass(frozen=True, slots=True)
-class HttpDialect:
+class ForgeHttpConventions:
     """Describes how a kind of forge uses HTTP.
 
     Attributes:
@@ -100,7 +106,7 @@ class ResponseCache:
             self._bytes -= len(self._replies.popitem(last=False)[1].body)
 
 
-class ForgeHttp:
+class ForgeHttpClient:
     """Sends the API requests for one repository at a forge.
 
     A ``path`` is relative to the repository's URL in the API, unless it is a full URL from ``api_url``.
@@ -114,7 +120,7 @@ class ForgeHttp:
         self,
         address: ForgeAddress,
         root: str,
-        dialect: HttpDialect,
+        dialect: ForgeHttpConventions,
         token: TokenSource,
         clock: Clock,
         send: SendRequest,
@@ -134,7 +140,7 @@ class ForgeHttp:
 
     async def get(self, path: str, **query: str | int) -> LenientJson:
         """Send a GET request, and return its JSON body."""
-        return LenientJson.parse((await self.request("GET", path, query)).body)
+        return LenientJson.from_json_bytes((await self.request("GET", path, query)).body)
 
     async def write(self, method: str, path: str, **body: object) -> LenientJson:
         """Send a request that changes something, after waiting for the time that the forge requires between writes."""
@@ -144,15 +150,15 @@ class ForgeHttp:
         self._next_write = turn + self._dialect.write_seconds
         if turn > now:
             await self._clock.sleep(turn - now)
-        return LenientJson.parse((await self.request(method, path, body=body)).body)
+        return LenientJson.from_json_bytes((await self.request(method, path, body=body)).body)
 
-    async def list_items(
+    async def list_all_items(
         self, path: str, query: Query | None = None, *, member: str | None = None
     ) -> list[LenientJson]:
         """Return the items from all pages of a list. See ``list_pages``."""
-        return [item async for page in self.list_pages(path, query, member=member) for item in page]
+        return [item async for page in self.iterate_pages(path, query, member=member) for item in page]
 
-    async def list_pages(
+    async def iterate_pages(
         self, path: str, query: Query | None = None, *, member: str | None = None
     ) -> AsyncIterator[list[LenientJson]]:
         """Yield the pages of a list from the forge's API, without repeating an item.
@@ -166,11 +172,11 @@ class ForgeHttp:
         item_keys: set[str] = set()
         for number in range(1, PAGES_MAX + 1):
             reply = await self.request("GET", path, parameters)
-            document = LenientJson.parse(reply.body)
+            document = LenientJson.from_json_bytes(reply.body)
             if member is None and not isinstance(document.value, list) and reply.body.strip() != b"null":
                 raise self._build_wrong_api_error()
-            page = (document[member] if member else document).objects
-            new = {key: item for item in page if (key := _build_item_key(item)) not in item_keys}
+            page = (document[member] if member else document).as_objects
+            new = {key: item for item in page if (key := _build_deduplication_key(item)) not in item_keys}
             item_keys.update(new)
             yield list(new.values())
             if link := _NEXT_PAGE_LINK_PATTERN.search(reply.headers.get("link", "")):
@@ -210,13 +216,13 @@ class ForgeHttp:
                 reply = await self._send(
                     ForgeRequest("GET", url, {"User-Agent": "swoosh"}, tail_bytes=LOG_DOWNLOAD_BYTES_MAX)
                 )
-        except (NoResponse, ValueError):
+        except (NoForgeResponse, ValueError):
             return None
         text = reply.body.decode(errors="replace")
         whole_lines = text.partition("\n")[2] if len(reply.body) >= LOG_DOWNLOAD_BYTES_MAX else text
         return whole_lines if reply.status == 200 else None
 
-    async def get_public(self, path: str) -> LenientJson:
+    async def get_json_without_token(self, path: str) -> LenientJson:
         """Read JSON from the forge's web pages, without the token.
 
         Return null if the page is not public, or if the API is at another site, since the pages may then be
@@ -227,14 +233,14 @@ class ForgeHttp:
         self._backoff.raise_if_paused()
         try:
             reply = await self._send(ForgeRequest("GET", self._address.site + path, DEFAULT_REQUEST_HEADERS))
-        except NoResponse as error:
+        except NoForgeResponse as error:
             raise self._pause_after_no_response(error) from None
         if reply.status == 429 or reply.status >= 500:
             self._update_backoff(reply)
             raise self._build_error_from_response(f"GET {path}", reply)
-        return LenientJson.parse(reply.body) if reply.status == 200 else LenientJson()
+        return LenientJson.from_json_bytes(reply.body) if reply.status == 200 else LenientJson()
 
-    async def get_optional(self, path: str) -> LenientJson:
+    async def get_json_if_exists(self, path: str) -> LenientJson:
         """Send a GET request, and return its JSON body, or null if the item is missing or hidden from the token."""
         reply = await self._send_with_cache("GET", self._build_request_url(path))
         if reply.status in _REDIRECTS:
@@ -242,7 +248,7 @@ class ForgeHttp:
             reply = await self._send_with_cache("GET", self._build_request_url(path))
         if reply.status >= 500:
             raise self._build_error_from_response(f"GET {urlsplit(self._build_request_url(path)).path}", reply)
-        return LenientJson.parse(reply.body) if reply.status in (200, 304) else LenientJson()
+        return LenientJson.from_json_bytes(reply.body) if reply.status in (200, 304) else LenientJson()
 
     async def request(self, method: str, path: str, query: Query | None = None, body: object = None) -> HttpReply:
         """Send a request, and return the response or raise ``ForgeError``. A 304 response gets the cached body."""
@@ -292,7 +298,7 @@ class ForgeHttp:
         data = None if body is None else json.dumps(body).encode()
         try:
             reply = await self._send_with_token(ForgeRequest(method, url, headers, data))
-        except NoResponse as error:
+        except NoForgeResponse as error:
             raise self._pause_after_no_response(error) from None
         self._update_backoff(reply)
         if cached and reply.status == 304:
@@ -311,12 +317,12 @@ class ForgeHttp:
         """
         self._backoff.raise_if_paused()
         token = self._token or await self._renew_token()
-        reply = await self._send(self._add_token(request, token))
+        reply = await self._send(self._add_auth_headers(request, token))
         if reply.status == 401 and (renewed := await self._renew_token()) != token:
-            reply = await self._send(self._add_token(request, renewed))
+            reply = await self._send(self._add_auth_headers(request, renewed))
         return reply
 
-    def _add_token(self, request: ForgeRequest, token: str) -> ForgeRequest:
+    def _add_auth_headers(self, request: ForgeRequest, token: str) -> ForgeRequest:
         headers = {
             **DEFAULT_REQUEST_HEADERS,
             **self._dialect.headers,
@@ -329,7 +335,7 @@ class ForgeHttp:
         token = (await self._find_token()).strip()
         if not (token and token.isascii() and token.isprintable()):
             text = f"The token for {self.name} is empty or has characters that no token has. Copy it again."
-            raise self._backoff.pause(text, self._backoff.record_failure_and_get_pause(), TokenRefused)
+            raise self._backoff.pause_requests(text, self._backoff.record_failure_and_get_pause(), TokenRefused)
         self._token = token
         return token
 
@@ -338,11 +344,11 @@ class ForgeHttp:
 
         Raise ``ForgeUnusable`` if the forge has not handled this request for one of those reasons.
         """
-        self.now_ms = read_response_time_ms(reply) or self._clock.wall_us() // 1000
+        self.now_ms = read_date_header_ms(reply) or self._clock.wall_us() // 1000
         self._server_errors = self._server_errors + 1 if reply.status >= 500 else 0
-        retry_delay = read_retry_delay(reply, self.now_ms)
+        retry_delay = read_retry_delay_seconds(reply, self.now_ms)
         if is_throttled(reply):
-            raise self._backoff.pause(
+            raise self._backoff.pause_requests(
                 self._format_throttled_message(),
                 retry_delay or self._backoff.record_failure_and_get_pause(THROTTLED_PAUSE_SECONDS),
             )
@@ -351,19 +357,19 @@ class ForgeHttp:
                 f"{self.name} does not accept the token: it is wrong, has expired or was revoked. "
                 f"Make a new one with {self._dialect.rights}."
             )
-            raise self._backoff.pause(text, self._backoff.record_failure_and_get_pause(), TokenRefused)
+            raise self._backoff.pause_requests(text, self._backoff.record_failure_and_get_pause(), TokenRefused)
         if reply.status == 407:
             text = f"{self.name} cannot be reached: the proxy wants a password. Put it into HTTP_PROXY."
-            raise self._backoff.pause(text, self._backoff.record_failure_and_get_pause())
+            raise self._backoff.pause_requests(text, self._backoff.record_failure_and_get_pause())
         if reply.status > 501 or self._server_errors >= SERVER_ERRORS_MAX:
             text = f"{self.name} is down (HTTP {reply.status}). Check the forge's status."
-            raise self._backoff.pause(text, max(retry_delay, self._backoff.record_failure_and_get_pause()))
+            raise self._backoff.pause_requests(text, max(retry_delay, self._backoff.record_failure_and_get_pause()))
         self._backoff.reset_failures()
         if is_rate_limit_exhausted(reply):
-            self._backoff.pause(self._format_throttled_message(), retry_delay or THROTTLED_PAUSE_SECONDS[0])
+            self._backoff.pause_requests(self._format_throttled_message(), retry_delay or THROTTLED_PAUSE_SECONDS[0])
 
-    def _pause_after_no_response(self, error: NoResponse) -> ForgeError:
-        return self._backoff.pause(f"{self.name} {error}", self._backoff.record_failure_and_get_pause())
+    def _pause_after_no_response(self, error: NoForgeResponse) -> ForgeError:
+        return self._backoff.pause_requests(f"{self.name} {error}", self._backoff.record_failure_and_get_pause())
 
     def _format_throttled_message(self) -> str:
         return (
@@ -378,7 +384,7 @@ class ForgeHttp:
         )
 
     def _build_error_from_response(self, request: str, reply: HttpReply) -> ForgeError:
-        body = LenientJson.parse(reply.body)
+        body = LenientJson.from_json_bytes(reply.body)
         parts = [body[name].value for name in ("message", "errors", "error_description", "error") if body[name]]
         message = self._shorten_and_redact_token(
             " ".join(each if isinstance(each, str) else json.dumps(each) for each in parts)
@@ -387,14 +393,18 @@ class ForgeHttp:
         if reply.status == 403:
             named = self._shorten_and_redact_token(reply.headers.get("x-accepted-github-permissions", ""))
             needed = f"the permission {named}" if named else self._dialect.rights
-            return Forbidden(f"{self.name} does not allow the token {request} ({status}). Give the token {needed}.")
+            return TokenLacksPermission(
+                f"{self.name} does not allow the token {request} ({status}). Give the token {needed}."
+            )
         if reply.status == 404 and request.endswith(("/pulls", "/issues")):
             return ForgeError(
                 f"{self.name} does not find {request}. Push a first commit if the repository is empty, "
                 "and turn on issues and pull requests in its settings."
             )
         if reply.status in (*_REDIRECTS, 404, 410):
-            return NotFound(f"{self.name} does not find {request} ({status}). It may have been deleted or moved.")
+            return ForgeItemNotFound(
+                f"{self.name} does not find {request} ({status}). It may have been deleted or moved."
+            )
         if reply.status >= 500:
             return ForgeError(
                 f"{self.name} has failed at {request} ({status}). If that continues, see the forge's log."
@@ -406,7 +416,7 @@ class ForgeHttp:
         return to_short_line(text.replace(self._token, "[token]") if self._token else text, 300)
 
 
-def _build_item_key(item: LenientJson) -> str:
+def _build_deduplication_key(item: LenientJson) -> str:
     """Return a key that distinguishes the items of a list from the forge.
 
     The key includes the kind of event, because the ids in GitHub's timelines are unique only within one kind.

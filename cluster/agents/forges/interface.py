@@ -27,11 +27,11 @@ class ForgeError(OSError):
     """
 
 
-class NotFound(ForgeError):
+class ForgeItemNotFound(ForgeError):
     """The requested item does not exist. If the whole repository is missing, a plain ``ForgeError`` is raised."""
 
 
-class Forbidden(ForgeError):
+class TokenLacksPermission(ForgeError):
     """The token lacks a right that this request needs."""
 
 
@@ -80,13 +80,13 @@ class ForgeAddress:
 
 
 class Forge(Protocol):
-    """Is the interface of a client for one repository at a forge.
+    """Defines the interface of a client for one repository at a forge.
 
     Every method may raise ``ForgeError``. Lists are complete, however many pages they have, but omit items that cannot
     be read. Reads use conditional requests where the forge supports them.
 
-    To poll for changes, pass the greatest ``updated_ms`` so far to ``list_changed_issues`` or ``list_changed_pulls``,
-    and read an item's conversation again whenever its ``updated_ms`` changes. An item that has stopped changing is not
+    To poll for changes, pass the greatest ``updated_ms`` so far to ``list_changed_issues`` or ``list_changed_pulls``.
+    Read an item's conversation again whenever its ``updated_ms`` changes. An item that has stopped changing is not
     listed again for its own ``updated_ms``. A new check or an edited comment does not count as a change of an item.
     """
 
@@ -95,7 +95,7 @@ class Forge(Protocol):
         """Return the kind of forge, such as GitHub or GitLab."""
         ...
 
-    async def repository(self) -> ForgeRepository:
+    async def read_repository(self) -> ForgeRepository:
         """Read the repository's details, and the token's rights in it."""
         ...
 
@@ -125,7 +125,7 @@ class Forge(Protocol):
         ...
 
     async def issue(self, number: int) -> ForgeIssue:
-        """Read one issue. Raise ``NotFound`` if it was deleted or moved to another repository."""
+        """Read one issue. Raise ``ForgeItemNotFound`` if it was deleted or moved to another repository."""
         ...
 
     async def read_issue_conversation(self, number: int) -> ForgeConversation:
@@ -163,22 +163,24 @@ class Forge(Protocol):
         """
         ...
 
-    async def pull(self, number: int) -> ForgePull:
+    async def read_pull_request(self, number: int) -> ForgePull:
         """Read one pull request."""
         ...
 
-    async def find_pull(self, branch: str, base: str) -> ForgePull | None:
+    async def find_pull_request(self, branch: str, base: str) -> ForgePull | None:
         """Return the newest pull request, in any state, from this repository's ``branch`` into ``base``."""
         ...
 
-    async def open_pull(self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False) -> ForgePull:
+    async def open_pull_request(
+        self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False
+    ) -> ForgePull:
         """Open a pull request from ``branch`` into ``base``.
 
         If such a pull request is already open, return it unchanged.
         """
         ...
 
-    async def set_draft(self, number: int, *, is_draft: bool) -> None:
+    async def set_pull_draft_state(self, number: int, *, is_draft: bool) -> None:
         """Mark a pull request as a draft or as ready for review, unless it is already in that state.
 
         At GitLab and Gitea, and in a GitHub repository without drafts, this adds or removes a prefix of the title.
@@ -201,11 +203,11 @@ class Forge(Protocol):
         """Read the events and comments of a pull request, except those in reviews."""
         ...
 
-    async def reviews(self, number: int) -> ForgeReviews:
+    async def read_pull_reviews(self, number: int) -> ForgeReviews:
         """Read the reviews of a pull request, and their comments on lines."""
         ...
 
-    async def checks(self, commit: str) -> list[ForgeCheck]:
+    async def read_commit_checks(self, commit: str) -> list[ForgeCheck]:
         """Read the CI checks that the forge has for a commit."""
         ...
 

@@ -12,7 +12,7 @@ from cluster.runtime.clock import Clock, run_with_timeout
 PROGRAM_TIMEOUT_SECONDS = 20.0
 
 
-async def read_program_output(
+async def run_program_for_output(
     arguments: Sequence[str], variables: Mapping[str, str], folder: Path, clock: Clock
 ) -> str:
     """Run a command, and return its output. Return an empty string if it is missing, fails or hangs."""

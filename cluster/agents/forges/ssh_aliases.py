@@ -14,8 +14,8 @@ from urllib.parse import quote
 
 from cluster.agents.forges.address import parse_remote_url
 from cluster.agents.forges.interface import ForgeAddress, ForgeUnusable
-from cluster.agents.forges.probing import find_forge
-from cluster.agents.forges.programs import read_program_output
+from cluster.agents.forges.probing import detect_forge_address
+from cluster.agents.forges.programs import run_program_for_output
 from cluster.agents.git.command import Git
 from cluster.runtime.clock import Clock
 from swoosh.state import ForgeKind
@@ -24,21 +24,23 @@ from swoosh.state import ForgeKind
 async def find_forge_behind_alias(
     url: str, kind: ForgeKind | None, api: str | None, git: Git, clock: Clock
 ) -> ForgeAddress:
-    """Find the forge for the remote ``url``, and resolve the URL's host if it is an alias in the user's SSH settings.
+    """Find the forge for the remote ``url``, whose host may be an alias in the user's SSH settings.
 
-    A host name with dots may be the forge's real name, while its ``HostName`` setting names only an SSH gateway. So
-    both the written and the resolved host are probed.
+    Probe both the written host and the resolved host. A host name with dots may be the forge's real name, while its
+    ``HostName`` setting names only an SSH gateway.
     """
     written = parse_remote_url(url)
-    host = None if written.is_web or written.known_kind else await _resolve_ssh_host(written.host, git, clock)
+    host = (
+        None if written.is_http_url or written.known_forge_kind else await _resolve_ssh_host(written.host, git, clock)
+    )
     if host in (None, written.host):
-        return await find_forge(url, kind, api)
+        return await detect_forge_address(url, kind, api)
     resolved = f"ssh://{f'[{host}]' if ':' in host else host}/{quote(written.path)}"
-    if api or parse_remote_url(resolved).known_kind or "." not in written.host:
-        return await find_forge(resolved, kind, api)
+    if api or parse_remote_url(resolved).known_forge_kind or "." not in written.host:
+        return await detect_forge_address(resolved, kind, api)
     with suppress(ValueError, ForgeUnusable):
-        return await find_forge(url)
-    return await find_forge(resolved)
+        return await detect_forge_address(url)
+    return await detect_forge_address(resolved)
 
 
 async def _resolve_ssh_host(alias: str, git: Git, clock: Clock) -> str | None:
@@ -47,7 +49,7 @@ async def _resolve_ssh_host(alias: str, git: Git, clock: Clock) -> str | None:
     command = command or shlex.quote(os.environ.get("GIT_SSH") or "ssh")
     if Path(command.split()[0].strip("'\"")).name != "ssh":
         return None
-    settings = await read_program_output(
+    settings = await run_program_for_output(
         ("sh", "-c", f'{command} -G -- "$1"', "sh", alias), os.environ, git.folder, clock
     )
     return next((line.split()[1].lower() for line in settings.splitlines() if line.startswith("hostname ")), None)

@@ -16,13 +16,13 @@ from urllib.parse import urlsplit
 
 from cluster.agents.credentials import FORGE_CREDENTIALS
 from cluster.agents.forges.forge_type import ForgeType
-from cluster.agents.forges.programs import read_program_output
+from cluster.agents.forges.programs import run_program_for_output
 from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
 from cluster.runtime.clock import Clock
 from swoosh.state import ForgeKind
 
 
-class NoToken(ValueError):
+class ForgeTokenMissing(ValueError):
     """There is no token for this host. The message says where to put one."""
 
 
@@ -38,8 +38,9 @@ class HostChosenBy(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ForgeToken:
-    """Holds a token for a forge, and a description of its ``origin`` for the user, such as the name of an
-    environment variable.
+    """Holds a token for a forge.
+
+    ``origin`` tells the user where it came from, such as the name of an environment variable.
     """
 
     value: str = field(repr=False)
@@ -55,11 +56,11 @@ class TokenFinder:
         if file and file.is_file():
             FORGE_CREDENTIALS.files.add(file.absolute())
 
-    async def find(self, kind: ForgeKind, host: str, chosen_by: HostChosenBy) -> ForgeToken:
+    async def find_token(self, kind: ForgeKind, host: str, chosen_by: HostChosenBy) -> ForgeToken:
         """Look up the current token for a host. It is read each time, since a file or login may have been renewed.
 
         Raises:
-            NoToken: there is no token for the host.
+            ForgeTokenMissing: there is no token for the host.
         """
         forge = FORGES[kind]
         if self._file is None:
@@ -71,17 +72,17 @@ class TokenFinder:
         else:
             token = None
         if token is None:
-            raise NoToken(_format_missing_token_message(forge, host, chosen_by))
+            raise ForgeTokenMissing(_format_missing_token_message(forge, host, chosen_by))
         if not (token.value.isascii() and token.value.isprintable()) or " " in token.value:
-            raise NoToken(f"{token.origin} has more than a token; put only the token there, on one line")
-        FORGE_CREDENTIALS.add(token.value)
+            raise ForgeTokenMissing(f"{token.origin} has more than a token; put only the token there, on one line")
+        FORGE_CREDENTIALS.register_token(token.value)
         return token
 
     def read_token_file(self) -> ForgeToken:
         """Read the token from the file. Keep the last token if there is no new one, since a pipe can be read once.
 
         Raises:
-            NoToken: the file has never had a token.
+            ForgeTokenMissing: the file has never had a token.
         """
         assert self._file is not None
         problem = "is empty"
@@ -93,7 +94,7 @@ class TokenFinder:
         except OSError as error:
             problem = f"cannot be read ({error.strerror})"
         if not self._file_token:
-            raise NoToken(
+            raise ForgeTokenMissing(
                 f"the token file {self._file} {problem}; put the token there, or name another with --forge-token-file"
             )
         return ForgeToken(self._file_token, str(self._file))
@@ -113,31 +114,31 @@ class TokenFinder:
         command = (forge.program, *arguments)
         variables = {name: value for name, value in os.environ.items() if name not in (*TOKEN_VARIABLES, "OAUTH_TOKEN")}
         variables |= forge.program_variables
-        return await read_program_output(command, variables, Path("/"), self._clock)
+        return await run_program_for_output(command, variables, Path("/"), self._clock)
 
 
 def hide_forge_tokens() -> None:
     """From now on, hide the tokens of all forges from the programs that this process starts."""
-    FORGE_CREDENTIALS.guard(TOKEN_VARIABLES)
+    FORGE_CREDENTIALS.hide_from_child_processes(TOKEN_VARIABLES)
 
 
 def _find_tokens_in_variables(forge: ForgeType, host: str, chosen_by: HostChosenBy) -> Iterator[ForgeToken]:
     """Yield the tokens in environment variables that are meant for this host."""
-    names, meant_for = forge.select_token_variables(host, _read_host_variable(*forge.host_variables))
+    names, meant_for = forge.select_token_variables(host, _read_host_from_environment(*forge.host_variables))
     if meant_for == host or (meant_for is None and chosen_by is HostChosenBy.USER):
         for name in names:
             if value := (FORGE_CREDENTIALS.variables.get(name) or os.environ.get(name, "")).strip():
                 yield ForgeToken(value, name)
 
 
-def _read_host_variable(*variables: str) -> str | None:
+def _read_host_from_environment(*variables: str) -> str | None:
     """Return the host from the first of these variables that is set. Its value may be a host or a URL."""
     value = next(filter(None, map(os.environ.get, variables)), "").strip().lower()
     return (urlsplit(value if "://" in value else f"//{value}").netloc or value) or None
 
 
 def _format_missing_token_message(forge: ForgeType, host: str, chosen_by: HostChosenBy) -> str:
-    names, meant_for = forge.select_token_variables(host, _read_host_variable(*forge.host_variables))
+    names, meant_for = forge.select_token_variables(host, _read_host_from_environment(*forge.host_variables))
     if chosen_by is HostChosenBy.PROJECT and host != forge.public_host:
         return (
             f"this helper has no token that is meant for {host}, and sends none to a host that only a project names. "

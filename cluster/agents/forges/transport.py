@@ -36,7 +36,7 @@ class ForgeRequest:
     tail_bytes: int | None = None
 
 
-class NoResponse(Exception):
+class NoForgeResponse(Exception):
     """Reports that no complete response arrived from the forge, so a write may or may not have taken effect.
 
     The error message is written to follow the forge's name in a sentence, and says what to do.
@@ -44,15 +44,16 @@ class NoResponse(Exception):
 
 
 SendRequest = Callable[[ForgeRequest], Awaitable[HttpReply]]
-"""Is the type of a function that sends a request and returns the response, whatever its status, or raises
-``NoResponse``.
+"""Describes a function that sends a request and returns the response, whatever its status.
+
+The function raises ``NoForgeResponse`` if no response arrives.
 """
 
 
-async def send(request: ForgeRequest) -> HttpReply:
+async def send_forge_request(request: ForgeRequest) -> HttpReply:
     """Send a request over the network, and return the response, whatever its status.
 
-    Raise ``NoResponse`` if no complete response arrives.
+    Raise ``NoForgeResponse`` if no complete response arrives.
     """
     import aiohttp
 
@@ -80,10 +81,10 @@ async def send(request: ForgeRequest) -> HttpReply:
                 if request.tail_bytes is not None:
                     del body[: -request.tail_bytes]
                 elif len(body) > REPLY_BYTES_MAX:
-                    raise NoResponse(f"has sent more than {REPLY_BYTES_MAX >> 20} MiB at once. Check --forge-api.")
+                    raise NoForgeResponse(f"has sent more than {REPLY_BYTES_MAX >> 20} MiB at once. Check --forge-api.")
             return build_http_reply(response, bytes(body))
     except (aiohttp.ClientError, OSError, ValueError) as error:
-        raise NoResponse(_explain_connection_error(error)) from None
+        raise NoForgeResponse(_explain_connection_error(error)) from None
 
 
 def find_proxy(url: str) -> str | None:
@@ -103,12 +104,12 @@ def _make_ssl_context(file: str | None) -> ssl.SSLContext:
         try:
             context.load_verify_locations(file)
         except OSError:
-            raise NoResponse(f"cannot be verified: {file} has no certificates. Correct SSL_CERT_FILE.") from None
+            raise NoForgeResponse(f"cannot be verified: {file} has no certificates. Correct SSL_CERT_FILE.") from None
     return context
 
 
 def _explain_connection_error(error: Exception) -> str:
-    """Describe a connection ``error`` as the message for ``NoResponse``.
+    """Describe a connection ``error`` as the message for ``NoForgeResponse``.
 
     The error's own text is not used, since it may quote a password.
     """

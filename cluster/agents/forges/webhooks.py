@@ -15,7 +15,7 @@ from cluster.security.webhook_seals import (
     SharedTokenVerifier,
     StandardWebhookVerifier,
     WebhookVerifier,
-    is_signing_token,
+    is_standard_webhooks_secret,
 )
 from swoosh.state import ForgeKind
 
@@ -64,93 +64,94 @@ class WebhookReader(ABC):
     address_members: ClassVar[tuple[str, ...]] = ("clone_url", "html_url", "ssh_url")
 
     @abstractmethod
-    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> WebhookVerifier:
+    def create_signature_verifier(self, secret: str, headers: Mapping[str, str]) -> WebhookVerifier:
         """Return the verifier for the signature or token of a webhook with these headers."""
 
     @abstractmethod
-    def read_event(self, body: LenientJson) -> IssueEvent:
+    def parse_issue_event(self, body: LenientJson) -> IssueEvent:
         """Parse the body of a webhook about an issue.
 
-        A label alone does not show that a person with write access wants the issue done, since an issue template adds
-        labels to anybody's issue. So an implementation must look for proof of write access, and assume that a person
-        has no access if in doubt.
+        An issue template adds labels to anybody's issue. So a label alone does not show that a person with write access
+        wants the issue done. An implementation must look for proof of write access, and assume no access without it.
         """
 
 
-class GitHubWebhooks(WebhookReader):
+class GitHubWebhookReader(WebhookReader):
     """Reads GitHub's webhooks: https://docs.github.com/en/webhooks/webhook-events-and-payloads#issues"""
 
     kind, name = ForgeKind.GITHUB, "GitHub"
     event_header = "X-GitHub-Event"
 
-    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> WebhookVerifier:
+    def create_signature_verifier(self, secret: str, headers: Mapping[str, str]) -> WebhookVerifier:
         return HexSignatureVerifier(secret, headers, "X-Hub-Signature-256", prefix="sha256=")
 
-    def read_event(self, body: LenientJson) -> IssueEvent:
+    def parse_issue_event(self, body: LenientJson) -> IssueEvent:
         """Parse a GitHub issue event, which states the author's association with the repository.
 
-        A label counts as added by a person with rights only if the sender of the `labeled` event is not the issue's
-        author, because other people need rights to label an issue.
+        Trust an added label only if somebody other than the issue's author has added it. Other people need rights to
+        label an issue.
         """
         event = _read_github_style_event(body)
-        is_added = body["action"].cleaned == "labeled" and "" != event.sender != event.author != ""
+        is_added = body["action"].as_sanitized_text == "labeled" and "" != event.sender != event.author != ""
         return event._replace(
-            is_member=body["issue"]["author_association"].cleaned in ("OWNER", "MEMBER", "COLLABORATOR"),
+            is_member=body["issue"]["author_association"].as_sanitized_text in ("OWNER", "MEMBER", "COLLABORATOR"),
             added_labels=_parse_label_names([body["label"]], "name") if is_added else frozenset(),
         )
 
 
-class GitLabWebhooks(WebhookReader):
+class GitLabWebhookReader(WebhookReader):
     """Reads GitLab's webhooks: https://docs.gitlab.com/user/project/integrations/webhook_events"""
 
     kind, name = ForgeKind.GITLAB, "GitLab"
     event_header, issue_events = "X-Gitlab-Event", ("Issue Hook", "Confidential Issue Hook")
     address_members = ("git_http_url", "web_url", "git_ssh_url")
 
-    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> WebhookVerifier:
-        if is_signing_token(secret):
+    def create_signature_verifier(self, secret: str, headers: Mapping[str, str]) -> WebhookVerifier:
+        if is_standard_webhooks_secret(secret):
             return StandardWebhookVerifier(secret, headers)
         return SharedTokenVerifier(secret, headers, "X-Gitlab-Token")
 
-    def read_event(self, body: LenientJson) -> IssueEvent:
+    def parse_issue_event(self, body: LenientJson) -> IssueEvent:
         """Read an issue event, in which GitLab gives the author only as a number, and states no rights.
 
         Guests may label their own issues while they create them, but later changes of labels need rights.
         """
         issue, sender = body["object_attributes"], body["user"]
-        name, action = sender["username"].cleaned, issue["action"].cleaned
+        name, action = sender["username"].as_sanitized_text, issue["action"].as_sanitized_text
         changes = body["changes"]["labels"] if action == "update" else LenientJson()
-        current, previous = (_parse_label_names(changes[which].objects, "title") for which in ("current", "previous"))
-        is_own = sender["id"].cleaned == issue["author_id"].cleaned != ""
+        current, previous = (
+            _parse_label_names(changes[which].as_objects, "title") for which in ("current", "previous")
+        )
+        is_own = sender["id"].as_sanitized_text == issue["author_id"].as_sanitized_text != ""
         return IssueEvent(
-            issue=issue.members,
-            number=issue["iid"].cleaned,
-            labels=_parse_label_names([*body["labels"].objects, *issue["labels"].objects], "title"),
-            is_open=issue["state"].cleaned != "closed" and action != "close",
+            issue=issue.as_dict,
+            number=issue["iid"].as_sanitized_text,
+            labels=_parse_label_names([*body["labels"].as_objects, *issue["labels"].as_objects], "title"),
+            is_open=issue["state"].as_sanitized_text != "closed" and action != "close",
             is_reopened=action == "reopen",
             author=name if is_own else "",
             sender=name,
-            is_member=is_own and bool(changes.members),
+            is_member=is_own and bool(changes.as_dict),
             added_labels=current - previous,
-            repository=body["project"].members,
+            repository=body["project"].as_dict,
         )
 
 
-class GiteaWebhooks(WebhookReader):
+class GiteaWebhookReader(WebhookReader):
     """Reads Gitea's webhooks: https://docs.gitea.com/usage/repository/webhooks"""
 
     kind, name = ForgeKind.GITEA, "Gitea"
     event_header = "X-Gitea-Event"
 
-    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> WebhookVerifier:
+    def create_signature_verifier(self, secret: str, headers: Mapping[str, str]) -> WebhookVerifier:
         return HexSignatureVerifier(secret, headers, "X-Gitea-Signature")
 
-    def read_event(self, body: LenientJson) -> IssueEvent:
+    def parse_issue_event(self, body: LenientJson) -> IssueEvent:
         """Read an issue event, in which Gitea states the rights of the author or sender, but not which label changed.
 
         After an issue's first event, only people with rights can change its labels.
         """
-        event, action = _read_github_style_event(body), body["action"].cleaned
+        event, action = _read_github_style_event(body), body["action"].as_sanitized_text
         labels = frozenset() if action == "label_cleared" else event.labels  # that event still lists the old ones
         hides_label = action in ("label_updated", "label_cleared")
         return event._replace(
@@ -162,29 +163,32 @@ class GiteaWebhooks(WebhookReader):
 
 
 WEBHOOK_READERS: Mapping[str, WebhookReader] = {
-    each.kind.value: each for each in (GitHubWebhooks(), GitLabWebhooks(), GiteaWebhooks())
+    each.kind.value: each for each in (GitHubWebhookReader(), GitLabWebhookReader(), GiteaWebhookReader())
 }
 """Maps each value of ``ForgeKind`` to the reader of that forge's webhooks."""
 
 
 def _read_github_style_event(body: LenientJson) -> IssueEvent:
     """Read the fields of an issue event that GitHub and Gitea have in common, which is everything but rights."""
-    issue, action = body["issue"], body["action"].cleaned
-    author, sender = (each["login"].cleaned or each["username"].cleaned for each in (issue["user"], body["sender"]))
+    issue, action = body["issue"], body["action"].as_sanitized_text
+    author, sender = (
+        each["login"].as_sanitized_text or each["username"].as_sanitized_text
+        for each in (issue["user"], body["sender"])
+    )
     return IssueEvent(
-        issue=issue.members,
-        number=issue["number"].cleaned,
-        labels=_parse_label_names(issue["labels"].objects, "name"),
-        is_open=issue["state"].cleaned != "closed" and action not in ("closed", "deleted", "transferred"),
+        issue=issue.as_dict,
+        number=issue["number"].as_sanitized_text,
+        labels=_parse_label_names(issue["labels"].as_objects, "name"),
+        is_open=issue["state"].as_sanitized_text != "closed" and action not in ("closed", "deleted", "transferred"),
         is_reopened=action == "reopened",
         author=author,
         sender=sender,
         is_member=False,
         added_labels=frozenset(),
-        repository=body["repository"].members,
+        repository=body["repository"].as_dict,
     )
 
 
 def _parse_label_names(labels: Iterable[LenientJson], member: str) -> frozenset[str]:
     """Return the names of a webhook's labels, in lower case."""
-    return frozenset(label[member].cleaned.lower() for label in labels) - {""}
+    return frozenset(label[member].as_sanitized_text.lower() for label in labels) - {""}

@@ -17,8 +17,8 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.agents.git.command import Git, GitError, git
-from cluster.agents.git.remote import ContentRefused, NotPushed, PushWithheld, RefUpdate, SharedRemote
+from cluster.agents.git.command import Git, GitError, run_git_in_folder
+from cluster.agents.git.remote import PushBlockedByScan, PushContentRefused, PushNotCompleted, RefUpdate, SharedRemote
 from cluster.agents.policy.submissions.pushes import SECRETS_ONLY_SCAN, PushScanOptions
 
 RECORDED_TARGET_REF = "refs/swoosh/target"
@@ -35,29 +35,30 @@ _UNKNOWN_COMMIT_PATTERN = re.compile(
 """Matches a remote's error if it lacks a requested commit, or serves only commits that are on branches."""
 
 
-def task_branch(task: str) -> str:
+def format_task_branch_name(task: str) -> str:
     """Return the name of a task's own branch."""
     return f"swoosh/tasks/{task}"
 
 
-def rework_branch(task: str) -> str:
+def format_rework_branch_name(task: str) -> str:
     """Return the name of the branch for new work on a task while the task's own branch is used by a pull request."""
     return f"swoosh/kept/{task}/rework"
 
 
-def kept_branch(task: str, commit: str) -> str:
-    """Return the name of the backup branch ``swoosh/kept/TASK/COMMIT``, which preserves a commit of work that is
-    not on the task's own branch.
+def format_kept_branch_name(task: str, commit: str) -> str:
+    """Return the name of the backup branch ``swoosh/kept/TASK/COMMIT``.
+
+    That branch preserves work that is not on the task's own branch.
     """
     return f"swoosh/kept/{task}/{commit[:_KEPT_BRANCH_COMMIT_DIGITS]}"
 
 
-def task_branch_patterns(task: str) -> tuple[str, str]:
-    """Return patterns for ``Branches.tips`` that match all branches with work on a task."""
-    return task_branch(task), f"swoosh/kept/{task}/*"
+def build_task_branch_patterns(task: str) -> tuple[str, str]:
+    """Return patterns for ``SharedBranches.read_branch_tips`` that match all branches with work on a task."""
+    return format_task_branch_name(task), f"swoosh/kept/{task}/*"
 
 
-class Branches:
+class SharedBranches:
     """Reads and moves the branches of ``repository``, or those of its remote if ``remote`` names one."""
 
     def __init__(self, repository: Path, remote: str = "") -> None:
@@ -68,23 +69,25 @@ class Branches:
         """Runs git without replacement refs (`git replace`), so that it reads commits as every clone has them."""
         self.shared = SharedRemote(self.git, remote)
 
-    async def tips(self, *patterns: str) -> dict[str, str]:
+    async def read_branch_tips(self, *patterns: str) -> dict[str, str]:
         """Return the newest commit of each branch that matches a pattern. Commits of a remote are fetched."""
         names = [_HEADS + each for each in patterns]
         if self.remote:
-            refs = await self.shared.tips(*names)
+            refs = await self.shared.fetch_ref_tips(*names)
         else:
-            listed = await git(self.repository, "for-each-ref", "--format=%(objectname) %(refname)", *names)
+            listed = await run_git_in_folder(
+                self.repository, "for-each-ref", "--format=%(objectname) %(refname)", *names
+            )
             refs = {name: commit for commit, name in map(str.split, listed.splitlines())}
         return {name.removeprefix(_HEADS): commit for name, commit in refs.items()}
 
-    async def fetch(self, *names: str) -> None:
+    async def fetch_commits(self, *names: str) -> None:
         """Fetch commits from the remote without moving any ref."""
-        await self.shared.fetch(*names)
+        await self.shared.fetch_commits(*names)
 
-    async def tip(self, branch: str) -> str:
+    async def read_branch_tip(self, branch: str) -> str:
         """Return the newest commit of a branch, or an empty string if there is no such branch."""
-        return (await self.tips(branch)).get(branch, "") if branch else ""
+        return (await self.read_branch_tips(branch)).get(branch, "") if branch else ""
 
     async def find_checkout_folder(self, branch: str) -> str:
         """Return the folder in which a branch is checked out.
@@ -93,19 +96,21 @@ class Branches:
         """
         if self.remote:
             return ""
-        folder = await git(self.repository, "for-each-ref", "--format=%(worktreepath)", _HEADS + branch)
+        folder = await run_git_in_folder(self.repository, "for-each-ref", "--format=%(worktreepath)", _HEADS + branch)
         if not Path(folder).exists():  # git remembers a deleted folder for months
             return ""
-        is_bare = folder and await git(Path(folder), "rev-parse", "--is-bare-repository") == "true"
+        is_bare = folder and await run_git_in_folder(Path(folder), "rev-parse", "--is-bare-repository") == "true"
         return "" if is_bare else folder
 
-    async def default_branch(self) -> str:
+    async def find_default_branch(self) -> str:
         """Return the checked-out branch, or the remote's default branch. Return an empty string if there is none."""
         if not self.remote:
-            return await git(self.repository, "branch", "--show-current")
+            return await run_git_in_folder(self.repository, "branch", "--show-current")
         return (await self.shared.read_default_branch_ref() or "").removeprefix(_HEADS)
 
-    async def move(self, branch: str, commit: str, old: str, scan: PushScanOptions = SECRETS_ONLY_SCAN) -> bool:
+    async def move_branch_if_unchanged(
+        self, branch: str, commit: str, old: str, scan: PushScanOptions = SECRETS_ONLY_SCAN
+    ) -> bool:
         """Point a branch to ``commit``, unless it is checked out or no longer at ``old``. Return whether it moved.
 
         An empty ``old`` creates the branch, and an empty ``commit`` deletes it.
@@ -118,17 +123,17 @@ class Branches:
                 await self.shared.push([RefUpdate(name, commit, old)], scan)
             else:
                 arguments = (name, commit, old) if commit else ("-d", name, old)
-                await git(self.repository, "update-ref", "-m", "swoosh", *arguments)
-        except (PushWithheld, ContentRefused):
+                await run_git_in_folder(self.repository, "update-ref", "-m", "swoosh", *arguments)
+        except (PushBlockedByScan, PushContentRefused):
             raise
         except GitError as error:
-            tip = await self.tip(branch)  # a push may have succeeded although its response was lost
+            tip = await self.read_branch_tip(branch)  # a push may have succeeded although its response was lost
             if tip == old and "checked out" not in str(error):
                 raise
             return tip == commit
         return True
 
-    async def contains(self, commit: str, other: str) -> bool:
+    async def has_ancestor(self, commit: str, other: str) -> bool:
         """Return whether ``other`` is ``commit`` or one of its ancestors.
 
         Return False if this repository lacks ``other``.
@@ -152,46 +157,47 @@ class Branches:
 
     async def has_commit(self, commit: str) -> bool:
         """Return whether a commit is in this repository."""
-        return await self.git.resolve(f"{commit}^{{commit}}") is not None
+        return await self.git.resolve_revision(f"{commit}^{{commit}}") is not None
 
-    async def fetch_if_missing(self, commit: str) -> bool:
+    async def fetch_commit_if_missing(self, commit: str) -> bool:
         """Fetch a commit from the remote unless this repository has it. Return whether the repository now has it."""
         if await self.has_commit(commit):
             return True
         if not self.remote:
             return False
         try:
-            await self.fetch(commit)
+            await self.fetch_commits(commit)
         except GitError as error:
             if not _UNKNOWN_COMMIT_PATTERN.search(str(error)):
                 raise
         return await self.has_commit(commit)
 
-    async def find_merge_bases_outside(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
-        """Return the merge bases of ``commit`` with the commits ``others``, except the merge bases that any of
-        ``tips`` contains.
+    async def find_merge_bases_not_in_tips(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
+        """Return the merge bases of ``commit`` with the commits ``others``.
+
+        Leave out each merge base that one of ``tips`` contains.
         """
         shared = (
             (await self.git.run_yes_no_command("merge-base", "--all", commit, *others))[1].split() if others else []
         )
-        return [each for each in shared if not any([await self.contains(tip, each) for tip in tips])]
+        return [each for each in shared if not any([await self.has_ancestor(tip, each) for tip in tips])]
 
     async def list_former_tips(self, ref: str) -> list[str]:
         """Return the most recent commits that a ref of this repository has pointed to, according to its reflog."""
         arguments = ("rev-list", "--walk-reflogs", "--ignore-missing", f"--max-count={_FORMER_TIPS_MAX}", ref, "--")
         return (await self.git(*arguments)).split()
 
-    async def find_lost_fork_point(self, target: str, work: str) -> str | None:
+    async def find_fork_point_lost_in_rebuild(self, target: str, work: str) -> str | None:
         """Return the commit at which ``work`` branched off the target branch, if a rebuild has since removed that
         commit from ``target``. Otherwise return None.
         """
-        lost = await self.find_merge_bases_outside(work, await self.list_former_tips(RECORDED_TARGET_REF), [target])
+        lost = await self.find_merge_bases_not_in_tips(work, await self.list_former_tips(RECORDED_TARGET_REF), [target])
         return lost[0] if len(lost) == 1 and lost != [work] else None
 
-    async def merge_base(self, onto: str, work: str) -> str:
+    async def find_merge_base(self, onto: str, work: str) -> str:
         """Return the merge base of two commits, or ``onto`` if they have no common history."""
         try:
-            return await git(self.repository, "merge-base", onto, work)
+            return await run_git_in_folder(self.repository, "merge-base", onto, work)
         except GitError:
             return onto
 
@@ -206,49 +212,60 @@ class Branches:
         snapshot: str | None = None,
         rework: bool = False,
     ) -> str:
-        """Put ``commit``, the work of the agent that holds the task, on the task's branch, or on its ``rework`` branch.
+        """Put ``commit`` on the task's branch, or on its ``rework`` branch, and return the branch's name.
 
-        Return the branch's name.
+        ``commit`` is the work of the agent that holds the task. The branch's previous commit is first preserved on a
+        branch below ``swoosh/kept``. That is skipped if ``commit`` contains it, or if the ``snapshot`` from which
+        ``commit`` was made does.
 
-        The branch's previous commit is first preserved on a branch below ``swoosh/kept``, unless it is contained in
-        ``commit`` or in the ``snapshot`` from which ``commit`` was made. If the task's branch cannot be moved, for
-        example because it is checked out, ``commit`` goes on a branch below ``swoosh/kept`` instead.
+        If the task's branch cannot be moved, for example because it is checked out, ``commit`` goes on a branch below
+        ``swoosh/kept`` instead.
         """
-        own = rework_branch(task) if rework else task_branch(task)
-        old = await self.tip(own)
+        own = format_rework_branch_name(task) if rework else format_task_branch_name(task)
+        old = await self.read_branch_tip(own)
         if old == commit:
             return own
-        if old and not await self.contains(commit, old) and not (snapshot and await self.contains(snapshot, old)):
+        if (
+            old
+            and not await self.has_ancestor(commit, old)
+            and not (snapshot and await self.has_ancestor(snapshot, old))
+        ):
             await self.publish_on_kept_branch(task, old)
-        return own if await self.move(own, commit, old, scan) else await self.publish_on_kept_branch(task, commit, scan)
+        return (
+            own
+            if await self.move_branch_if_unchanged(own, commit, old, scan)
+            else await self.publish_on_kept_branch(task, commit, scan)
+        )
 
     async def publish_on_kept_branch(self, task: str, commit: str, scan: PushScanOptions = SECRETS_ONLY_SCAN) -> str:
         """Put a commit on its own branch ``swoosh/kept/TASK/COMMIT``, and return the name of that branch."""
-        branch = kept_branch(task, commit)
-        if not await self.tip(branch):
-            await self.move(branch, commit, "", scan)
+        branch = format_kept_branch_name(task, commit)
+        if not await self.read_branch_tip(branch):
+            await self.move_branch_if_unchanged(branch, commit, "", scan)
         return branch
 
-    async def keep_submission(self, task: str, commit: str) -> None:
+    async def back_up_submission_on_remote(self, task: str, commit: str) -> None:
         """Preserve a submission on the remote by pushing it to a ref for which no CI runs.
 
         If the remote refuses that ref, put the submission on a branch below ``swoosh/kept``.
         """
         try:
             await self.shared.push([RefUpdate(f"refs/swoosh/submissions/{task}", commit)], SECRETS_ONLY_SCAN, "--force")
-        except NotPushed:
+        except PushNotCompleted:
             await self.publish_on_kept_branch(task, commit)
 
     async def delete_merged_task_branches(self, tasks: Sequence[str], tip: str) -> None:
         """Delete the branches of these tasks that ``tip`` contains and nobody has checked out. Ignore errors."""
-        patterns = [pattern for task in tasks for pattern in task_branch_patterns(task)]
+        patterns = [pattern for task in tasks for pattern in build_task_branch_patterns(task)]
         with suppress(GitError):
             if patterns:
-                await (self._delete_on_remote if self.remote else self._delete_locally)(patterns, tip)
+                await (self._delete_merged_remote_branches if self.remote else self._delete_merged_local_branches)(
+                    patterns, tip
+                )
 
-    async def _delete_locally(self, patterns: Sequence[str], tip: str) -> None:
+    async def _delete_merged_local_branches(self, patterns: Sequence[str], tip: str) -> None:
         arguments = ("for-each-ref", f"--merged={tip}", "--format=%(refname) %(objectname) %(worktreepath)%00")
-        listed = await self.git.read_entries(*arguments, *(_HEADS + each for each in patterns))
+        listed = await self.git.read_nul_terminated_entries(*arguments, *(_HEADS + each for each in patterns))
         rows = (each.removeprefix("\n").split(" ", 2) for each in listed)
         lines = [f"delete {name} {commit}\n" for name, commit, folder in rows if not (folder and Path(folder).exists())]
         if lines and not await self._try_update_refs(lines):  # one of the branches has moved, or is locked
@@ -262,8 +279,8 @@ class Branches:
             return False
         return True
 
-    async def _delete_on_remote(self, patterns: Sequence[str], tip: str) -> None:
-        tips = await self.tips(*patterns)
+    async def _delete_merged_remote_branches(self, patterns: Sequence[str], tip: str) -> None:
+        tips = await self.read_branch_tips(*patterns)
         unmerged = await self.find_unmerged_tips(tips, [tip])
         if merged := {branch: commit for branch, commit in tips.items() if branch not in unmerged}:
             await self.shared.push([RefUpdate(_HEADS + branch, "", commit) for branch, commit in merged.items()])

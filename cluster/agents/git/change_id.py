@@ -48,10 +48,10 @@ async def compute_change_id(git: Git, base: str, commit: str) -> str:
     """Return the id of the change from one commit to another, as 64 hex digits. Raise GitError if git fails."""
     if not (is_commit(base) and is_commit(commit)):
         base, commit = (await git("rev-parse", f"{base}^{{commit}}", f"{commit}^{{commit}}")).split()
-    return (await compute_fingerprints(git, [(base, commit)]))[0].id
+    return (await compute_change_fingerprints(git, [(base, commit)]))[0].id
 
 
-async def compute_fingerprints(git: Git, pairs: Sequence[CommitPair]) -> list[ChangeFingerprint]:
+async def compute_change_fingerprints(git: Git, pairs: Sequence[CommitPair]) -> list[ChangeFingerprint]:
     """Return the fingerprint of the change between each pair of commits. Raise GitError if git fails."""
     return await _hash_diffs(git, pairs, _PATCH_OPTIONS)
 
@@ -97,7 +97,7 @@ def _read_fingerprints(diffs: IO[bytes]) -> list[ChangeFingerprint]:
             changes[-1].add_line(line, is_changed=start.startswith((b"+", b"-")))
         for _ in line:  # skip the rest of the line
             pass
-    return [each.finish() for each in changes]
+    return [each.build_fingerprint() for each in changes]
 
 
 def _read_line_in_pieces(start: bytes, file: IO[bytes]) -> Iterator[bytes]:
@@ -140,7 +140,7 @@ class _ChangeHasher:
         if is_changed:
             self._changed += int(line.hex(), 16)
 
-    def finish(self) -> ChangeFingerprint:
+    def build_fingerprint(self) -> ChangeFingerprint:
         self._end_patch()
         return ChangeFingerprint(self._id.hex(), self._paths.hex(), self._lines.hex(), self._old_files.hex())
 
@@ -149,5 +149,5 @@ class _ChangeHasher:
         self._changed = 0
 
 
-EMPTY_CHANGE_ID = _ChangeHasher().finish().id
-"""Is the id of a change that touches no file."""
+EMPTY_CHANGE_ID = _ChangeHasher().build_fingerprint().id
+"""Holds the id of a change that touches no file."""

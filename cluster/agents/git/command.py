@@ -17,7 +17,7 @@ from typing import IO
 
 from cluster.agents.credentials import FORGE_CREDENTIALS
 from cluster.agents.interfaces import RepositoryError
-from cluster.runtime.children import ChildProcess, ProcessGroup, StopMethod
+from cluster.runtime.children import ChildProcess, ProcessGroupMode, StopMethod
 from cluster.runtime.clock import SystemClock, run_with_timeout
 
 NON_INTERACTIVE_VARIABLES = {"GIT_TERMINAL_PROMPT": "0", "GIT_EDITOR": "true", "LC_ALL": "C.UTF-8", "LANGUAGE": ""}
@@ -62,9 +62,7 @@ _OVERRIDING_GIT_SETTINGS = {
     "status.showUntrackedFiles": "normal",
     "submodule.recurse": "false",
 }
-"""Holds the git settings that override those settings of the user which would make SWOOSH's git commands fail or
-behave differently.
-"""
+"""Overrides the user's git settings that would make SWOOSH's git commands fail or behave differently."""
 _SETTING_OPTIONS = tuple(word for name, value in _OVERRIDING_GIT_SETTINGS.items() for word in ("-c", f"{name}={value}"))
 _MESSAGE_CHARS_MAX = 2_000
 AGENT_EMAIL_SUFFIX = "@swoosh.invalid"
@@ -150,15 +148,15 @@ class Git:
             contents.append(output[end + 1 : start - 1])
         return contents
 
-    async def succeeds(self, *arguments: str) -> bool:
+    async def does_command_succeed(self, *arguments: str) -> bool:
         """Run a git command, and return whether it exits with 0."""
         return not (await _run_git(self, arguments, ""))[0]
 
-    async def read_entries(self, *arguments: str, send: str = "") -> list[str]:
+    async def read_nul_terminated_entries(self, *arguments: str, send: str = "") -> list[str]:
         """Run a command that ends each entry of its output with a NUL byte (``-z``), and return the entries."""
         return (await self(*arguments, send=send)).split("\0")[:-1]
 
-    async def resolve(self, revision: str) -> str | None:
+    async def resolve_revision(self, revision: str) -> str | None:
         """Return the id of the object that a revision names, or None if there is no such revision."""
         code, stdout, _ = await _run_git(self, ("rev-parse", "--quiet", "--verify", "--end-of-options", revision), "")
         return None if code else stdout.strip()
@@ -180,7 +178,7 @@ class Git:
         return Git(folder, self.wrapper, variables)
 
 
-async def git(folder: Path, *arguments: str, send: str = "", **variables: str) -> str:
+async def run_git_in_folder(folder: Path, *arguments: str, send: str = "", **variables: str) -> str:
     """Run one git command in ``folder``, and return its output. See ``Git.__call__``.
 
     Raises:
@@ -189,13 +187,13 @@ async def git(folder: Path, *arguments: str, send: str = "", **variables: str) -
     return await Git(folder)(*arguments, send=send, **variables)
 
 
-async def git_succeeds(folder: Path, *arguments: str) -> bool:
+async def does_git_command_succeed(folder: Path, *arguments: str) -> bool:
     """Run a git command in ``folder``, and return whether it exits with 0."""
-    return await Git(folder).succeeds(*arguments)
+    return await Git(folder).does_command_succeed(*arguments)
 
 
 @contextmanager
-def temporary_folder(git_folder: Path) -> Iterator[Path]:
+def create_temporary_git_folder(git_folder: Path) -> Iterator[Path]:
     """Yield an empty temporary folder inside the repository's object store, where no sandboxed command can write.
 
     If this process is killed, `git gc` deletes the folder later.
@@ -224,7 +222,7 @@ def build_author_variables(name: str, **settings: str) -> dict[str, str]:
     return {**variables, "GIT_CONFIG_COUNT": str(first + len(settings))}
 
 
-def inherited_environment() -> dict[str, str]:
+def build_inherited_environment() -> dict[str, str]:
     """Return the environment of this process, without the variables that would point git to another repository."""
     return {name: value for name, value in os.environ.items() if not _LOCATION_VARIABLE_PATTERN.fullmatch(name)}
 
@@ -233,7 +231,7 @@ async def _run_git(git: Git, arguments: tuple[str, ...], send: str) -> tuple[int
     """Run git, and return its exit code, standard output and standard error."""
     with _explain_start_errors(git, arguments), TemporaryFile() as stdout:
         code, stderr = await _run_git_into_file(stdout, git, arguments, send)
-        return code, _read_text(stdout, "surrogateescape"), stderr
+        return code, _read_output_without_seeking(stdout, "surrogateescape"), stderr
 
 
 async def _run_git_into_file(stdout: IO[bytes], git: Git, arguments: tuple[str, ...], send: str) -> tuple[int, str]:
@@ -263,7 +261,7 @@ def _explain_start_errors(git: Git, arguments: tuple[str, ...]) -> Iterator[None
 
 async def _start_git_and_wait(stdout: IO[bytes], git: Git, arguments: tuple[str, ...], send: str) -> tuple[int, str]:
     variables = {
-        **inherited_environment(),
+        **build_inherited_environment(),
         **NON_INTERACTIVE_VARIABLES,
         "GIT_CEILING_DIRECTORIES": str(git.folder.parent),
         **git.variables,
@@ -284,22 +282,22 @@ async def _start_git_and_wait(stdout: IO[bytes], git: Git, arguments: tuple[str,
             stdin=stdin,
             stdout=stdout,
             stderr=stderr,
-            group=ProcessGroup.INHERITED if git.keeps_terminal else ProcessGroup.OWN_SESSION,
+            group=ProcessGroupMode.INHERITED if git.keeps_terminal else ProcessGroupMode.OWN_SESSION,
         )
         # SIGTERM lets git and its hooks clean up, so that nothing changes after this block.
         async with child.run_during_block(StopMethod.TERMINATE_GROUP) as process:
             try:
                 code = await run_with_timeout(clock, seconds, process.wait())
             except TimeoutError:
-                output = _read_text(stderr)[-_MESSAGE_CHARS_MAX:]
+                output = _read_output_without_seeking(stderr)[-_MESSAGE_CHARS_MAX:]
                 message = f"git {_find_git_command_name(arguments)} was stopped after {seconds:g} s; {output}"
                 raise GitError(message.strip("; \n")) from None
         # git could not write its error
-        if code > 1 and not _read_text(stderr) and not os.fstatvfs(stderr.fileno()).f_bavail:
+        if code > 1 and not _read_output_without_seeking(stderr) and not os.fstatvfs(stderr.fileno()).f_bavail:
             raise GitError(
                 f"git {_find_git_command_name(arguments)}: the disk of {gettempdir()} is full; free some disk space"
             )
-        return code, _read_text(stderr)
+        return code, _read_output_without_seeking(stderr)
 
 
 def _build_git_error(arguments: tuple[str, ...], code: int, stderr: str) -> GitError:
@@ -312,7 +310,7 @@ def _find_git_command_name(arguments: tuple[str, ...]) -> str:
     return next((word for word in arguments if not word.startswith("-") and "=" not in word), arguments[0])
 
 
-def _read_text(file: IO[bytes], errors: str = "replace") -> str:
+def _read_output_without_seeking(file: IO[bytes], errors: str = "replace") -> str:
     """Return the text that a program has written to ``file``.
 
     Leave the file position unchanged, since the program may still be writing.

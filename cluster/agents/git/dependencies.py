@@ -1,14 +1,12 @@
-"""Creates the commit on which an agent's attempt at a task begins while the task's dependencies are still in open
-pull requests.
-"""
+"""Creates the starting commit for an attempt at a task whose dependencies are still in open pull requests."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.agents.git.branches import Branches, task_branch
-from cluster.agents.git.command import MERGER_NAME, Git, build_author_variables, temporary_folder
-from cluster.agents.git.merge import ChangelogResolution, merge_changelogs, stage_files
+from cluster.agents.git.branches import SharedBranches, format_task_branch_name
+from cluster.agents.git.command import MERGER_NAME, Git, build_author_variables, create_temporary_git_folder
+from cluster.agents.git.merge import ChangelogResolution, resolve_changelog_conflicts, stage_files
 from cluster.agents.git.plain_merge import merge_trees
 from cluster.agents.interfaces import UnusableDependencies
 from cluster.agents.policy.tasks.unmerged_dependencies import (
@@ -20,7 +18,9 @@ from cluster.agents.policy.text import format_path_list
 from swoosh.state import TaskRules
 
 
-async def commit_dependencies(branches: Branches, base: str, work: Sequence[PullRequestCommitRange]) -> str:
+async def commit_unmerged_dependencies(
+    branches: SharedBranches, base: str, work: Sequence[PullRequestCommitRange]
+) -> str:
     """Apply the unmerged ``work`` to ``base`` as one commit, and return it. Return ``base`` if it has all the work.
 
     Raises:
@@ -30,13 +30,13 @@ async def commit_dependencies(branches: Branches, base: str, work: Sequence[Pull
     tree = unchanged = await git("rev-parse", f"{base}^{{tree}}")
     for each in work:
         if not await branches.has_commit(each.head):
-            await branches.tip(task_branch(each.task))
-        if not await branches.fetch_if_missing(each.head):
+            await branches.read_branch_tip(format_task_branch_name(each.task))
+        if not await branches.fetch_commit_if_missing(each.head):
             raise UnusableDependencies(f"the branch with the work on {each.task} is gone")
         before = (
             each.base
             or await find_dependencies_commit(branches, each.head, base)
-            or await branches.merge_base(base, each.head)
+            or await branches.find_merge_base(base, each.head)
         )
         tree = await _apply_dependency(git, tree, before, each)
     return (
@@ -51,7 +51,7 @@ async def _apply_dependency(git: Git, tree: str, before: str, work: PullRequestC
     if (merged := await merge_trees(git, *sides)) is None:
         raise UnusableDependencies(f"this machine needs git 2.38 to begin on the unmerged work on {work.task}")
     tree, unmerged = merged
-    resolved = await merge_changelogs(git, unmerged, ChangelogResolution.APPLY)
+    resolved = await resolve_changelog_conflicts(git, unmerged, ChangelogResolution.APPLY)
     if conflicts := sorted(unmerged.keys() - resolved.keys()):
         raise UnusableDependencies(
             f"the unmerged work on {work.task} conflicts with the base branch or with another dependency in "
@@ -59,15 +59,15 @@ async def _apply_dependency(git: Git, tree: str, before: str, work: PullRequestC
         )
     if not resolved:
         return tree
-    with temporary_folder(git.folder / await git("rev-parse", "--git-common-dir")) as folder:
+    with create_temporary_git_folder(git.folder / await git("rev-parse", "--git-common-dir")) as folder:
         index = git.with_variables(GIT_INDEX_FILE=str(folder / "index"))
         await index("read-tree", tree)
         await stage_files(index, resolved)
         return await index("write-tree")
 
 
-async def find_dependencies_commit(branches: Branches, work: str, base: str) -> str | None:
-    """Return the commit made by ``commit_dependencies`` on which ``work`` began.
+async def find_dependencies_commit(branches: SharedBranches, work: str, base: str) -> str | None:
+    """Return the commit made by ``commit_unmerged_dependencies`` on which ``work`` began.
 
     Return None unless exactly one such commit lies between ``base`` and ``work``.
     """
@@ -76,7 +76,7 @@ async def find_dependencies_commit(branches: Branches, work: str, base: str) -> 
     return commits[0] if len(commits) == 1 else None
 
 
-async def find_own_change_base(branches: Branches, rules: TaskRules, target: str, work: str) -> str | None:
+async def find_own_change_base(branches: SharedBranches, rules: TaskRules, target: str, work: str) -> str | None:
     """Return the commit after which a task's own changes in ``work`` begin.
 
     Return None if the ordinary merge base of ``work`` and ``target`` should be used.
@@ -84,5 +84,5 @@ async def find_own_change_base(branches: Branches, rules: TaskRules, target: str
     return await (
         find_dependencies_commit(branches, work, target)
         if rules.delivery
-        else branches.find_lost_fork_point(target, work)
+        else branches.find_fork_point_lost_in_rebuild(target, work)
     )

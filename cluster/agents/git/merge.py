@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from cluster.agents.git.command import Git, GitError, join_nul_terminated
 from cluster.agents.policy.changelogs.entries import apply_changelog_entries
-from cluster.agents.policy.changelogs.merge import is_changelog, merge_changelog
+from cluster.agents.policy.changelogs.merge import is_changelog_path, merge_changelog
 
 BASE, OURS, THEIRS = "1", "2", "3"
 """The numbers of the index stages that hold the three versions of a conflicted file."""
@@ -85,15 +85,17 @@ async def merge_into_checkout(
             commit,
         )
     except GitError:
-        if not (unmerged := parse_unmerged_files(await git.read_entries("ls-files", "-z", "--unmerged"))):
+        if not (
+            unmerged := parse_unmerged_files(await git.read_nul_terminated_entries("ls-files", "-z", "--unmerged"))
+        ):
             raise
     else:
         return {}
     special = await find_paths_with_attributes(
-        git, [path for path in unmerged if is_changelog(path)], "merge", "filter"
+        git, [path for path in unmerged if is_changelog_path(path)], "merge", "filter"
     )
     ordinary = {path: unmerged[path] for path in unmerged if path not in special}
-    if resolved := await merge_changelogs(git, ordinary, changelogs):
+    if resolved := await resolve_changelog_conflicts(git, ordinary, changelogs):
         await stage_files(git, resolved)
         await git(
             *PLAIN_MERGE_OPTIONS,
@@ -112,18 +114,20 @@ async def find_paths_with_attributes(git: Git, paths: Collection[str], *names: s
     if not paths:
         return set()
     arguments = ("-c", f"core.attributesFile={os.devnull}", "check-attr", "--cached", "-z", "--stdin", *names)
-    fields = await git.with_variables(GIT_ATTR_NOSYSTEM="1").read_entries(*arguments, send=join_nul_terminated(paths))
+    fields = await git.with_variables(GIT_ATTR_NOSYSTEM="1").read_nul_terminated_entries(
+        *arguments, send=join_nul_terminated(paths)
+    )
     return {path for path, value in zip(fields[::3], fields[2::3], strict=True) if value != "unspecified"}
 
 
-async def merge_changelogs(
+async def resolve_changelog_conflicts(
     git: Git, unmerged: UnmergedFiles, how: ChangelogResolution = ChangelogResolution.MERGE
 ) -> dict[str, FileVersion]:
     """Resolve the conflicted changelogs that can be merged automatically, and return their new versions."""
     resolved = {}
     for path, stages in unmerged.items():
         modes = {version.mode for version in stages.values()}
-        if is_changelog(path) and len(stages) > 1 and len(modes) == 1 and modes <= {*_REGULAR_FILE_MODES}:
+        if is_changelog_path(path) and len(stages) > 1 and len(modes) == 1 and modes <= {*_REGULAR_FILE_MODES}:
             content = dict(zip(stages, await git.read_blobs(each.object for each in stages.values()), strict=True))
             if (merged := _merge_changelog_versions(content, how)) is not None:
                 blob = await git("hash-object", "-w", "--stdin", send=merged.decode(errors="surrogateescape"))

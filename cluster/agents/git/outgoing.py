@@ -65,7 +65,7 @@ class PushFindings:
     ci_files: frozenset[tuple[str, str]]
 
     @property
-    def reasons(self) -> tuple[str, ...]:
+    def blocking_reasons(self) -> tuple[str, ...]:
         """Return the reasons for blocking the push, as sentences for the user.
 
         The sentences do not contain the secrets.
@@ -73,47 +73,50 @@ class PushFindings:
         places = (
             (x.path or f"the message of commit {x.object[:SHORT_COMMIT_DIGITS]}", x.secret.rule) for x in self.leaks
         )
-        return pushes.format_withholding_reasons(places, (path for path, _ in self.ci_files))
+        return pushes.format_withheld_push_reasons(places, (path for path, _ in self.ci_files))
 
-    def without(self, secrets: Collection[str], ci_files: Collection[tuple[str, str]] = ()) -> PushFindings:
+    def exclude_findings(self, secrets: Collection[str], ci_files: Collection[tuple[str, str]] = ()) -> PushFindings:
         """Return these findings without the given secrets and CI files."""
         leaks = frozenset(each for each in self.leaks if each.secret.value not in secrets)
         return PushFindings(leaks, self.ci_files.difference(ci_files))
 
 
-async def scan_commits(
+async def scan_commits_before_push(
     git: Git, commits: Sequence[str], excluded: Sequence[str], protected: Sequence[str], *also_excluded: str
 ) -> PushFindings:
-    """Scan the git objects that ``commits`` have and the ``excluded`` commits lack, for likely secrets and changes to
-    ``protected`` CI files.
+    """Scan new commits for likely secrets, and for changes to ``protected`` CI files.
 
-    ``also_excluded`` are further arguments for `git rev-list --not`. A secret is not reported if it already occurs in
-    any file of the existing commits on which the scanned commits are based.
+    Scan the git objects that ``commits`` have and the ``excluded`` commits lack. ``also_excluded`` are further
+    arguments for `git rev-list --not`. Do not report a secret that already occurs in a file of the commits on which the
+    new commits are based.
     """
     revisions = "".join([*(f"{each}\n" for each in commits), *(f"^{each}\n" for each in excluded)])
     arguments = ("rev-list", "--objects-edge", "--ignore-missing", "--stdin", "--not", *also_excluded)
     lines = (await git(*arguments, send=revisions)).split("\n")
-    objects = await _describe_objects(git, [line for line in lines if line and not line.startswith("-")])
+    objects = await _read_object_sizes_and_paths(git, [line for line in lines if line and not line.startswith("-")])
     new_commits = [each.id for each in objects if each.path is None]
-    found = PushFindings(await _find_leaks(git, objects), await _find_changed_ci_files(git, new_commits, protected))
-    return found.without(
+    found = PushFindings(
+        await _find_secret_leaks(git, objects), await _find_changed_ci_files(git, new_commits, protected)
+    )
+    return found.exclude_findings(
         await _find_secrets_in_commits(git, found, [line[1:] for line in lines if line.startswith("-")])
     )
 
 
 async def drop_published_findings(git: Git, findings: PushFindings, commits: Sequence[str]) -> PushFindings:
-    """Return ``findings`` without the secrets and CI changes that one of the published ``commits`` already has in
-    the same file.
+    """Remove the findings that are already public, and return the rest.
+
+    A secret or a CI change is public if one of the published ``commits`` has it in the same file.
     """
     paths = {f":(literal){each.path}" for each in findings.leaks if each.path}
     secrets = await _find_secrets_in_commits(git, findings, commits, *paths) if paths else ()
     files = [(commit, path) for commit in commits for path, _ in findings.ci_files if "\n" not in path]
     names = "".join(f"{commit}:{path}\n" for commit, path in files)
     blobs = (await git("cat-file", "--batch-check=%(objectname)", send=names)).split("\n") if files else []
-    return findings.without(secrets, [(path, blob) for (_, path), blob in zip(files, blobs, strict=True)])
+    return findings.exclude_findings(secrets, [(path, blob) for (_, path), blob in zip(files, blobs, strict=True)])
 
 
-async def _describe_objects(git: Git, listed: Sequence[str]) -> list[_GitObject]:
+async def _read_object_sizes_and_paths(git: Git, listed: Sequence[str]) -> list[_GitObject]:
     if not listed:
         return []
     form = "--batch-check=%(objecttype) %(objectname) %(objectsize) %(rest)"
@@ -125,7 +128,7 @@ async def _describe_objects(git: Git, listed: Sequence[str]) -> list[_GitObject]
     ]
 
 
-async def _find_leaks(git: Git, objects: Sequence[_GitObject]) -> frozenset[SecretLeak]:
+async def _find_secret_leaks(git: Git, objects: Sequence[_GitObject]) -> frozenset[SecretLeak]:
     leaks, clock = set[SecretLeak](), SystemClock()
     for batch in _split_into_batches([each for each in objects if each.size <= SCANNED_FILE_BYTES_MAX]):
         for each, stored in zip(batch, await git.read_blobs(each.id for each in batch), strict=True):
@@ -158,7 +161,9 @@ async def _find_changed_ci_files(
     if not (commits and protected):
         return frozenset()
     arguments = ("diff-tree", "--stdin", "-r", "-z", "-c", "--raw", "--root", "--no-renames", "--no-commit-id")
-    fields = await git.read_entries(*arguments, "--no-abbrev", send="".join(f"{each}\n" for each in commits))
+    fields = await git.read_nul_terminated_entries(
+        *arguments, "--no-abbrev", send="".join(f"{each}\n" for each in commits)
+    )
     changes = ((path, metadata.split()[-2]) for metadata, path in zip(fields[::2], fields[1::2], strict=True))
     return frozenset(each for each in changes if pushes.is_protected_ci_file(each[0], protected))
 

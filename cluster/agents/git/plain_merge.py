@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import takewhile
 
-from cluster.agents.git.command import Git, GitError, build_author_variables, temporary_folder
+from cluster.agents.git.command import Git, GitError, build_author_variables, create_temporary_git_folder
 from cluster.agents.git.merge import (
     OURS,
     PLAIN_MERGE_OPTIONS,
@@ -34,7 +34,7 @@ async def create_plain_merge(git: Git, commits: Sequence[str], author: str) -> s
     for other in others:
         tree, unmerged = await merge_trees(git, result, other) or (f"{result}^{{tree}}", {})
         if unmerged:
-            with temporary_folder(git.folder / await git("rev-parse", "--git-common-dir")) as folder:
+            with create_temporary_git_folder(git.folder / await git("rev-parse", "--git-common-dir")) as folder:
                 index, deleted = (
                     git.with_variables(GIT_INDEX_FILE=str(folder / "index")),
                     FileVersion("0", "0" * len(tree)),

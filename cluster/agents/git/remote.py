@@ -29,7 +29,7 @@ class GitRemoteUnavailable(GitError, RemoteUnavailable):
     """The git remote did not respond. The call may be retried."""
 
 
-class NotPushed(GitError):
+class PushNotCompleted(GitError):
     """Reports that the remote refused a call, and that a retry would not help.
 
     ``reason`` is a text that may be shown on the task board.
@@ -40,15 +40,15 @@ class NotPushed(GitError):
         self.reason = reason
 
 
-class AccessRefused(NotPushed):
+class RemoteAccessRefused(PushNotCompleted):
     """The remote refuses the token, the account or the branch, regardless of the commits."""
 
 
-class ContentRefused(NotPushed):
+class PushContentRefused(PushNotCompleted):
     """Reports that the git remote refuses the content of the pushed commits."""
 
 
-class PushWithheld(NotPushed):
+class PushBlockedByScan(PushNotCompleted):
     """Nothing was pushed, because the scan found a likely secret or a change to a protected CI file."""
 
     def __init__(self, text: str, findings: Sequence[str]) -> None:
@@ -71,7 +71,7 @@ class RefUpdate(NamedTuple):
 class SharedRemote:
     """Fetches from and pushes to the remote ``name`` of the repository in which ``git`` runs.
 
-    Its methods raise ``GitRemoteUnavailable`` or ``NotPushed``.
+    Its methods raise ``GitRemoteUnavailable`` or ``PushNotCompleted``.
     """
 
     def __init__(self, git: Git, name: str) -> None:
@@ -79,7 +79,7 @@ class SharedRemote:
         self._last_tips: dict[str, str] = {}
         """The last known commit of each ref of the remote, newest last. A scan stops at these commits."""
 
-    async def tips(self, *patterns: str) -> dict[str, str]:
+    async def fetch_ref_tips(self, *patterns: str) -> dict[str, str]:
         """Fetch the refs that match a pattern, and return {ref: commit}.
 
         If a ref is deleted between listing and fetching, raise ``GitRemoteUnavailable``.
@@ -87,7 +87,7 @@ class SharedRemote:
         listed = await self._run_with_token_renewal("ls-remote", "--", self._name, *patterns)
         tips = {ref: commit for commit, ref in map(str.split, listed.splitlines())}
         if tips:
-            await self.fetch(*tips)
+            await self.fetch_commits(*tips)
         self._remember_tips(tips)
         return tips
 
@@ -96,7 +96,7 @@ class SharedRemote:
         listed = await self._run_with_token_renewal("ls-remote", "--symref", "--", self._name, "HEAD")
         return listed.partition("\t")[0].removeprefix("ref: ") if listed.startswith("ref: ") else None
 
-    async def fetch(self, *names: str) -> None:
+    async def fetch_commits(self, *names: str) -> None:
         """Fetch commits without moving any ref."""
         await self._run_with_token_renewal(
             "fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--refmap=", self._name, *names
@@ -106,7 +106,7 @@ class SharedRemote:
         self, updates: Sequence[RefUpdate], scan: PushScanOptions = SECRETS_ONLY_SCAN, *options: str
     ) -> None:
         """Scan the commits that the remote lacks, and push them. ``options`` are passed to `git push`."""
-        await self.scan_updates(updates, scan)
+        await self.raise_if_push_unsafe(updates, scan)
         leases = [f"--force-with-lease={each.ref}:{each.old}" for each in updates if each.old is not None]
         for ref, commit, old in () if "--dry-run" in options else updates:
             if commit and await self._uses_lfs(commit):  # Git LFS uploads in the pre-push hook, which we skip
@@ -117,29 +117,34 @@ class SharedRemote:
             "push", "--quiet", "--no-verify", *options, *leases, "--", self._name, *refspecs
         )
 
-    async def scan_updates(self, updates: Sequence[RefUpdate], scan: PushScanOptions) -> None:
-        """Raise ``PushWithheld`` if ``updates`` would publish a likely secret, or a change to a protected CI file.
+    async def raise_if_push_unsafe(self, updates: Sequence[RefUpdate], scan: PushScanOptions) -> None:
+        """Raise ``PushBlockedByScan`` if ``updates`` would publish a likely secret, or a change to a protected CI file.
 
-        Content that the remote already has is ignored, because mergers make new commits from work whose push an
-        operator has already allowed.
+        Ignore content that the remote already has. Mergers make new commits from work whose push an operator has
+        already allowed.
         """
         git, commits = self._git, [each.commit for each in updates if each.commit]
         replaced, tracked = [each.old for each in updates if each.old], f"--remotes={self._name}"
         excluded = [*scan.cleared, *replaced, *self._last_tips.values()]
-        if not commits or not (await outgoing.scan_commits(git, commits, excluded, scan.protected, tracked)).reasons:
+        if (
+            not commits
+            or not (
+                await outgoing.scan_commits_before_push(git, commits, excluded, scan.protected, tracked)
+            ).blocking_reasons
+        ):
             return
         tips = list[str]()
-        with suppress(AccessRefused):  # then all findings count
-            tips += dict.fromkeys((await self.tips(_SWOOSH_BRANCHES_PATTERN)).values())
-        findings = await outgoing.scan_commits(git, commits, [*excluded, *tips], scan.protected, tracked)
+        with suppress(RemoteAccessRefused):  # then all findings count
+            tips += dict.fromkeys((await self.fetch_ref_tips(_SWOOSH_BRANCHES_PATTERN)).values())
+        findings = await outgoing.scan_commits_before_push(git, commits, [*excluded, *tips], scan.protected, tracked)
         findings = await outgoing.drop_published_findings(git, findings, tips)
         if findings.leaks and replaced:
-            published = await outgoing.scan_commits(git, replaced, commits, ())
-            findings = findings.without({each.secret.value for each in published.leaks})
-        if reasons := findings.reasons:
+            published = await outgoing.scan_commits_before_push(git, replaced, commits, ())
+            findings = findings.exclude_findings({each.secret.value for each in published.leaks})
+        if reasons := findings.blocking_reasons:
             refspecs = " ".join(f"{each.commit}:{each.ref}" for each in updates if each.commit)
             advice = f"If that is fine, push it yourself: git push {self._name} {refspecs}"
-            raise PushWithheld(f"nothing was pushed, because {'; '.join(reasons)}. {advice}", reasons)
+            raise PushBlockedByScan(f"nothing was pushed, because {'; '.join(reasons)}. {advice}", reasons)
 
     def _remember_tips(self, tips: dict[str, str]) -> None:
         others = [each for each in self._last_tips.items() if each[0] not in tips]
@@ -147,19 +152,21 @@ class SharedRemote:
 
     async def _uses_lfs(self, commit: str) -> bool:
         """Return whether Git LFS is installed, and the attributes in this commit assign files to it."""
-        is_set_up = await self._git.succeeds("config", "--get", "filter.lfs.clean")
-        return is_set_up and await self._git.succeeds("grep", "--quiet", "filter=lfs", commit, "--", "*.gitattributes")
+        is_set_up = await self._git.does_command_succeed("config", "--get", "filter.lfs.clean")
+        return is_set_up and await self._git.does_command_succeed(
+            "grep", "--quiet", "filter=lfs", commit, "--", "*.gitattributes"
+        )
 
     async def _run_with_token_renewal(self, *arguments: str, send: str = "") -> str:
         used = FORGE_CREDENTIALS.find_login(self._git.folder)
         try:
-            return await self._run_once(arguments, send)
-        except AccessRefused:
+            return await self._run_git_and_classify_error(arguments, send)
+        except RemoteAccessRefused:
             if await FORGE_CREDENTIALS.renew_login(self._git.folder) == used:
                 raise
-        return await self._run_once(arguments, send)
+        return await self._run_git_and_classify_error(arguments, send)
 
-    async def _run_once(self, arguments: Sequence[str], send: str) -> str:
+    async def _run_git_and_classify_error(self, arguments: Sequence[str], send: str) -> str:
         try:
             return await self._git(*arguments, send=send)
         except GitError as error:
@@ -168,7 +175,7 @@ class SharedRemote:
             case RemoteFailureCause.AWAY:
                 raise GitRemoteUnavailable(message)
             case RemoteFailureCause.ACCESS:
-                raise AccessRefused(message, extract_remote_message(message))
+                raise RemoteAccessRefused(message, extract_remote_message(message))
             case RemoteFailureCause.CONTENT:
                 reason = f"the remote refuses to take this work, and says:\n{extract_remote_message(message)}"
-                raise ContentRefused(reason, reason)
+                raise PushContentRefused(reason, reason)

@@ -37,7 +37,7 @@ async def read_git_settings(git: Git) -> list[GitSetting]:
 
     If a key occurs several times, the last value applies.
     """
-    fields = await git.read_entries("config", "--list", "-z", "--show-scope", "--show-origin")
+    fields = await git.read_nul_terminated_entries("config", "--list", "-z", "--show-scope", "--show-origin")
     settings = []
     for scope, origin, line in zip(fields[::3], fields[1::3], fields[2::3], strict=True):
         key, has_value, value = line.partition("\n")

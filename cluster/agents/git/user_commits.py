@@ -52,7 +52,7 @@ class UserCommitWriter:
         """Return the ``Signed-off-by`` trailer that `git commit --signoff` would add for the user."""
         return f"Signed-off-by: {self.identity['GIT_COMMITTER_NAME']} <{self.identity['GIT_COMMITTER_EMAIL']}>"
 
-    async def commit(self, tree: str, parent: str, message: str) -> str:
+    async def write_commit(self, tree: str, parent: str, message: str) -> str:
         """Write one commit without running any hook, and return its id.
 
         Raises:

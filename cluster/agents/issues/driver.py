@@ -15,12 +15,12 @@ from dataclasses import dataclass, field
 from typing import assert_never
 
 from cluster.agents.actions.base import ForgeOrigin
-from cluster.agents.actions.relaying import relay_steering
+from cluster.agents.actions.relaying import relay_steering_action
 from cluster.agents.forges.comment_claims import CommentClaims
-from cluster.agents.forges.interface import Forbidden, Forge, ForgeError, ForgeUnusable
+from cluster.agents.forges.interface import Forge, ForgeError, ForgeUnusable, TokenLacksPermission
 from cluster.agents.forges.policy.comments import format_forge_user
 from cluster.agents.forges.policy.items import ForgeComment
-from cluster.agents.forges.policy.polling import SECONDS_MIN, WriteAllowance, compute_poll_interval_seconds
+from cluster.agents.forges.policy.polling import SECONDS_MIN, ForgeWriteRateLimit, compute_poll_interval_seconds
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.issues.policy import decision, status_comment
 from cluster.agents.issues.policy.decision import AddIssueTask, EditTask, IssueStep, SteerTask
@@ -35,7 +35,7 @@ from cluster.agents.issues.policy.status_comment import (
 )
 from cluster.agents.issues.reader import IssueReader
 from cluster.agents.policy.notices import NoticeKind, UserNotice
-from cluster.agents.policy.tasks.dropping import format_drop_warning, list_all_waiting_dependents
+from cluster.agents.policy.tasks.dropping import format_dropped_dependency_warning, list_all_waiting_dependents
 from cluster.agents.policy.text import format_name_list, to_short_line
 from cluster.network.repositories import normalize_repository_address
 from cluster.runtime.clock import Clock, WakeupSignal
@@ -69,8 +69,9 @@ _ISSUE_TASK_ID_PATTERN = re.compile(r"issue-(\d{1,10})\b")
 
 
 class _CommentClaimedByOtherHelper(Exception):
-    """Signals that another helper process has claimed the issue's next comment, and will also make the writes that
-    follow that comment.
+    """Signals that another helper process has claimed the issue's next comment.
+
+    That helper also makes the writes that follow the comment.
     """
 
 
@@ -138,7 +139,7 @@ class IssueSync:
         self._followed: dict[int, _TrackedIssue] = {}
         self._own_place: str | None = None
         self._other_authors: set[str] = set()
-        self._passes, self._allowance = 0, WriteAllowance()
+        self._passes, self._allowance = 0, ForgeWriteRateLimit()
         self._trouble: Exception | None = None
         self._news_at = self._paused_until = clock.monotonic()
         self._bell, self._is_idle = WakeupSignal(), asyncio.Event()
@@ -148,7 +149,7 @@ class IssueSync:
         """Keep the board in sync with the issues until this is cancelled."""
         await run_until_first_ends(self._watch_board_changes(), self._poll_forge())
 
-    async def catch_up(self) -> None:
+    async def sync_now(self) -> None:
         """Run one sync pass now, even while ``run`` is running.
 
         The pass ignores the minimum interval between edits of a status comment.
@@ -238,10 +239,10 @@ class IssueSync:
 
         A missing permission is reported for only one issue at a time.
         """
-        if not isinstance(error, Forbidden):
+        if not isinstance(error, TokenLacksPermission):
             return not isinstance(error, ForgeUnusable)
         failures = (failure for each in self._followed.values() for failure in each.failures.values())
-        return not any(isinstance(each.error, Forbidden) for each in failures)
+        return not any(isinstance(each.error, TokenLacksPermission) for each in failures)
 
     # --- what has changed ---------------------------------------------------------------------------------------------
 
@@ -269,7 +270,7 @@ class IssueSync:
         due = [
             each
             for each in self._followed.values()
-            if each.is_outdated or each.settled_for != _extract_board_inputs(board, each)
+            if each.is_outdated or each.settled_for != _extract_relevant_board_state(board, each)
         ]
         return sorted(due, key=lambda each: (self._reader.was_open_and_labelled(each.number), each.number))
 
@@ -288,13 +289,13 @@ class IssueSync:
         task = board.tasks.get(issue.name)
         view = await self._reader.read_issue_view(issue.number, task)
         issue.is_pull_merged = bool(
-            task and decision.needs_merge_status(view, task) and await self._is_work_merged(issue.name, task)
+            task and decision.needs_pull_merge_status(view, task) and await self._is_task_work_merged(issue.name, task)
         )
         if view and view.has_activity_since(issue.view):
             self._news_at = self._clock.monotonic()
         issue.view, issue.is_outdated, issue.read_in_pass, issue.settled_for = view, False, self._passes, None
 
-    async def _is_work_merged(self, name: str, task: BoardTask) -> bool:
+    async def _is_task_work_merged(self, name: str, task: BoardTask) -> bool:
         """Return whether the task's pull request is merged, or its change has reached the base branch in another way.
 
         The second case occurs when a bot pushes a squashed commit: the commit's message closes the issue, but the pull
@@ -314,9 +315,11 @@ class IssueSync:
         if issue.is_outdated or _find_next_step(issue, board):
             await self._refresh_issue(issue, board)
         while step := _find_next_step(issue, board):
-            board = await self._take_step(issue, step, board)
+            board = await self._propose_step_and_read_board(issue, step, board)
 
-    async def _take_step(self, issue: _TrackedIssue, step: IssueStep, board: BoardSnapshot) -> BoardSnapshot:
+    async def _propose_step_and_read_board(
+        self, issue: _TrackedIssue, step: IssueStep, board: BoardSnapshot
+    ) -> BoardSnapshot:
         """Propose a step for the issue's task, and return the board after the step.
 
         If the step leaves the task unchanged, remember it, so that it is not sent again.
@@ -339,7 +342,7 @@ class IssueSync:
         elif after.tasks[issue.name].state == TaskState.DROPPED and (
             rest := list_all_waiting_dependents(issue.name, board.tasks)
         ):
-            self._say(f"{issue.name} is dropped. {format_drop_warning(issue.name, rest)}")
+            self._say(f"{issue.name} is dropped. {format_dropped_dependency_warning(issue.name, rest)}")
         return after
 
     async def _propose_step(self, name: str, step: IssueStep, task: BoardTask | None) -> Outcome:
@@ -353,7 +356,7 @@ class IssueSync:
                 case SteerTask(action, events, by, text):
                     who = format_forge_user(self._forge.kind, by) if by else self._forge.kind.value
                     assert task, "only an issue that is a task is steered"
-                    return await relay_steering(self._board, ForgeOrigin(who, events, task), name, action, text)
+                    return await relay_steering_action(self._board, ForgeOrigin(who, events, task), name, action, text)
                 case _:
                     assert_never(step)
         except Invalid as error:
@@ -374,10 +377,10 @@ class IssueSync:
             if any(_list_due_writes(each, board)):
                 if (is_urgent or self._clock.monotonic() < until) and self._may_write_now(each, board):
                     await self._run_with_issue_backoff(each, self._write_issue_updates)
-            elif step := decision.decide_final_step(each.view, board.tasks.get(each.name)):
-                board = await self._take_step(each, step, board)
+            elif step := decision.decide_sync_finished_step(each.view, board.tasks.get(each.name)):
+                board = await self._propose_step_and_read_board(each, step, board)
             else:
-                each.settled_for, each.failures = _extract_board_inputs(board, each), {}
+                each.settled_for, each.failures = _extract_relevant_board_state(board, each), {}
 
     def _may_write_now(self, issue: _TrackedIssue, board: BoardSnapshot) -> bool:
         """Return whether the rate limit allows a write to the issue now.
@@ -400,10 +403,10 @@ class IssueSync:
         task = board.tasks.get(issue.name)
         for write in list(_list_due_writes(issue, board)):
             marker = status_comment.get_new_comment_marker(write)
-            if task and marker and not await self._claims.claim(issue.name, task, marker):
+            if task and marker and not await self._claims.try_claim_comment(issue.name, task, marker):
                 raise _CommentClaimedByOtherHelper
             now = self._clock.monotonic()
-            self._allowance, issue.is_outdated = self._allowance.after_write(now), True
+            self._allowance, issue.is_outdated = self._allowance.copy_after_write(now), True
             match write:
                 case PostIssueComment(text, _):
                     await self._forge.comment_on_issue(issue.number, text)
@@ -427,7 +430,7 @@ class IssueSync:
         """
         try:
             await self._forge.edit_issue_comment(number, comment.id, text)
-        except Forbidden:
+        except TokenLacksPermission:
             if comment.by == (await self._reader.load_repository()).user:
                 raise
             if comment.by not in self._other_authors:
@@ -464,8 +467,8 @@ def _build_shown_status_key(write: WriteStatusComment, task: BoardTask | None) -
     return write.text, task.since_ms if task else 0
 
 
-def _extract_board_inputs(board: BoardSnapshot, issue: _TrackedIssue) -> object:
-    """Return all the values of the board on which an issue's due steps and writes depend."""
+def _extract_relevant_board_state(board: BoardSnapshot, issue: _TrackedIssue) -> object:
+    """Return the parts of the board that decide which steps and writes are due for the issue."""
     task = board.tasks.get(issue.name)
     return task, board.rules, board.totals.finished if task and (task.after or task.wait) else None
 
@@ -482,7 +485,7 @@ def _is_task_unfinished(board: BoardSnapshot, name: str) -> bool:
 def _needs_tracking_at_start(task: BoardTask) -> bool:
     """Return whether a task's issue must be read when the issue sync starts.
 
-    That is true for an unfinished task, and for a finished task whose sync has begun but not ended. It is false for a
+    It must be read if the task is unfinished, or if the task's sync has begun but not ended. It need not be read for a
     finished task that no helper has ever tracked.
     """
     return not task.is_finished or (bool(task.handled) and not decision.is_issue_sync_finished(task))

@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from cluster.agents.forges.interface import Forge, ForgeError, NotFound
+from cluster.agents.forges.interface import Forge, ForgeError, ForgeItemNotFound
 from cluster.agents.forges.policy.items import ForgeEvent, ForgeIssue, ForgeRepository
 from cluster.agents.issues.policy.issue_tasks import get_unmerged_pull_request
 from cluster.agents.issues.policy.issue_view import IssueView
@@ -21,8 +21,9 @@ FULL_SCAN_INTERVAL_SECONDS = 600.0
 deleted or moved.
 """
 UNLABELLED_LOOKUPS_PER_SCAN = 5
-"""Sets how many issues each full scan reads individually because their tasks are unfinished although they lack the
-label. Successive scans take such issues in turn.
+"""Sets how many unlabelled issues each full scan reads one by one.
+
+These are issues that lack the label, although their tasks are unfinished. Successive scans take them in turn.
 """
 CLOCK_SKEW_MARGIN_MS = 15 * 60_000
 """Is the margin by which this machine's clock may be ahead of the forge's clock.
@@ -48,7 +49,7 @@ class IssueReader:
     async def load_repository(self) -> ForgeRepository:
         """Return the repository. It is read from the forge only once."""
         if self._repository is None:
-            found = await self._forge.repository()
+            found = await self._forge.read_repository()
             if not found.has_issues:
                 raise ForgeError(f"{found.url} has its issues turned off; turn them on in its settings")
             self._repository, self.places = (
@@ -62,10 +63,10 @@ class IssueReader:
         return number in self._listed
 
     async def poll_changed_issues(self, unfinished: Sequence[int]) -> dict[int, bool]:
-        """Return the numbers of the issues that may have changed since the last call, each mapped to whether the issue
-        is open and has the task label.
+        """Return the issues that may have changed since the last call. The first call returns all labelled issues.
 
-        ``unfinished`` holds the issue numbers of unfinished tasks. The first call returns all labelled issues.
+        The result maps each issue's number to whether the issue is open and has the task label. ``unfinished`` holds
+        the issue numbers of unfinished tasks.
         """
         if self._clock.monotonic() >= self._sweep_at:
             return await self._scan_all_labelled_issues(unfinished)
@@ -117,7 +118,7 @@ class IssueReader:
             events, issue = self._known.get(number, (None, None))
             if issue is None or events != conversation.events:
                 issue = await self._forge.issue(number)
-        except NotFound:
+        except ForgeItemNotFound:
             return None
         self._known[number] = conversation.events, issue
         people = {issue.author, *(each.by for each in conversation.comments)} - {""}
@@ -141,6 +142,6 @@ class IssueReader:
         if (record := get_unmerged_pull_request(task)) is None:
             return False
         try:
-            return (await self._forge.pull(record.number)).state == PullState.MERGED
-        except NotFound:
+            return (await self._forge.read_pull_request(record.number)).state == PullState.MERGED
+        except ForgeItemNotFound:
             return False

@@ -19,7 +19,7 @@ _SLEEP_INHIBITOR_COMMANDS = (
 )
 
 
-async def keep_awake(say: Callable[[str], None]) -> None:
+async def keep_machine_awake(say: Callable[[str], None]) -> None:
     """Keep the machine awake until this is cancelled. If that is not possible, say so and return."""
     words = next((words for words in _SLEEP_INHIBITOR_COMMANDS if shutil.which(words[0])), None)
     try:

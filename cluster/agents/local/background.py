@@ -12,14 +12,14 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from cluster.agents.copies import find_original_repository, record_folder_identity
-from cluster.agents.home import Home
-from cluster.agents.names import try_lock, wait_for_lock
+from cluster.agents.home import RepositoryHome
+from cluster.agents.names import try_lock_file, wait_for_file_lock
 from cluster.runtime.clock import Clock
 
 STOP_POLL_SECONDS = 0.1
 
 
-def reject_agent_callers(home: Home, command: str) -> None:
+def raise_if_called_by_agent(home: RepositoryHome, command: str) -> None:
     """Raise ``PermissionError`` if an agent or a check, and not a person, runs the SWOOSH ``command``.
 
     That is so in a workspace, and when the caller has changed from its workspace to the user's checkout. Calls in other
@@ -29,9 +29,10 @@ def reject_agent_callers(home: Home, command: str) -> None:
         raise PermissionError(f"only a person runs `swoosh {command}`; an agent or a check cannot, from its workspace")
 
 
-def _is_called_from_workspace_of(home: Home) -> bool:
-    """Return whether the caller runs for an agent's workspace of this repository, that is, whether SWOOSH_FOLDER
-    names a workspace that borrows this repository's git objects.
+def _is_called_from_workspace_of(home: RepositoryHome) -> bool:
+    """Return whether the caller runs in an agent's workspace that was created from this repository.
+
+    That is so if the variable SWOOSH_FOLDER names a workspace that borrows this repository's git objects.
     """
     if folder := os.environ.get("SWOOSH_FOLDER"):
         with suppress(OSError):
@@ -41,7 +42,7 @@ def _is_called_from_workspace_of(home: Home) -> bool:
 
 
 @contextmanager
-def hold_up_lock(home: Home) -> Iterator[None]:
+def hold_swoosh_up_lock(home: RepositoryHome) -> Iterator[None]:
     """Hold the repository's `swoosh up` lock, and store this process's id in it for `swoosh stop`.
 
     Wait until temporary nodes have ended, and register the repository unless it is a copy.
@@ -49,9 +50,9 @@ def hold_up_lock(home: Home) -> Iterator[None]:
     Raises:
         OSError: another `swoosh up` holds the lock.
     """
-    lock = try_lock(home.up_lock)
-    while lock is None and not home.is_up:  # somebody was only asking whether it is held
-        lock = try_lock(home.up_lock)
+    lock = try_lock_file(home.up_lock_path)
+    while lock is None and not home.is_swoosh_up_running:  # somebody was only asking whether it is held
+        lock = try_lock_file(home.up_lock_path)
     if lock is None:
         raise OSError(
             f"`swoosh up` is running already for {home.top}; `swoosh report` shows how far it is, and `swoosh stop` "
@@ -60,7 +61,7 @@ def hold_up_lock(home: Home) -> Iterator[None]:
     try:
         os.ftruncate(lock, 0)
         os.write(lock, f"{os.getpid()}\n".encode())
-        temporary = wait_for_lock(home.temporary_nodes_lock)
+        temporary = wait_for_file_lock(home.temporary_nodes_lock_path)
         os.ftruncate(temporary, 0)  # if their process was killed, it has left their endpoints
         os.close(temporary)
         if find_original_repository(home) is None:
@@ -71,21 +72,21 @@ def hold_up_lock(home: Home) -> Iterator[None]:
         os.close(lock)
 
 
-async def stop_up_process(home: Home, clock: Clock) -> None:
+async def stop_swoosh_up_process(home: RepositoryHome, clock: Clock) -> None:
     """Tell the running `swoosh up` of a repository to stop, and wait until it has.
 
     Raises:
         OSError: its process cannot be found, or belongs to another user.
     """
-    pid = home.up_lock.read_text().strip()
+    pid = home.up_lock_path.read_text().strip()
     try:
         if not pid.isdecimal():  # an older version does not write it
             raise ProcessLookupError
         os.kill(int(pid), signal.SIGTERM)
     except (ProcessLookupError, PermissionError):
-        if home.is_up:
+        if home.is_swoosh_up_running:
             raise OSError("`swoosh up` cannot be stopped from here; press Ctrl-C in its terminal") from None
-    while home.is_up and home.up_lock.read_text().strip() in (pid, ""):
+    while home.is_swoosh_up_running and home.up_lock_path.read_text().strip() in (pid, ""):
         await clock.sleep(STOP_POLL_SECONDS)
 
 

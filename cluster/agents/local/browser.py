@@ -31,7 +31,7 @@ def is_remote_shell() -> bool:
     return bool(os.environ.get("SSH_CONNECTION"))
 
 
-def open_private_url(path: Path, url: str) -> bool:
+def open_secret_url_in_browser(path: Path, url: str) -> bool:
     """Show an address that contains a token in a browser. Returns False if there is none that can run the page.
 
     The browser reads the address from the file ``path``, which sandboxed agents must not see. A confined browser, such
@@ -45,10 +45,10 @@ def open_private_url(path: Path, url: str) -> bool:
     with replace_file_atomically(path) as draft:
         draft.unlink(missing_ok=True)
         write_private_file(draft, _REDIRECT_HTML_TEMPLATE.format(url=html.escape(url)).encode())
-    return open_public_url(path.as_uri())
+    return open_public_url_in_browser(path.as_uri())
 
 
-def open_public_url(url: str) -> bool:
+def open_public_url_in_browser(url: str) -> bool:
     """Open a URL that contains no secret in a browser. Return False if no browser can run the page."""
     os.environ.pop("TERM", None)  # with it, Python falls back to browsers for the terminal, which run no scripts
     return not is_remote_shell() and webbrowser.open(url, new=2)

@@ -13,8 +13,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from cluster.agents.councils.policy.seats import Standby, choose_seat
-from cluster.agents.home import Home, Membership, open_cached_clone
+from cluster.agents.councils.policy.seats import NoSeatAvailable, decide_seat_action
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome, open_cached_clone
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.receipts.registry import read_identities
 from cluster.network.repositories import parse_repository_address
@@ -55,7 +55,7 @@ class CouncilMemberRunner:
     access: ClusterAccess
     role: str | None
     list_projects: Callable[[Client], AsyncIterator[Mapping[str, Any]]]
-    run_agents: Callable[[Home], Awaitable[object]]
+    run_agents: Callable[[RepositoryHome], Awaitable[object]]
     clock: Clock
     say: Callable[[str], None]
     _candidates: set[str] = field(default_factory=set, init=False)
@@ -97,14 +97,14 @@ class CouncilMemberRunner:
                 self._to_check |= self._candidates
                 next_look = self.clock.monotonic() + LOOK_SECONDS
             try:
-                await self._check_projects(client, name)
+                await self._start_agents_where_needed(client, name)
             except Unavailable:
                 await self.clock.sleep(RETRY_SECONDS)
                 continue
             with suppress(TimeoutError):
                 await run_with_timeout(self.clock, next_look - self.clock.monotonic(), self._changed.wait())
 
-    async def _check_projects(self, client: Client, name: str) -> None:
+    async def _start_agents_where_needed(self, client: Client, name: str) -> None:
         if self._has_missed_events:
             rows = [row async for row in self.list_projects(client)]
             self._to_check |= {row["project"] for row in rows if _has_council(row["phases"])}
@@ -113,13 +113,17 @@ class CouncilMemberRunner:
             project = self._to_check.pop()
             is_wanted = not self.access.projects or project in self.access.projects
             try:
-                if is_wanted and project not in self._serving and await self._needs_member(client, project, name):
+                if (
+                    is_wanted
+                    and project not in self._serving
+                    and await self._should_join_project_council(client, project, name)
+                ):
                     self._serving[project] = asyncio.ensure_future(self._run_project_agents(client, project))
             except Unavailable:
                 self._to_check.add(project)
                 raise
 
-    async def _needs_member(self, client: Client, project: str, name: str) -> bool:
+    async def _should_join_project_council(self, client: Client, project: str, name: str) -> bool:
         """Return whether ``project`` has unfinished work, and a council seat that this key can take.
 
         If the project has work but no free seat, remember it as a candidate to check again later.
@@ -132,7 +136,7 @@ class CouncilMemberRunner:
         totals = board.totals
         if board.council is None or 0 < totals.finished >= sum(totals.counts.values()) + totals.removed:
             return False
-        if isinstance(choose_seat(board.council, client.principal, name, self.role), Standby):
+        if isinstance(decide_seat_action(board.council, client.principal, name, self.role), NoSeatAvailable):
             self._candidates.add(project)
             return False
         return True
@@ -150,13 +154,15 @@ class CouncilMemberRunner:
             self._candidates.add(project)
             del self._serving[project]
 
-    async def _open_project_clone(self, client: Client, project: str) -> Home:
+    async def _open_project_clone(self, client: Client, project: str) -> RepositoryHome:
         state = await client.state(project, projection=["Meta"])
         if not (state and (repository := state.projection["Meta"]["Repository"])):
             raise ValueError("the project names no repository, so no agent can work on it")
         home = await open_cached_clone(parse_repository_address(repository), owner=f"{project} {client.principal}")
-        home.join(Membership(self.access.endpoints, project), self.access.key, self.access.token)
-        home.register()
+        home.store_cluster_membership(
+            ClusterMembershipFile(self.access.endpoints, project), self.access.key, self.access.token
+        )
+        home.add_to_known_repositories()
         return home
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from cluster.agents.councils.roles import DEFAULT_ROLES, CouncilRoleSet
-from cluster.agents.local.project import require_options_stored
+from cluster.agents.local.project import raise_unless_options_stored
 from cluster.agents.policy.text import format_name_list, to_short_line
 from cluster.agents.receipts.registry import read_identities
 from swoosh import limits
@@ -61,24 +61,26 @@ async def apply_council_options(
             f"it has {format_name_list(names, limits.ROLES_MAX)}"
         )
     if not current:
-        await _propose_or_raise(board, "--council", "COUNCIL_BOARD_SET", {"on_board": True})
+        await _propose_council_step_or_raise(board, "--council", "COUNCIL_BOARD_SET", {"on_board": True})
     if options.wanted and roles and not _has_exactly_these_roles(council, roles):
         if council.members:
-            await _propose_or_raise(
+            await _propose_council_step_or_raise(
                 board, "--roles", "COUNCIL_REELECTION_CALLED", {"reason": "the role file has changed"}
             )
             say("The roles have changed, so the council is elected again. No work is lost.")
         inputs = roles.build_election_inputs(await read_identities(board.client))
-        await _propose_or_raise(board, "the council's roles", "COUNCIL_PROFILES_LOADED", inputs)
+        await _propose_council_step_or_raise(board, "the council's roles", "COUNCIL_PROFILES_LOADED", inputs)
 
 
 async def _dissolve_council(board: Board, council: BoardCouncil) -> None:
     reason = {"reason": "the board works without a council"}
     if council.plan:
-        await _propose_or_raise(board, "--no-council", "EXECUTION_PLAN_CHANGED", reason)
+        await _propose_council_step_or_raise(board, "--no-council", "EXECUTION_PLAN_CHANGED", reason)
     if council.has_election_begun:
-        await _propose_or_raise(board, "--no-council", "COUNCIL_REELECTION_CALLED", {**reason, "end_formation": True})
-    await _propose_or_raise(board, "--no-council", "COUNCIL_BOARD_SET", {"on_board": False})
+        await _propose_council_step_or_raise(
+            board, "--no-council", "COUNCIL_REELECTION_CALLED", {**reason, "end_formation": True}
+        )
+    await _propose_council_step_or_raise(board, "--no-council", "COUNCIL_BOARD_SET", {"on_board": False})
 
 
 def _has_exactly_these_roles(council: Council, roles: CouncilRoleSet) -> bool:
@@ -87,6 +89,6 @@ def _has_exactly_these_roles(council: Council, roles: CouncilRoleSet) -> bool:
     return council.planned_roles == required and set(descriptions) == {*roles.required, *roles.optional}
 
 
-async def _propose_or_raise(board: Board, options: str, transition: str, inputs: dict[str, Any]) -> None:
+async def _propose_council_step_or_raise(board: Board, options: str, transition: str, inputs: dict[str, Any]) -> None:
     outcome = await board.client.propose(transition, project=board.project, inputs=inputs, on_stale="resubmit")
-    require_options_stored(options, outcome)
+    raise_unless_options_stored(options, outcome)

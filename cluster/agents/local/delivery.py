@@ -15,14 +15,14 @@ from msgspec.structs import replace
 
 from cluster.agents.checks.running import store_check_timeout
 from cluster.agents.compatibility.board import CompatibleBoard
-from cluster.agents.compatibility.merger_board import MergerBoard
+from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.forges.discovery import TASK_ISSUE_LABEL, find_forge_remote
 from cluster.agents.forges.interface import Forge
 from cluster.agents.forges.policy.polling import compute_poll_interval_seconds
 from cluster.agents.issues.driver import IssueSync
 from cluster.agents.local import project
 from cluster.agents.local.forge_use import ForgeConnector, is_set_by_forge_option
-from cluster.agents.local.sharing import share_branches
+from cluster.agents.local.sharing import start_sharing_branches_on_remote
 from cluster.agents.merger import Merger
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.policy.merging.problems import convert_warning_to_notice
@@ -36,7 +36,7 @@ from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import Delivery, TaskRules
 
 
-class DeliveryRunner:
+class AcceptedWorkDeliverer:
     """Runs the merger for `swoosh up`. If a forge is in use, it also runs the sync of issues and tasks."""
 
     def __init__(
@@ -48,7 +48,7 @@ class DeliveryRunner:
         say: Callable[[str], None],
         check_seconds: float = CHECK_SECONDS,
     ) -> None:
-        self._board = MergerBoard(board.client, board.project, clock)
+        self._board = MergerBoardWithMemoryFallback(board.client, board.project, clock)
         self._repository, self._use, self._clock = repository, use, clock
         self._say, self._check_seconds = say, check_seconds
         self._merger: Merger | None = None
@@ -62,12 +62,12 @@ class DeliveryRunner:
         """Return whether the merger currently cannot make the target branch follow the user's branch."""
         return self._merger is not None and self._merger.is_following_blocked
 
-    def notices(self) -> Iterator[UserNotice]:
+    def list_user_notices(self) -> Iterator[UserNotice]:
         """Yield the merger's warnings that the cluster cannot record, and the reasons why issues are not being
         synced.
         """
         if self._merger:
-            yield from map(convert_warning_to_notice, self._merger.unrecorded_warnings())
+            yield from map(convert_warning_to_notice, self._merger.list_unrecorded_warnings())
         if self._issues:
             yield from self._issues.list_notices()
         home = self._use.home
@@ -103,16 +103,16 @@ class DeliveryRunner:
                     forge,
                     self._clock,
                     self._say,
-                    is_on_base_branch=merger.base_branch.is_on_base_branch,
+                    is_on_base_branch=merger.base_branch.is_task_change_on_base_branch,
                     label=TASK_ISSUE_LABEL,
                 )
                 if forge
                 else None
             )
             if compare_first and self._issues:
-                await self._issues.catch_up()
+                await self._issues.sync_now()
             if compare_first and (forge or self._use.options.wanted is False):  # tasks may wait for what is over now
-                await merger.catch_up()
+                await merger.process_pending_work()
             self.has_compared.set()
             changing = asyncio.ensure_future(self._wait_for_rule_change(rule, forge))
             await run_until_first_ends(changing, merger.run(), *([self._issues.run()] if self._issues else []))
@@ -122,10 +122,10 @@ class DeliveryRunner:
             elif self._get_forge_client(rule):
                 self._say("This machine follows the issues and opens pull requests from now on.")
 
-    async def flush_to_forge(self) -> None:
+    async def publish_final_state_to_forge(self) -> None:
         """Publish the final state of the tasks at the forge, such as a question that an agent has just asked."""
         if self._issues:
-            await self._issues.catch_up()
+            await self._issues.sync_now()
 
     def _get_forge_client(self, rule: Delivery | None) -> Forge | None:
         return self._use.get_client_for_rule(rule) if self._use.home.remote else None
@@ -166,7 +166,7 @@ async def apply_delivery_options(board: Board, use: ForgeConnector, say: Callabl
     if rule != stored:
         option = "--no-forge" if rule is None else "--forge" if use.options.stacks is None else "--stack"
         steps = board if use.options.stacks else CompatibleBoard(board.client, board.project)  # a default may give way
-        project.require_options_stored(option, await steps.set_delivery(rule))
+        project.raise_unless_options_stored(option, await steps.set_delivery(rule))
         rule = (await board.read()).rules.delivery or None
         if rule is None:
             say(_format_forge_disabled_message(before))
@@ -177,7 +177,7 @@ async def apply_delivery_options(board: Board, use: ForgeConnector, say: Callabl
     await use.connect_if_required(rule, before.rules.base)
     if is_set_by_forge_option(rule) and not use.home.remote:
         remote = await find_forge_remote(use.home.git_folder, "", before.rules.base)
-        use.home = await share_branches(use.home, say, remote.name)
+        use.home = await start_sharing_branches_on_remote(use.home, say, remote.name)
     return replace(before.rules, delivery=rule or UNSET)
 
 

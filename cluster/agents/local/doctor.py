@@ -18,12 +18,12 @@ from cluster.agents.adapters.structured import CodingAgent
 from cluster.agents.connecting import are_own_nodes_stopped, open_repository_client
 from cluster.agents.copies import CopiedRepositoryError
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.home import Home, find_home
+from cluster.agents.home import RepositoryHome, find_repository_home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import node_ports
-from cluster.agents.local.files import forge_settings_path, listen_address_path
+from cluster.agents.local.files import get_forge_settings_path, get_listen_address_path
 from cluster.agents.local.forge_use import FORGE_SETUP_ERRORS, ForgeConnector, ForgeOptions, describe_forge_connection
-from cluster.agents.local.readiness import probe_own_sandbox, run_probe_command
+from cluster.agents.local.readiness import probe_built_in_sandbox, run_probe_command
 from cluster.agents.local.records import read_last_base_branch
 from cluster.agents.policy.attempts import memory
 from cluster.agents.policy.text import sanitize_text, to_one_line, to_short_line
@@ -69,14 +69,16 @@ async def run_diagnostics(
     If ``agent``, a value of ``--agent``, is given, check only that agent instead of all installed agents. Check the
     forge if ``forge`` is given, or if this clone has used a forge before.
     """
-    found, home = [await _check_git(clock)], None
+    found, home = [await _check_git_installation(clock)], None
     if found[0].level is DoctorSeverity.OK:
         try:
-            home = await find_home(folder)
+            home = await find_repository_home(folder)
             found.append(await _check_repository(home))
         except GitError as error:
             found.append(DoctorFinding("repository", DoctorSeverity.WARNING, str(error)))
-    if home and (forge or forge_settings_path(home).exists()):  # first, since it takes the token out of the environment
+    if home and (
+        forge or get_forge_settings_path(home).exists()
+    ):  # first, since it takes the token out of the environment
         found.append(await _check_forge(home, forge or ForgeOptions(), clock))
     on_sandbox, checkout = await _check_sandbox(), home.top if home else None
     mode = SandboxMode.PROTECT if on_sandbox.level is DoctorSeverity.OK else SandboxMode.OFF
@@ -85,11 +87,11 @@ async def run_diagnostics(
         if agent is None
         else [await _check_chosen_agent(agent, checkout, mode, clock)]
     )
-    found += [on_sandbox, *agents, await _check_cluster(home, clock), _check_workspace_ports()]
+    found += [on_sandbox, *agents, await _check_cluster_availability(home, clock), _check_workspace_ports()]
     return [*found, *_check_machine_resources(home.git_folder if home else folder)]
 
 
-async def _check_git(clock: Clock) -> DoctorFinding:
+async def _check_git_installation(clock: Clock) -> DoctorFinding:
     if shutil.which("git") is None:
         return DoctorFinding("git", DoctorSeverity.PROBLEM, f"git is not installed; {_INSTALL_GIT_ADVICE}")
     succeeded, version_output = await run_probe_command(clock, "git", "--version")
@@ -104,20 +106,20 @@ async def _check_git(clock: Clock) -> DoctorFinding:
     return DoctorFinding("git", DoctorSeverity.OK, f"version {version[0]}")
 
 
-async def _check_repository(home: Home) -> DoctorFinding:
-    if await Git(home.top).resolve("HEAD") is None and not home.remote:
+async def _check_repository(home: RepositoryHome) -> DoctorFinding:
+    if await Git(home.top).resolve_revision("HEAD") is None and not home.remote:
         text = f"{home.top} has no commit yet; make one with `git commit --allow-empty -m Begin`"
         return DoctorFinding("repository", DoctorSeverity.PROBLEM, text)
     return DoctorFinding("repository", DoctorSeverity.OK, str(home.top))
 
 
-async def _check_forge(home: Home, options: ForgeOptions, clock: Clock) -> DoctorFinding:
+async def _check_forge(home: RepositoryHome, options: ForgeOptions, clock: Clock) -> DoctorFinding:
     try:
         return DoctorFinding(
             "forge",
             DoctorSeverity.OK,
             describe_forge_connection(
-                *await ForgeConnector(home, options, clock).check_access(read_last_base_branch(home))
+                *await ForgeConnector(home, options, clock).check_forge_access(read_last_base_branch(home))
             ),
         )
     except FORGE_SETUP_ERRORS as error:
@@ -137,7 +139,9 @@ async def _check_sandbox() -> DoctorFinding:
 async def _check_installed_agents(checkout: Path | None, mode: SandboxMode, clock: Clock) -> list[DoctorFinding]:
     """Return one finding for each installed agent. Report a problem only if none of them is ready."""
     installed = [agent for agent in ADAPTERS_BY_NAME.values() if shutil.which(agent.name)]
-    found = await asyncio.gather(*(_check_agent(agent(agent.name), checkout, mode, clock) for agent in installed))
+    found = await asyncio.gather(
+        *(_check_agent_usability(agent(agent.name), checkout, mode, clock) for agent in installed)
+    )
     if any(each.level is DoctorSeverity.OK for each in found):
         return found
     if found:
@@ -158,18 +162,18 @@ async def _check_installed_agents(checkout: Path | None, mode: SandboxMode, cloc
 
 async def _check_chosen_agent(spec: str, checkout: Path | None, mode: SandboxMode, clock: Clock) -> DoctorFinding:
     from cluster.agents.adapters.acp.adapter import AcpAdapter
-    from cluster.agents.adapters.acp.handshake import diagnose_handshake
+    from cluster.agents.adapters.acp.handshake import diagnose_handshake_failure
 
     try:
         adapter = create_adapter(spec)
         if isinstance(adapter, CodingAgent):
-            found = await _check_agent(adapter, checkout, mode, clock)
+            found = await _check_agent_usability(adapter, checkout, mode, clock)
             return (
                 found
                 if found.level is DoctorSeverity.OK
                 else DoctorFinding(found.topic, DoctorSeverity.PROBLEM, found.text)
             )
-        if isinstance(adapter, AcpAdapter) and (why := await diagnose_handshake(adapter, clock)):
+        if isinstance(adapter, AcpAdapter) and (why := await diagnose_handshake_failure(adapter, clock)):
             return DoctorFinding(adapter.name, DoctorSeverity.PROBLEM, why)
     except (OSError, ValueError) as error:
         return DoctorFinding("agents", DoctorSeverity.PROBLEM, str(error))
@@ -178,7 +182,9 @@ async def _check_chosen_agent(spec: str, checkout: Path | None, mode: SandboxMod
     )
 
 
-async def _check_agent(agent: CodingAgent, checkout: Path | None, mode: SandboxMode, clock: Clock) -> DoctorFinding:
+async def _check_agent_usability(
+    agent: CodingAgent, checkout: Path | None, mode: SandboxMode, clock: Clock
+) -> DoctorFinding:
     succeeded, version_output = await run_probe_command(clock, agent.name, "--version")
     if not succeeded:
         text = (
@@ -191,19 +197,19 @@ async def _check_agent(agent: CodingAgent, checkout: Path | None, mode: SandboxM
     if not version or version[0] != tested:
         title += f" (SWOOSH was tested with {tested})"
     try:
-        sandbox_warning = await probe_own_sandbox(agent, checkout, mode, clock)
+        sandbox_warning = await probe_built_in_sandbox(agent, checkout, mode, clock)
     except RepositoryError as error:
         return DoctorFinding(agent.name, DoctorSeverity.WARNING, str(error))
-    if await _has_login(agent, clock):
+    if await _is_agent_logged_in(agent, clock):
         text = to_one_line(f"{title} has a login or a key, and is paid for by {agent.detect_account(checkout).text}")
         return DoctorFinding(agent.name, DoctorSeverity.OK, f"{text}. {sandbox_warning}" if sandbox_warning else text)
     return DoctorFinding(agent.name, DoctorSeverity.WARNING, f"{title} shows no login. {agent.login}")
 
 
-async def _has_login(agent: CodingAgent, clock: Clock) -> bool:
+async def _is_agent_logged_in(agent: CodingAgent, clock: Clock) -> bool:
     probe = agent.login_probe
     if any(map(os.environ.get, probe.variables)) or any(
-        os.path.exists(agent.state_paths()[0] / each) for each in probe.files
+        os.path.exists(agent.list_state_paths()[0] / each) for each in probe.files
     ):
         return True
     return bool(
@@ -218,7 +224,7 @@ def _format_install_command(agent: CodingAgent | type[CodingAgent]) -> str:
 # --- ports, disk and memory -------------------------------------------------------------------------------------------
 
 
-async def _check_cluster(home: Home | None, clock: Clock) -> DoctorFinding:
+async def _check_cluster_availability(home: RepositoryHome | None, clock: Clock) -> DoctorFinding:
     """Check whether the repository's cluster responds, or can be started."""
     if home is None or not home.cluster_file.exists():
         usual = range(node_ports.FIRST_PORT + 1, node_ports.LAST_PORT, node_ports.PORTS_APART)
@@ -228,10 +234,12 @@ async def _check_cluster(home: Home | None, clock: Clock) -> DoctorFinding:
             )
         return DoctorFinding("cluster", DoctorSeverity.OK, "there is none yet, and `swoosh up` has free ports for one")
     try:
-        if are_own_nodes_stopped(home) and not home.is_up:
+        if are_own_nodes_stopped(home) and not home.is_swoosh_up_running:
             return _check_node_ports(home)
-        member = home.membership()
-        async with open_repository_client(home, home.key(), Policy(budget=CLUSTER_PROBE_TIMEOUT_SECONDS)) as client:
+        member = home.read_membership()
+        async with open_repository_client(
+            home, home.load_signing_key(), Policy(budget=CLUSTER_PROBE_TIMEOUT_SECONDS)
+        ) as client:
             await client.state(member.project, projection=["Meta"])
     except CopiedRepositoryError as error:
         return DoctorFinding("cluster", DoctorSeverity.PROBLEM, str(error))
@@ -244,11 +252,11 @@ async def _check_cluster(home: Home | None, clock: Clock) -> DoctorFinding:
     return DoctorFinding("cluster", DoctorSeverity.OK, f"it answers at {', '.join(member.endpoints)}")
 
 
-def _check_node_ports(home: Home) -> DoctorFinding:
+def _check_node_ports(home: RepositoryHome) -> DoctorFinding:
     needed = node_ports.read_node_ports(home.nodes_folder)
     if taken := [port for port in needed if is_port_in_use(("127.0.0.1", port))]:
         text = f"another program uses its port {taken[0]}"
-        if not listen_address_path(home).exists():
+        if not get_listen_address_path(home).exists():
             return DoctorFinding("cluster", DoctorSeverity.WARNING, f"{text}; `swoosh up` will choose another one")
         return DoctorFinding(
             "cluster", DoctorSeverity.PROBLEM, f"{text}; stop it, or choose another one with `swoosh up --port N`"
@@ -260,7 +268,7 @@ def _check_node_ports(home: Home) -> DoctorFinding:
 
 def _check_workspace_ports() -> DoctorFinding:
     try:
-        ports.reserve_port_range().release()
+        ports.reserve_port_range().release_ports()
     except RepositoryError as error:
         return DoctorFinding("ports", DoctorSeverity.PROBLEM, str(error))
     return DoctorFinding(

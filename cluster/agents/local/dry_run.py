@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from cluster.agents.forges.discovery import TASK_ISSUE_LABEL
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.local import project, records
 from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions, describe_forge_connection
 from cluster.agents.local.plan_checkout import GitPlanFiles
@@ -27,18 +27,18 @@ async def preview_plan_changes(
         ValueError: a plan is not valid.
         RepositoryError: there is no repository.
     """
-    home = await find_home(repository)
+    home = await find_repository_home(repository)
     plans = await PlanSync.read(await GitPlanFiles.from_home(home, tag), paths, base, clock)
     lines = plans.describe_parsing(all_notes=True)
     if not home.cluster_file.exists():
-        return [*lines, *plans.preview({})]
+        return [*lines, *plans.preview_board_changes({})]
     if answer := await records.try_read_board(home):
-        return [*lines, *plans.preview(answer.board.tasks)]
+        return [*lines, *plans.preview_board_changes(answer.board.tasks)]
     stored = records.load_run_record(home)
     which = "the board as the last run has left it" if stored else "an empty board"
     return [
         *lines,
-        *plans.preview(stored.tasks if stored else {}),
+        *plans.preview_board_changes(stored.tasks if stored else {}),
         f"The cluster is not running, so this is for {which}.",
     ]
 
@@ -49,9 +49,9 @@ async def preview_forge_changes(repository: Path, base: str | None, options: For
     Raises:
         RepositoryError, OSError, ValueError: the forge cannot be used; the text says why.
     """
-    home = await find_home(repository)
+    home = await find_repository_home(repository)
     base = base or records.read_last_base_branch(home) or await project.choose_default_base(home, None)
-    connection, found = await ForgeConnector(home, options, clock).check_access(base)
+    connection, found = await ForgeConnector(home, options, clock).check_forge_access(base)
     issues = await connection.forge.list_labelled_issues(TASK_ISSUE_LABEL) if found.has_issues else []
     lines = [
         f"Forge: {describe_forge_connection(connection, found)}.",

@@ -4,56 +4,55 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 
 
-def commands_lock_path(home: Home) -> Path:
+def get_commands_lock_path(home: RepositoryHome) -> Path:
     """Return the path of the lock file that commands share while they need temporary nodes."""
     return home.folder / "commands.lock"
 
 
-def former_nodes_folder(home: Home) -> Path:
+def get_former_nodes_folder(home: RepositoryHome) -> Path:
     """Return the folder to which `swoosh move` renames the folder of the repository's former nodes."""
     return home.folder / "cluster-before-move"
 
 
-def up_log_path(home: Home) -> Path:
+def get_up_log_path(home: RepositoryHome) -> Path:
     """Return the path of the log that has all messages of `swoosh up`, with timestamps."""
     return home.folder / "up.log"
 
 
-def run_record_path(home: Home) -> Path:
+def get_run_record_path(home: RepositoryHome) -> Path:
     """Return the path of the file that stores the latest ``RunRecord``."""
     return home.folder / "up.json"
 
 
-def no_check_marker_path(home: Home) -> Path:
-    """Return the path of the marker file that ``--check ''`` creates.
+def get_check_disabled_marker_path(home: RepositoryHome) -> Path:
+    """Return the path of the marker file which records that the user has disabled the check, with ``--check ''``.
 
-    The marker is needed because the board cannot tell a check that the user has disabled from a check that was never
-    set.
+    The board alone cannot tell a disabled check from one that was never set.
     """
     return home.folder / "no-check"
 
 
-def passed_trial_path(home: Home) -> Path:
+def get_passed_trial_path(home: RepositoryHome) -> Path:
     """Return the path of the file that records the last trial run that passed."""
     return home.folder / "trial.json"
 
 
-def listen_address_path(home: Home) -> Path:
+def get_listen_address_path(home: RepositoryHome) -> Path:
     """Return the path of the file that stores the ``--listen`` address while the repository's nodes serve other
     machines.
     """
     return home.folder / "listen"
 
 
-def synced_plans_path(home: Home) -> Path:
+def get_synced_plans_path(home: RepositoryHome) -> Path:
     """Return the path of the file that stores the plans as of their last sync with the board."""
     return home.folder / "plans.json"
 
 
-def forge_settings_path(home: Home) -> Path:
+def get_forge_settings_path(home: RepositoryHome) -> Path:
     """Return the path of the file that names this clone's forge and token file.
 
     It exists once the clone has used a forge, and contains no token.

@@ -21,11 +21,11 @@ from cluster.agents.forges.interface import Forge, ForgeUnusable, TokenRefused
 from cluster.agents.forges.policy.items import ForgeRepository
 from cluster.agents.forges.tokens import HostChosenBy, TokenFinder, hide_forge_tokens
 from cluster.agents.git.remote import GitRemoteUnavailable
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.local.files import forge_settings_path
+from cluster.agents.local.files import get_forge_settings_path
 from cluster.agents.local.records import try_read_board
-from cluster.agents.local.sharing import share_branches
+from cluster.agents.local.sharing import start_sharing_branches_on_remote
 from cluster.runtime.clock import Clock
 from cluster.runtime.durable import replace_file_atomically
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
@@ -64,10 +64,10 @@ class SavedForgeSettings(msgspec.Struct, frozen=True):
 class ForgeConnector:
     """Connects a clone to its forge.
 
-    ``home`` is replaced when the forge's git remote becomes the remote through which machines share their branches.
+    If machines begin to share their branches through the forge's git remote, ``home`` is replaced to reflect that.
     """
 
-    def __init__(self, home: Home, options: ForgeOptions, clock: Clock) -> None:
+    def __init__(self, home: RepositoryHome, options: ForgeOptions, clock: Clock) -> None:
         self.home, self.options, self._clock = home, options, clock
         self.connection: ForgeConnection | None = None
         self.why_not: Exception | None = None
@@ -92,7 +92,7 @@ class ForgeConnector:
         """
         return self.connection.forge if self.connection and is_set_by_forge_option(rule) else None
 
-    async def prepare_start(self, base: str, say: Callable[[str], None]) -> None:
+    async def prepare_forge_for_startup(self, base: str, say: Callable[[str], None]) -> None:
         """Prepare the forge before the cluster starts. With --forge, check everything, and then create the label.
 
         Raises:
@@ -104,32 +104,34 @@ class ForgeConnector:
             return
         was_known = self.has_saved_settings
         try:
-            connection, repository = await self.check_access(base)
+            connection, repository = await self.check_forge_access(base)
             await discovery.ensure_task_label(connection, repository)
         except (ForgeUnusable, GitRemoteUnavailable) as error:
             if isinstance(error, TokenRefused) or not (was_known and self.connection):
                 raise
             return  # whatever needs the forge says that it is down
         say(f"Forge: {describe_forge_connection(connection, repository)}.")
-        self.home = await share_branches(self.home, say, connection.remote.name)
+        self.home = await start_sharing_branches_on_remote(self.home, say, connection.remote.name)
         await self._save_settings(connection.remote, connection.address.kind)
 
-    async def check_access(self, base: str) -> tuple[ForgeConnection, ForgeRepository]:
+    async def check_forge_access(self, base: str) -> tuple[ForgeConnection, ForgeRepository]:
         """Find the forge and the token, and check the token's rights. Change nothing, here or at the forge.
 
         Raises:
             One of ``FORGE_SETUP_ERRORS``.
         """
-        connection = await self._connect(await self._find_remote(base), None)
+        connection = await self._connect_to_remote_forge(await self._find_forge_remote(base), None)
         try:
-            repository = await discovery.check_token_rights(connection)
+            repository = await discovery.verify_token_permissions(connection)
         except TokenRefused as error:
             raise TokenRefused(f"{error} It came from {connection.token_origin}.", error.wait_seconds) from None
         await discovery.check_push_access(connection, base, self._clock)
         return connection, repository
 
     async def reconnect_if_known(self) -> None:
-        """Reconnect if this clone has used a forge before, which hides the token from agents and lets git use it."""
+        """Reconnect if this clone has used a forge before. Connecting hides the token from agents, and lets git use
+        it.
+        """
         if self._remembered:
             await self._try_to_connect(self._remembered.kind, "")
 
@@ -147,25 +149,25 @@ class ForgeConnector:
         Keep the settings if git needs the token to reach the shared branches.
         """
         if not (self.connection and self.connection.git_uses_token):
-            forge_settings_path(self.home).unlink(missing_ok=True)
+            get_forge_settings_path(self.home).unlink(missing_ok=True)
 
     async def _try_to_connect(self, kind: ForgeKind, base: str) -> None:
         hide_forge_tokens()
         try:
-            remote = await self._find_remote(base)
+            remote = await self._find_forge_remote(base)
             try:
-                await self._connect(remote, kind)
+                await self._connect_to_remote_forge(remote, kind)
             finally:
                 await self._save_settings(remote, kind)
         except FORGE_SETUP_ERRORS as error:
             self.why_not = error
 
-    async def _find_remote(self, base: str) -> GitRemote:
+    async def _find_forge_remote(self, base: str) -> GitRemote:
         return await discovery.find_forge_remote(self.home.git_folder, self.home.remote, base)
 
-    async def _connect(self, remote: GitRemote, kind: ForgeKind | None) -> ForgeConnection:
+    async def _connect_to_remote_forge(self, remote: GitRemote, kind: ForgeKind | None) -> ForgeConnection:
         hide_forge_tokens()
-        if self._remembered and self._remembered.origin != parse_remote_url(await remote.url()).origin:
+        if self._remembered and self._remembered.origin != parse_remote_url(await remote.url()).web_origin:
             self._remembered = None
         known, api = self._remembered, self.options.api
         if known and not api:
@@ -185,14 +187,14 @@ class ForgeConnector:
     async def _save_settings(self, remote: GitRemote, kind: ForgeKind) -> None:
         file, known = self._choose_token_file(), self._remembered
         found = SavedForgeSettings(
-            parse_remote_url(await remote.url()).origin,
+            parse_remote_url(await remote.url()).web_origin,
             kind,
             self.connection.address.api if self.connection else self.options.api or (known.api if known else None),
             str(file.absolute()) if file and file.is_file() else None,
         )
         if found != known:
             self.home.folder.mkdir(mode=0o700, exist_ok=True)
-            with replace_file_atomically(forge_settings_path(self.home)) as draft:
+            with replace_file_atomically(get_forge_settings_path(self.home)) as draft:
                 draft.write_bytes(msgspec.json.encode(found))
         self._remembered = found
 
@@ -200,8 +202,8 @@ class ForgeConnector:
 def is_set_by_forge_option(rule: Delivery | None) -> bool:
     """Return whether the delivery ``rule`` was set by `swoosh up --forge`.
 
-    Return False for the rule that `swoosh helper --pull-requests` sets, under which `swoosh up` does not look for a
-    token.
+    Return False for the rule that `swoosh helper --pull-requests` sets. Under that rule, `swoosh up` does not look for
+    a token.
     """
     return rule is not None and not rule.reopens
 
@@ -213,8 +215,11 @@ def describe_forge_connection(connection: ForgeConnection, repository: ForgeRepo
     return f"{connection.forge_name}, {repository.url}{user}, with the token from {connection.token_origin}{git}"
 
 
-async def set_up_forge_token(home: Home, clock: Clock) -> None:
-    """Hide the forge's token from agents and let git use it, for a command that runs agents beside `swoosh up`."""
+async def set_up_forge_token(home: RepositoryHome, clock: Clock) -> None:
+    """Hide the forge's token from agents, and let git use it.
+
+    This is for commands other than `swoosh up` that run agents.
+    """
     use = ForgeConnector(home, ForgeOptions(), clock)
     await use.reconnect_if_known()
     if (
@@ -226,7 +231,7 @@ async def set_up_forge_token(home: Home, clock: Clock) -> None:
         await use.connect_if_required(found.board.rules.delivery or None)
 
 
-def _load_saved_settings(home: Home) -> SavedForgeSettings | None:
+def _load_saved_settings(home: RepositoryHome) -> SavedForgeSettings | None:
     with suppress(OSError, *DECODE_OR_DEPTH_ERRORS):
-        return msgspec.json.decode(forge_settings_path(home).read_bytes(), type=SavedForgeSettings)
+        return msgspec.json.decode(get_forge_settings_path(home).read_bytes(), type=SavedForgeSettings)
     return None

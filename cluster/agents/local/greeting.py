@@ -10,15 +10,15 @@ from contextlib import suppress
 
 from cluster.agents.adapters.registry import create_adapter, list_installed_agents
 from cluster.agents.forges.discovery import TASK_ISSUE_LABEL
-from cluster.agents.git.command import GitError, git, git_succeeds
-from cluster.agents.home import Home
+from cluster.agents.git.command import GitError, does_git_command_succeed, run_git_in_folder
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.local.files import up_log_path
+from cluster.agents.local.files import get_up_log_path
 from cluster.agents.local.teams import AgentOptions
 from cluster.agents.policy.reports.report import AWAIT_REBUILD_WARNING
 from cluster.agents.policy.rules import compute_reviewer_count
 from cluster.agents.policy.status.usage import format_budget_limit
-from cluster.agents.take.manual_merge import plan_manual_merge
+from cluster.agents.take.manual_merge import build_manual_merge_advice
 from cluster.agents.take.untaken import compare_with_target
 from swoosh.board_council import BoardCouncil, SeatAttendance
 from swoosh.client.tasks import BoardSnapshot
@@ -26,7 +26,7 @@ from swoosh.state import MergeQueue, TaskRules
 
 
 async def build_ready_message(
-    home: Home,
+    home: RepositoryHome,
     board: BoardSnapshot,
     queue: MergeQueue,
     agents: AgentOptions | None,
@@ -40,7 +40,7 @@ async def build_ready_message(
 
     ``page`` is the page's URL. ``forge`` is the repository's URL at its forge, if this machine uses one.
     """
-    membership, rules, ready = home.membership(), board.rules, len(board.ready)
+    membership, rules, ready = home.read_membership(), board.rules, len(board.ready)
     checked = f" after `{rules.check}`" if rules.check else ""
     flow = f"{rules.base}; accepted work goes to {rules.target}"
     if rules.delivery:
@@ -73,10 +73,10 @@ async def build_ready_message(
         else _format_merge_instructions(home, board, queue)
     )
     lines += await format_other_branch_warning(home, rules)
-    if home.top != home.git_folder and not await git_succeeds(home.top, "diff", "--quiet", "HEAD"):
+    if home.top != home.git_folder and not await does_git_command_succeed(home.top, "diff", "--quiet", "HEAD"):
         lines.append("Not all of your changes are committed. Agents see only what is committed.")
     if detached:
-        lines.append(f"Log:          {up_log_path(home)}")
+        lines.append(f"Log:          {get_up_log_path(home)}")
         return [*lines, f"It goes on in the background. In {home.top}, type `swoosh report` or `swoosh stop`."]
     return [*lines, f"Type the commands in {home.top}, in another terminal. Ctrl-C stops everything; nothing is lost."]
 
@@ -97,11 +97,11 @@ def _format_council_lines(
     return lines
 
 
-async def format_other_branch_warning(home: Home, rules: TaskRules) -> list[str]:
+async def format_other_branch_warning(home: RepositoryHome, rules: TaskRules) -> list[str]:
     """Return the lines of a warning if the user has checked out a different branch than the base branch on which
     agents begin. Otherwise return an empty list.
     """
-    here = await git(home.top, "branch", "--show-current")
+    here = await run_git_in_folder(home.top, "branch", "--show-current")
     if home.top == home.git_folder or here in ("", rules.base) or here.startswith("swoosh/"):
         return []
     return [
@@ -110,8 +110,8 @@ async def format_other_branch_warning(home: Home, rules: TaskRules) -> list[str]
     ]
 
 
-async def _format_merge_instructions(home: Home, board: BoardSnapshot, queue: MergeQueue) -> list[str]:
-    waiting = await plan_manual_merge(home, board.rules)
+async def _format_merge_instructions(home: RepositoryHome, board: BoardSnapshot, queue: MergeQueue) -> list[str]:
+    waiting = await build_manual_merge_advice(home, board.rules)
     found = await compare_with_target(home, board, queue) if waiting.commits else None
     if found and found.is_outdated:
         return [f"Take over:    {AWAIT_REBUILD_WARNING}"]
@@ -119,13 +119,13 @@ async def _format_merge_instructions(home: Home, board: BoardSnapshot, queue: Me
     return [f"Take over:    {waiting.command}{count}"]
 
 
-async def _format_pull_request_instructions(home: Home, rules: TaskRules) -> list[str]:
+async def _format_pull_request_instructions(home: RepositoryHome, rules: TaskRules) -> list[str]:
     """Return the instructions for a project that delivers pull requests. Do not contact the remote, which may be
     down.
     """
     lines, remote = ["Take over:    review and merge the pull requests at your forge"], home.remote or "origin"
     with suppress(GitError):  # one of the two branches is not here
         unpushed = f"refs/remotes/{remote}/{rules.base}..refs/heads/{rules.base}"
-        if await git(home.top, "rev-list", "--max-count=1", unpushed, "--"):
+        if await run_git_in_folder(home.top, "rev-list", "--max-count=1", unpushed, "--"):
             lines.append(f"Not all commits of {rules.base} are pushed. Agents see only what {remote} has.")
     return lines

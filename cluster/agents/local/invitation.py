@@ -51,7 +51,7 @@ class InvitationToken(msgspec.Struct, frozen=True, array_like=True):
         return f"<invitation for {self.name}>"
 
     @classmethod
-    def parse(cls, text: str) -> InvitationToken:
+    def from_text(cls, text: str) -> InvitationToken:
         """Parse the text that ``to_text`` produces. Ignore line breaks that a mail program has added.
 
         Raises:
@@ -78,7 +78,7 @@ class InvitationToken(msgspec.Struct, frozen=True, array_like=True):
         return INVITATION_PREFIX + base64.urlsafe_b64encode(msgspec.msgpack.encode(self)).decode().rstrip("=")
 
     @property
-    def key(self) -> Key:
+    def private_key(self) -> Key:
         """Return the invitation's private key, which can sign only the step that accepts the invitation."""
         return Key.from_seed(self.seed)
 
@@ -95,7 +95,7 @@ async def issue_invitation(client: Client, invitation: InvitationToken, valid_ms
         ValueError: the cluster refused it; the text says why.
         Unavailable: the outcome is unknown.
     """
-    key = invitation.key.principal
+    key = invitation.private_key.principal
     inputs: dict[str, object] = {
         "principal": key,
         "name": invitation.name,

@@ -13,10 +13,10 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from cluster.agents.git.command import GitError, git
-from cluster.agents.home import Home, Membership, find_home
-from cluster.agents.local.background import hold_up_lock, reject_agent_callers
-from cluster.agents.local.files import no_check_marker_path
+from cluster.agents.git.command import GitError, run_git_in_folder
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome, find_repository_home
+from cluster.agents.local.background import hold_swoosh_up_lock, raise_if_called_by_agent
+from cluster.agents.local.files import get_check_disabled_marker_path
 from cluster.agents.local.invitation import InvitationToken
 from cluster.agents.local.membership import (
     detach_copy_from_original,
@@ -24,7 +24,7 @@ from cluster.agents.local.membership import (
     parse_repository_name,
     require_no_own_cluster,
 )
-from cluster.agents.local.pinned_key import PresentedKey, probe_server_key
+from cluster.agents.local.pinned_key import PresentedTlsKey, probe_server_key
 from cluster.agents.local.project import read_repository_address
 from cluster.agents.policy.refusals import explain_unaccepted_step
 from cluster.agents.receipts.registry import propose_with_certificate
@@ -40,7 +40,9 @@ LAG_SECONDS, LAG_TRIES = 0.5, 10
 """How a read is repeated at a node that has not applied the join yet."""
 
 
-async def find_or_clone_repository(folder: Path, invitation: InvitationToken, say: Callable[[str], None]) -> Home:
+async def find_or_clone_repository(
+    folder: Path, invitation: InvitationToken, say: Callable[[str], None]
+) -> RepositoryHome:
     """Return the repository that contains ``folder``.
 
     If there is none, return a clone below it, and create that if necessary.
@@ -49,21 +51,21 @@ async def find_or_clone_repository(folder: Path, invitation: InvitationToken, sa
         GitError: the repository cannot be cloned.
     """
     with suppress(GitError):
-        return await find_home(folder)
+        return await find_repository_home(folder)
     clone = folder / parse_repository_name(invitation.repository)
     if not (clone / ".git").exists():
         say(f"Cloning {invitation.repository} into {clone}.")
         try:
-            await git(folder, "clone", "--quiet", "--", invitation.repository, clone.name)
+            await run_git_in_folder(folder, "clone", "--quiet", "--", invitation.repository, clone.name)
         except GitError as error:
             raise GitError(
                 f"{error}\nThe invitation is still unused. Clone the repository yourself, and run this command in it."
             ) from None
-    return await find_home(clone)
+    return await find_repository_home(clone)
 
 
 async def join_by_invitation(
-    home: Home, invitation: InvitationToken, remote: str | None, policy: Policy, clock: Clock
+    home: RepositoryHome, invitation: InvitationToken, remote: str | None, policy: Policy, clock: Clock
 ) -> None:
     """Register a new key with the invitation, and record the cluster in the repository.
 
@@ -73,27 +75,27 @@ async def join_by_invitation(
         ValueError, OSError, GitError: the repository does not fit, or the cluster has refused; the text says why.
         ClientError: the cluster did not answer. The same call can be repeated.
     """
-    reject_agent_callers(home, "join")
+    raise_if_called_by_agent(home, "join")
     remote = await _find_shared_remote(home, invitation, remote)
-    await _verify_pinned_key(invitation, clock)
-    with hold_up_lock(home):
+    await _verify_pinned_tls_key(invitation, clock)
+    with hold_swoosh_up_lock(home):
         require_no_own_cluster(home)
-        key = home.load_or_create_invitation_key(invitation.key.principal)
+        key = home.load_or_create_invitation_key(invitation.private_key.principal)
         await _accept_invitation(invitation, key, policy)
         token = create_read_token(key, invitation.cluster_id)
         async with Client(invitation.endpoints, token=token, policy=policy) as client:
             await _wait_until_token_accepted(client, invitation.project, clock)
             home.record_admin_keys(await list_admin_keys(client))
-        await git(home.top, "config", "swoosh.remote", remote)
-        no_check_marker_path(home).touch()  # whether the project has a check is not for this machine to guess
-        home.retire_keys(new_key=key)
+        await run_git_in_folder(home.top, "config", "swoosh.remote", remote)
+        get_check_disabled_marker_path(home).touch()  # whether the project has a check is not for this machine to guess
+        home.prepare_key_replacement(new_key=key)
         detach_copy_from_original(home)
-        home.join(Membership(invitation.endpoints, invitation.project), key, token)
+        home.store_cluster_membership(ClusterMembershipFile(invitation.endpoints, invitation.project), key, token)
 
 
-async def _find_shared_remote(home: Home, invitation: InvitationToken, named: str | None) -> str:
+async def _find_shared_remote(home: RepositoryHome, invitation: InvitationToken, named: str | None) -> str:
     """Return the name of the git remote that points to the project's repository."""
-    remotes = (await git(home.top, "remote")).split()
+    remotes = (await run_git_in_folder(home.top, "remote")).split()
     if named is not None and named not in remotes:
         raise ValueError(f"{home.top} has no remote {named}; `git remote` lists those that it has")
     for name in sorted(remotes, key=lambda each: (each != home.remote, each != "origin")):
@@ -110,15 +112,15 @@ async def _find_shared_remote(home: Home, invitation: InvitationToken, named: st
     )
 
 
-async def _verify_pinned_key(invitation: InvitationToken, clock: Clock) -> None:
+async def _verify_pinned_tls_key(invitation: InvitationToken, clock: Clock) -> None:
     """Raise ``ValueError`` if the server presents a different TLS key than the invitation pins.
 
     No request would reach such a server anyway. This check only reports the mismatch sooner and more clearly.
     """
     pinned = {each: pin for each in invitation.endpoints if (pin := extract_pin(each))}
     shown = await asyncio.gather(*(probe_server_key(each, pin, clock) for each, pin in pinned.items()))
-    if PresentedKey.ANOTHER_KEY in shown and PresentedKey.THE_KEY not in shown:
-        where = strip_pin([*pinned][shown.index(PresentedKey.ANOTHER_KEY)])
+    if PresentedTlsKey.ANOTHER_KEY in shown and PresentedTlsKey.THE_KEY not in shown:
+        where = strip_pin([*pinned][shown.index(PresentedTlsKey.ANOTHER_KEY)])
         raise ValueError(
             f"the server at {where} has another key than the invitation pins, so it is not the cluster that invited "
             "you. Nothing was sent to it. Name the right address with --address, or ask for a new invitation"
@@ -128,7 +130,7 @@ async def _verify_pinned_key(invitation: InvitationToken, clock: Clock) -> None:
 async def _accept_invitation(invitation: InvitationToken, key: Key, policy: Policy) -> None:
     """Redeem the invitation for this key. The signature is valid only in the cluster that issued the invitation."""
     async with Client(
-        invitation.endpoints, key=invitation.key, cluster_id=invitation.cluster_id, policy=policy
+        invitation.endpoints, key=invitation.private_key, cluster_id=invitation.cluster_id, policy=policy
     ) as client:
         inputs, idem_key = {"principal": key.principal}, f"join:{key.principal[-64:]}"
         step = partial(client.propose, "INVITATION_ACCEPTED", inputs=inputs, idem_key=idem_key, on_stale="resubmit")

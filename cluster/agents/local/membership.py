@@ -15,8 +15,8 @@ from urllib.parse import unquote
 from msgspec.structs import replace
 
 from cluster.agents.connecting import are_own_nodes_stopped
-from cluster.agents.copies import find_original_repository, record_folder_identity, refuse_copied_repository
-from cluster.agents.home import Home, Membership
+from cluster.agents.copies import find_original_repository, raise_if_copy_uses_original_cluster, record_folder_identity
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome
 from cluster.agents.local.node_ports import (
     choose_base_port,
     find_ports_in_use,
@@ -24,19 +24,19 @@ from cluster.agents.local.node_ports import (
     reserve_base_port,
     write_node_ports,
 )
-from cluster.agents.local.nodes import LocalNodes
-from cluster.agents.local.pinned_key import apply_known_pin, prepare_tls_variables
+from cluster.agents.local.nodes import LocalNodeRunner
+from cluster.agents.local.pinned_key import add_known_tls_pin_to_addresses, prepare_tls_variables
 from cluster.agents.local.project import create_project, read_repository_address
 from cluster.agents.local.server import ServerOperations
 from cluster.agents.local.sharing import choose_listen_address
-from cluster.agents.page.address import page_token_path as page_token_file
+from cluster.agents.page.address import get_page_token_path as page_token_file
 from cluster.agents.policy.startup.start import ProjectRights
 from cluster.agents.receipts.registry import read_identities
 from cluster.agents.receipts.trust import ADMIN, MERGING_ROLES
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
 from cluster.network.repositories import normalize_repository_address
 from cluster.runtime.clock import Clock, SystemClock
-from cluster.security.key_tokens import create_read_token, extract_claimed_principal
+from cluster.security.key_tokens import create_read_token, extract_unverified_principal
 from swoosh.client import Client, Key, Policy, Rejected
 from swoosh.client.pins import extract_pin
 from swoosh.delegation import REGISTRAR
@@ -65,7 +65,7 @@ class LocalClusterOptions:
 
 
 @dataclass(frozen=True, slots=True)
-class JoinOptions:
+class ClusterJoinOptions:
     """Identifies a remote cluster to join, and the user's key for it."""
 
     endpoints: tuple[str, ...]
@@ -75,7 +75,7 @@ class JoinOptions:
     key_file: Path | None = None
 
 
-def _format_unpinned_warning(endpoints: Sequence[str], earlier: Sequence[str]) -> str:
+def _format_tls_pin_lost_warning(endpoints: Sequence[str], earlier: Sequence[str]) -> str:
     is_plain = any(each.startswith("http://") for each in endpoints)
     how = "plain HTTP, which others on the network can read" if is_plain else "TLS without a pin"
     return (
@@ -84,7 +84,9 @@ def _format_unpinned_warning(endpoints: Sequence[str], earlier: Sequence[str]) -
     )
 
 
-async def join_cluster(home: Home, wanted: JoinOptions, warn: Callable[[str], None] = lambda _: None) -> None:
+async def join_cluster(
+    home: RepositoryHome, wanted: ClusterJoinOptions, warn: Callable[[str], None] = lambda _: None
+) -> None:
     """Join the repository to a cluster that runs elsewhere. Record the membership only once its project has responded.
 
     Also record the keys of its admins, so that an audit in this repository knows the whole team.
@@ -95,22 +97,22 @@ async def join_cluster(home: Home, wanted: JoinOptions, warn: Callable[[str], No
     """
     require_no_own_cluster(home)
     repository = await read_repository_address(home)
-    earlier = home.membership() if home.cluster_file.exists() else Membership()
+    earlier = home.read_membership() if home.cluster_file.exists() else ClusterMembershipFile()
     token_key = _read_token_owner(earlier)
     wanted = dataclasses.replace(
-        wanted, endpoints=await apply_known_pin(wanted.endpoints, earlier.endpoints, SystemClock())
+        wanted, endpoints=await add_known_tls_pin_to_addresses(wanted.endpoints, earlier.endpoints, SystemClock())
     )
     if any(map(extract_pin, earlier.endpoints)) and (
         unpinned := [each for each in wanted.endpoints if not extract_pin(each)]
     ):
-        warn(_format_unpinned_warning(unpinned, earlier.endpoints))
+        warn(_format_tls_pin_lost_warning(unpinned, earlier.endpoints))
     if token_key != wanted.key.principal and not {*wanted.endpoints} & {*earlier.endpoints}:
-        earlier = Membership()  # another cluster
+        earlier = ClusterMembershipFile()  # another cluster
     project = wanted.project or earlier.project or _derive_project_name(parse_repository_name(repository))
     earlier_token = earlier.token_file if token_key in (None, wanted.key.principal) else ""
     token_file = str(wanted.token_file.absolute()) if wanted.token_file else earlier_token
     membership, policy = (
-        Membership(wanted.endpoints, project, token_file=token_file),
+        ClusterMembershipFile(wanted.endpoints, project, token_file=token_file),
         Policy(budget=START_TIMEOUT_SECONDS),
     )
     own_token = None if token_file else await _create_token_if_required(wanted, policy)
@@ -130,13 +132,13 @@ async def join_cluster(home: Home, wanted: JoinOptions, warn: Callable[[str], No
             "choose another name with --project"
         )
     detach_copy_from_original(home)
-    home.join(membership, wanted.key, own_token)
+    home.store_cluster_membership(membership, wanted.key, own_token)
     home.record_admin_keys(admins)
     if wanted.key_file and wanted.key_file.is_file() and not wanted.key_file.resolve().is_relative_to(home.folder):
         home.hide_from_agents(wanted.key_file)
 
 
-def detach_copy_from_original(home: Home) -> None:
+def detach_copy_from_original(home: RepositoryHome) -> None:
     """If the repository is a copy of another, make it independent: delete the copied agent keys, and record a new
     identity. Call this when the copy joins a cluster.
     """
@@ -145,7 +147,7 @@ def detach_copy_from_original(home: Home) -> None:
         record_folder_identity(home, is_new=True)
 
 
-def require_no_own_cluster(home: Home) -> None:
+def require_no_own_cluster(home: RepositoryHome) -> None:
     """Raise a ValueError if the repository has a cluster of its own, and so cannot join another."""
     if home.cluster_file.exists() and home.nodes_folder.exists():
         raise ValueError(
@@ -176,17 +178,17 @@ def parse_repository_name(address: str) -> str:
     return address.replace(":", "/").rstrip("/").rpartition("/")[2].removesuffix(".git")
 
 
-def _read_token_owner(membership: Membership) -> str | None:
-    """Return the public key that issued the membership's read token for itself.
+def _read_token_owner(membership: ClusterMembershipFile) -> str | None:
+    """Return the public key that the membership's read token belongs to, if that key has issued the token itself.
 
-    Return None if there is no read token, or if the token is one that the nodes are configured with.
+    Return None if there is no read token, or if the token comes from the nodes' configuration.
     """
     with suppress(OSError):
-        return extract_claimed_principal(membership.read_token() or "")
+        return extract_unverified_principal(membership.read_token() or "")
     return None
 
 
-async def _create_token_if_required(wanted: JoinOptions, policy: Policy) -> str | None:
+async def _create_token_if_required(wanted: ClusterJoinOptions, policy: Policy) -> str | None:
     """Create a read token for the user's key if the cluster refuses reads without one."""
     async with Client(wanted.endpoints, policy=policy) as client:
         try:
@@ -199,8 +201,12 @@ async def _create_token_if_required(wanted: JoinOptions, policy: Policy) -> str 
 
 
 def prepare_local_nodes(
-    home: Home, wanted: LocalClusterOptions, server: ServerOperations, clock: Clock, say: Callable[[str], None]
-) -> LocalNodes | None:
+    home: RepositoryHome,
+    wanted: LocalClusterOptions,
+    server: ServerOperations,
+    clock: Clock,
+    say: Callable[[str], None],
+) -> LocalNodeRunner | None:
     """Return the nodes to run for this repository, or None if they run elsewhere.
 
     Create a cluster for a new repository.
@@ -214,27 +220,31 @@ def prepare_local_nodes(
     if not home.cluster_file.exists():
         shutil.rmtree(folder, ignore_errors=True)  # what an interrupted first start has left
         size = wanted.nodes or 1
-        key = server.create(folder, choose_base_port(home, wanted.port, size, server), size)
+        key = server.create_cluster_files(folder, choose_base_port(home, wanted.port, size, server), size)
         endpoints = NodeList.read(folder / NODE_LIST_FILE_NAME).endpoints
-        home.join(Membership(endpoints, _derive_project_name(home.top.name)), Key.load(key))
+        home.store_cluster_membership(
+            ClusterMembershipFile(endpoints, _derive_project_name(home.top.name)), Key.load(key)
+        )
     if not folder.exists():
-        refuse_copied_repository(home)
+        raise_if_copy_uses_original_cluster(home)
         if wanted.listen:
             raise ValueError(f"the nodes of {home.top} run elsewhere; leave out --listen")
         return None
     if not are_own_nodes_stopped(home):
         raise OSError(f"a node of {home.top} is running already; stop the `swoosh serve` that runs it")
     listen, original = choose_listen_address(home, wanted.listen), find_original_repository(home)
-    ports = _choose_ports(home, wanted, server, say, is_copy=original is not None, is_shared=listen is not None)
+    ports = _choose_existing_cluster_ports(
+        home, wanted, server, say, is_copy=original is not None, is_shared=listen is not None
+    )
     tls = prepare_tls_variables(home, listen, wanted.hosts, clock)
-    nodes = LocalNodes(write_node_ports(folder, ports), clock, say, wanted.hosts, listen, variables=tls)
+    nodes = LocalNodeRunner(write_node_ports(folder, ports), clock, say, wanted.hosts, listen, variables=tls)
     server.renew_license(folder, nodes.cluster_id)
-    person, earlier = home.key(), home.membership()
+    person, earlier = home.load_signing_key(), home.read_membership()
     if listen or _read_token_owner(earlier):  # it listens for others, or did so last time
         token = create_read_token(person, nodes.cluster_id) if listen else None
-        home.join(Membership(nodes.endpoints, earlier.project), person, token)
+        home.store_cluster_membership(ClusterMembershipFile(nodes.endpoints, earlier.project), person, token)
     elif earlier.endpoints != nodes.endpoints:
-        home.join(replace(earlier, endpoints=nodes.endpoints), person)
+        home.store_cluster_membership(replace(earlier, endpoints=nodes.endpoints), person)
     if original:
         page_token_file(home).unlink(missing_ok=True)  # an open tab of the original must not act here
         record_folder_identity(home, is_new=True)
@@ -244,8 +254,8 @@ def prepare_local_nodes(
     return nodes
 
 
-def _choose_ports(
-    home: Home,
+def _choose_existing_cluster_ports(
+    home: RepositoryHome,
     wanted: LocalClusterOptions,
     server: ServerOperations,
     say: Callable[[str], None],
@@ -255,9 +265,9 @@ def _choose_ports(
 ) -> list[int]:
     """Choose the ports of an existing cluster for this run.
 
-    The cluster keeps its ports, unless they are in use, or the repository is a copy and the ports belong to its
-    original. If the cluster ``is_shared``, other machines know its ports, so a port that is in use is replaced only
-    with ``--port``.
+    The cluster normally keeps its ports. It gets new ones if they are in use, or if the repository is a copy and they
+    belong to its original. If the cluster ``is_shared``, other machines know its ports. A port that is in use is then
+    replaced only with ``--port``.
     """
     earlier = ports = read_node_ports(home.nodes_folder)
     size, used = len(earlier) // 2, find_ports_in_use(earlier)
@@ -269,7 +279,7 @@ def _choose_ports(
             "another one with --port and tell the machines that have joined"
         )
     if used or is_copy or wanted.port not in (None, earlier[0]):
-        ports = server.ports(choose_base_port(home, wanted.port, size, server, avoid=earlier), size)
+        ports = server.list_cluster_ports(choose_base_port(home, wanted.port, size, server, avoid=earlier), size)
     if ports != earlier:
         why = f"Another program uses port {used[0]}. " if used and not is_copy else ""
         say(f"{why}The cluster has port {ports[0]} from now on, instead of {earlier[0]}.")

@@ -14,9 +14,9 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.local import records
-from cluster.agents.local.files import up_log_path
+from cluster.agents.local.files import get_up_log_path
 from cluster.agents.local.supervisor import LOG_BYTES_MAX
 from cluster.agents.policy.notices import UserNotice
 from cluster.agents.policy.reports.news import describe_board_changes
@@ -51,8 +51,8 @@ class RunDisplay(Protocol):
 class RunLog:
     """Writes messages both to the display and to the log file."""
 
-    def __init__(self, home: Home, display: RunDisplay, clock: Clock) -> None:
-        self.path, self._display, self._clock = up_log_path(home), display, clock
+    def __init__(self, home: RepositoryHome, display: RunDisplay, clock: Clock) -> None:
+        self.path, self._display, self._clock = get_up_log_path(home), display, clock
         if self.path.exists() and self.path.stat().st_size > LOG_BYTES_MAX:
             self.path.replace(self.path.with_suffix(".log.1"))
 
@@ -79,7 +79,7 @@ class RunMonitor:
 
     def __init__(
         self,
-        home: Home,
+        home: RepositoryHome,
         board: Board,
         record: RunRecord,
         log: RunLog,
@@ -91,7 +91,7 @@ class RunMonitor:
         self._agents: dict[str, AgentStatus] = {}
         self._recorded_agents: dict[str, LocalAgent] = {}
         self.agents_started = asyncio.Event()
-        self._store_record()
+        self._store_run_record()
 
     def record_agent_status(self, status: AgentStatus) -> None:
         """Record an agent's status. If the run ends while the agent is paused, the report still gives the reason."""
@@ -107,14 +107,15 @@ class RunMonitor:
         elif not (old and old.is_halted and new.activity is AgentActivity.STOPPED):
             self._recorded_agents[new.name] = dataclasses.replace(new, detail="")  # no write for each tool call
 
-    def notices(self) -> tuple[UserNotice, ...]:
+    def list_current_notices(self) -> tuple[UserNotice, ...]:
         """Return the current notices, each with the time at which it was first seen."""
-        since = {each.key: each.since_ms for each in self._record.notices}
+        since = {each.cause_key: each.since_ms for each in self._record.notices}
         return tuple(
-            replace(each, since_ms=each.since_ms or since.get(each.key, self._now_ms)) for each in self._ask_drivers()
+            replace(each, since_ms=each.since_ms or since.get(each.cause_key, self._now_ms))
+            for each in self._ask_drivers()
         )
 
-    async def follow_board(self) -> None:
+    async def report_board_changes(self) -> None:
         """Report changes of the board until cancelled."""
         changed = asyncio.Event()
 
@@ -133,16 +134,16 @@ class RunMonitor:
     async def refresh_periodically(self, display: RunDisplay) -> None:
         """Redraw the live summary and store the run's record every second, until this is cancelled."""
         while True:
-            self._store_record()
+            self._store_run_record()
             display.show(self._record, list(self._agents.values()), self._clock.monotonic())
             await self._clock.sleep(REFRESH_INTERVAL_SECONDS)
 
-    async def finish(self, state: RunState, error: str | None) -> RunRecord:
+    async def record_end_of_run(self, state: RunState, error: str | None) -> RunRecord:
         """Record the end of the run, with the board as the agents have left it."""
         with suppress(ClientError, TimeoutError):
             await run_with_timeout(self._clock, records.BOARD_READ_TIMEOUT_SECONDS, self._update_from_board())
         self._record = replace(self._record, state=state, error=error)
-        self._store_record()
+        self._store_run_record()
         return self._record
 
     @property
@@ -158,9 +159,9 @@ class RunMonitor:
             names = await self._board.names()
             self._record = replace(self._record, names={each: names.get(each, each) for each in snapshot.pools})
 
-    def _store_record(self) -> None:
-        agents, notices = tuple(self._recorded_agents.values()), self.notices()
+    def _store_run_record(self) -> None:
+        agents, notices = tuple(self._recorded_agents.values()), self.list_current_notices()
         if (agents, notices) != (self._record.agents, self._record.notices):
             self._record = replace(self._record, agents=agents, notices=notices)
         with suppress(OSError):
-            self._file.store(self._record)
+            self._file.write_record(self._record)

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster.agents.copies import find_original_repository, record_folder_identity
-from cluster.agents.home import Home, Membership
-from cluster.agents.local.background import hold_up_lock, reject_agent_callers
-from cluster.agents.local.files import former_nodes_folder, listen_address_path
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome
+from cluster.agents.local.background import hold_swoosh_up_lock, raise_if_called_by_agent
+from cluster.agents.local.files import get_former_nodes_folder, get_listen_address_path
 from cluster.runtime.durable import sync_directory
 from cluster.security.key_tokens import create_read_token
 
@@ -24,7 +24,7 @@ class NewCluster(NamedTuple):
 
 
 def move_to_new_cluster(
-    home: Home, directory: Path, make_cluster: Callable[[Sequence[Path]], NewCluster]
+    home: RepositoryHome, directory: Path, make_cluster: Callable[[Sequence[Path]], NewCluster]
 ) -> NewCluster:
     """Create a cluster in ``directory`` from the repository's nodes, and make the repository a member of it.
 
@@ -34,20 +34,22 @@ def move_to_new_cluster(
         OSError: `swoosh up` is running, or a file cannot be read or written.
         ValueError: the repository has no cluster of its own.
     """
-    reject_agent_callers(home, "move")
-    project, nodes, former = home.membership().project, home.nodes_folder, former_nodes_folder(home)
+    raise_if_called_by_agent(home, "move")
+    project, nodes, former = home.read_membership().project, home.nodes_folder, get_former_nodes_folder(home)
     if not nodes.exists():
         raise ValueError(
             f"the nodes of {home.top} run elsewhere already; docs/backup.md says how such a cluster gets other nodes"
         )
     if former.exists():
         raise OSError(f"{former} is left from an earlier move; put it elsewhere first")
-    with hold_up_lock(home):
-        key, made = home.key(), make_cluster(sorted(each.parent for each in nodes.glob("*/swoosh.toml")))
+    with hold_swoosh_up_lock(home):
+        key, made = home.load_signing_key(), make_cluster(sorted(each.parent for each in nodes.glob("*/swoosh.toml")))
         home.hide_from_agents(directory)
         record_folder_identity(home, is_new=find_original_repository(home) is not None)
         nodes.rename(former)
         sync_directory(home.folder)
-        home.join(Membership(made.endpoints, project), key, create_read_token(key, made.cluster_id))
-        listen_address_path(home).unlink(missing_ok=True)
+        home.store_cluster_membership(
+            ClusterMembershipFile(made.endpoints, project), key, create_read_token(key, made.cluster_id)
+        )
+        get_listen_address_path(home).unlink(missing_ok=True)
     return made

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.agents.home import Home, user_cache_folder
+from cluster.agents.home import RepositoryHome, get_user_cache_folder
 from cluster.agents.local.server import ServerOperations
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
 from cluster.network.ports import is_port_in_use
@@ -22,7 +22,7 @@ FIRST_PORT, PORTS_APART, LAST_PORT = 8100, 10, 9100
 
 
 def choose_base_port(
-    home: Home, wanted: int | None, nodes: int, server: ServerOperations, avoid: Collection[int] = ()
+    home: RepositoryHome, wanted: int | None, nodes: int, server: ServerOperations, avoid: Collection[int] = ()
 ) -> int:
     """Choose the port just below the first node's port.
 
@@ -33,7 +33,7 @@ def choose_base_port(
     """
 
     def is_ours(base_port: int) -> bool:
-        return {*server.ports(base_port, nodes)}.isdisjoint(avoid) and reserve_base_port(home, base_port)
+        return {*server.list_cluster_ports(base_port, nodes)}.isdisjoint(avoid) and reserve_base_port(home, base_port)
 
     return find_free_base_port(wanted, nodes, server, is_ours)
 
@@ -41,14 +41,17 @@ def choose_base_port(
 def find_free_base_port(
     wanted: int | None, nodes: int, server: ServerOperations, may_use: Callable[[int], bool] = lambda _: True
 ) -> int:
-    """Return the port before the ``wanted`` one, or else the first of the usual base ports that the caller ``may_use``.
+    """Return a free base port, which is the port just below the first node's port.
+
+    If the user has named the port ``wanted``, return the port below it. Otherwise return the first usual base port that
+    ``may_use`` accepts.
 
     Raises:
         OSError: a program listens on one of the cluster's ports.
     """
     used: list[int] = []
     for base_port in [wanted - 1] if wanted else range(FIRST_PORT, LAST_PORT, PORTS_APART):
-        used = find_ports_in_use(server.ports(base_port, nodes))
+        used = find_ports_in_use(server.list_cluster_ports(base_port, nodes))
         if not used and (wanted or may_use(base_port)):
             return base_port
     why = f"another program uses port {used[0]}" if used else "other repositories have all usual ports"
@@ -60,14 +63,14 @@ def find_ports_in_use(ports: Sequence[int]) -> list[int]:
     return [port for port in ports if is_port_in_use(("127.0.0.1", port))]
 
 
-def reserve_base_port(home: Home, base_port: int) -> bool:
+def reserve_base_port(home: RepositoryHome, base_port: int) -> bool:
     """Reserve ``base_port`` for the repository, and release any base port that the repository reserved earlier.
 
     Return whether the repository now holds the reservation, which is False if another repository has reserved the port.
     """
-    link = user_cache_folder() / "ports" / str(base_port)
+    link = get_user_cache_folder() / "ports" / str(base_port)
     link.parent.mkdir(parents=True, exist_ok=True)
-    if link.is_symlink() and not (link / home.up_lock.name).exists():  # its repository is gone
+    if link.is_symlink() and not (link / home.up_lock_path.name).exists():  # its repository is gone
         link.unlink(missing_ok=True)
     for earlier in link.parent.iterdir():
         if earlier != link and earlier.resolve() == home.folder.resolve():

@@ -9,7 +9,7 @@ from pathlib import Path
 from cluster.agents.connecting import RUNNING_LOCK_FILE
 from cluster.agents.local.sharing import IpAddress, build_listen_variables, resolve_local_endpoint
 from cluster.agents.local.supervisor import RestartPolicy, ServiceSupervisor, SupervisedService
-from cluster.agents.names import wait_for_lock
+from cluster.agents.names import wait_for_file_lock
 from cluster.network.node_list import NodeList, build_serve_command
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import run_until_first_ends
@@ -17,7 +17,7 @@ from cluster.runtime.together import run_until_first_ends
 _DEFAULT_RESTART_POLICY = RestartPolicy()
 
 
-class LocalNodes:
+class LocalNodeRunner:
     """Runs the nodes that the file ``summary`` lists, and restarts any node that exits.
 
     The nodes answer only to localhost, IP addresses and the names in ``hosts``. With ``listen``, the nodes serve
@@ -60,8 +60,8 @@ class LocalNodes:
         Raises:
             ServiceFailed: one ended several times right after its start.
         """
-        lock = wait_for_lock(self._folder / RUNNING_LOCK_FILE)
+        lock = wait_for_file_lock(self._folder / RUNNING_LOCK_FILE)
         try:
-            await run_until_first_ends(*map(self._supervisor.keep_running, self._services))
+            await run_until_first_ends(*map(self._supervisor.keep_service_running, self._services))
         finally:
             os.close(lock)

@@ -1,7 +1,6 @@
-"""Remembers the last trial run of the setup and check that passed, so that a restart of `swoosh up` does not repeat
-that trial.
+"""Remembers the last trial run of the setup and check that passed, so that a restart of `swoosh up` does not repeat it.
 
-A failed trial is never remembered, because its cause, such as a database that is down, may go away without changing any
+A failed trial is never remembered. Its cause, such as a database that is down, may go away without any change to a
 file.
 """
 
@@ -14,10 +13,10 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.agents.home import Home
-from cluster.agents.local.files import passed_trial_path
+from cluster.agents.home import RepositoryHome
+from cluster.agents.local.files import get_passed_trial_path
 from cluster.agents.workspace.factory import WorkspaceFactory
-from cluster.agents.workspace.includes import list_included_files
+from cluster.agents.workspace.includes import list_worktreeinclude_files
 from cluster.agents.workspace.private import find_hooks_folder
 from cluster.agents.workspace.source import SourceRepository
 from cluster.runtime.durable import replace_file_atomically
@@ -40,7 +39,7 @@ async def hash_trial_inputs(workspaces: WorkspaceFactory, commit: str, rules: Ta
         *map(Path, os.get_exec_path()),
         *sorted(find_hooks_folder(source).glob("*")),
         source.git_folder / "info" / "exclude",
-        *(source.top / name for name in await list_included_files(source)),
+        *(source.top / name for name in await list_worktreeinclude_files(source)),
     ]
     tree = await source.git("rev-parse", f"{commit}^{{tree}}")
     settings = version("swoosh"), rules.setup, rules.check, rules.caches, workspaces.sandbox, seconds
@@ -56,19 +55,19 @@ def _fingerprint_path(path: Path) -> tuple[object, ...]:
     return path, sorted(path.glob("[!.]*")) if path.is_dir() else (stat.st_size, stat.st_mode, stat.st_mtime_ns)
 
 
-def load_passed_trial(home: Home, inputs: str) -> PassedTrial | None:
+def load_passed_trial(home: RepositoryHome, inputs: str) -> PassedTrial | None:
     """Return the stored record of the last trial run that passed, if that trial's inputs had the digest ``inputs``.
 
     Otherwise return None.
     """
     try:
-        last = msgspec.json.decode(passed_trial_path(home).read_bytes(), type=PassedTrial)
+        last = msgspec.json.decode(get_passed_trial_path(home).read_bytes(), type=PassedTrial)
     except (OSError, *DECODE_OR_DEPTH_ERRORS):
         return None
     return last if last.inputs == inputs else None
 
 
-def save_passed_trial(home: Home, trial: PassedTrial) -> None:
+def save_passed_trial(home: RepositoryHome, trial: PassedTrial) -> None:
     """Store a passed trial. Ignore a failure to write, which only makes the next start slower."""
-    with suppress(OSError), replace_file_atomically(passed_trial_path(home)) as draft:
+    with suppress(OSError), replace_file_atomically(get_passed_trial_path(home)) as draft:
         draft.write_bytes(msgspec.json.encode(trial))

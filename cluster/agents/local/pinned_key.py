@@ -15,7 +15,7 @@ from enum import Enum, auto
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.local.sharing import IpAddress, list_external_endpoints
 from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.durable import replace_file_atomically
@@ -27,10 +27,10 @@ CERTIFICATE, KEY = "tls.crt", "tls.key"
 HANDSHAKE_TIMEOUT_SECONDS = 3.0
 
 
-class PinnedKey:
+class PinnedTlsKey:
     """Manages the TLS key and certificate in the folder of a repository's nodes."""
 
-    def __init__(self, home: Home) -> None:
+    def __init__(self, home: RepositoryHome) -> None:
         self.certificate_file, self.key_file = home.nodes_folder / CERTIFICATE, home.nodes_folder / KEY
 
     def load_or_create_pem(self) -> bytes:
@@ -54,7 +54,9 @@ class PinnedKey:
         )
 
 
-def prepare_tls_variables(home: Home, listen: IpAddress | None, hosts: Sequence[str], clock: Clock) -> dict[str, str]:
+def prepare_tls_variables(
+    home: RepositoryHome, listen: IpAddress | None, hosts: Sequence[str], clock: Clock
+) -> dict[str, str]:
     """Renew the certificate of nodes that listen for other machines, and return the settings that name it.
 
     Raises:
@@ -62,23 +64,23 @@ def prepare_tls_variables(home: Home, listen: IpAddress | None, hosts: Sequence[
     """
     if listen is None:
         return {}
-    key = PinnedKey(home)
+    key = PinnedTlsKey(home)
     _write_private_file(
         key.certificate_file, key.create_certificate([str(listen), socket.gethostname(), *hosts], clock)
     )
     return {"SWOOSH_HTTP_TLS_CERTIFICATE": str(key.certificate_file), "SWOOSH_HTTP_TLS_KEY": str(key.key_file)}
 
 
-def list_invitation_endpoints(home: Home, endpoints: Sequence[str]) -> tuple[str, ...]:
+def list_invitation_endpoints(home: RepositoryHome, endpoints: Sequence[str]) -> tuple[str, ...]:
     """Return the endpoints to put into an invitation, with the key's pin if the nodes are the repository's own.
 
     Raises:
         ValueError: the nodes do not listen for other machines, or not with TLS.
     """
-    endpoints, key = list_external_endpoints(home, endpoints), PinnedKey(home)
+    endpoints, key = list_external_endpoints(home, endpoints), PinnedTlsKey(home)
     if not home.nodes_folder.exists():
         return endpoints
-    if home.is_up and not key.key_file.exists():
+    if home.is_swoosh_up_running and not key.key_file.exists():
         raise ValueError("the running nodes have no key for TLS; stop `swoosh up`, start it again, and then invite")
     return tuple(pins.add_pin(each, key.compute_pin()) for each in endpoints)
 
@@ -89,7 +91,7 @@ def _write_private_file(path: Path, data: bytes) -> None:
         write_private_file(draft, data)
 
 
-class PresentedKey(Enum):
+class PresentedTlsKey(Enum):
     """Says whether a server presented the pinned key in a TLS handshake, a different key, or no key at all."""
 
     THE_KEY = auto()
@@ -97,25 +99,26 @@ class PresentedKey(Enum):
     NOTHING = auto()
 
 
-async def probe_server_key(endpoint: str, pin: str, clock: Clock) -> PresentedKey:
+async def probe_server_key(endpoint: str, pin: str, clock: Clock) -> PresentedTlsKey:
     """Perform a TLS handshake with the server, and return which key it presents. Send no request."""
     place = urlsplit(endpoint)
     try:
         connecting = asyncio.open_connection(place.hostname, place.port or 443, ssl=pins.build_pinned_ssl_context(pin))
         _, writer = await run_with_timeout(clock, HANDSHAKE_TIMEOUT_SECONDS, connecting)
     except pins.PinMismatchError:
-        return PresentedKey.ANOTHER_KEY
+        return PresentedTlsKey.ANOTHER_KEY
     except (OSError, UnicodeError):
-        return PresentedKey.NOTHING
+        return PresentedTlsKey.NOTHING
     writer.transport.abort()
-    return PresentedKey.THE_KEY
+    return PresentedTlsKey.THE_KEY
 
 
-async def apply_known_pin(typed: Sequence[str], known: Sequence[str], clock: Clock) -> tuple[str, ...]:
-    """Convert the addresses that a user has ``typed`` into endpoints, and carry over the TLS key pin from the cluster's
-    ``known`` endpoints.
+async def add_known_tls_pin_to_addresses(typed: Sequence[str], known: Sequence[str], clock: Clock) -> tuple[str, ...]:
+    """Convert the addresses that a user has ``typed`` into endpoints.
 
-    An address of the form HOST:PORT always gets the pin. A full URL may be that of a proxy, so it gets the pin only if
+    Add the TLS key pin from the cluster's ``known`` endpoints.
+
+    An address of the form HOST:PORT always gets the pin. A full URL may belong to a proxy, so it gets the pin only if
     its server presents the pinned key.
     """
     pin = next(filter(None, map(pins.extract_pin, known)), None)
@@ -125,6 +128,6 @@ async def apply_known_pin(typed: Sequence[str], known: Sequence[str], clock: Clo
         if pin is None or pins.extract_pin(url):
             return url
         pinned = pins.add_pin(url, pin)
-        return pinned if url != text or await probe_server_key(pinned, pin, clock) is PresentedKey.THE_KEY else url
+        return pinned if url != text or await probe_server_key(pinned, pin, clock) is PresentedTlsKey.THE_KEY else url
 
     return tuple(await asyncio.gather(*map(endpoint, typed)))

@@ -20,8 +20,8 @@ import msgspec
 
 from cluster.agents.copies import read_folder_identity
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.home import Home
-from cluster.agents.local.files import synced_plans_path
+from cluster.agents.home import RepositoryHome
+from cluster.agents.local.files import get_synced_plans_path
 from cluster.agents.plans.reading import list_plan_files, read_plan
 from cluster.agents.policy.plans.model import Plan, PlanError
 from cluster.agents.policy.plans.sync_matching import compute_short_hash
@@ -67,20 +67,19 @@ class PlanFiles(Protocol):
     def place(self) -> str:
         """Return the id that distinguishes this checkout from other checkouts that sync plans to the same board."""
 
-    def load(self) -> bytes:
-        """Return the sync state that ``store`` last saved. Raise ``OSError`` if no state was saved."""
+    def load_sync_state(self) -> bytes:
+        """Return the sync state that ``store_sync_state`` last saved. Raise ``OSError`` if no state was saved."""
 
-    def store(self, data: bytes) -> None:
+    def store_sync_state(self, data: bytes) -> None:
         """Save the plan sync's state ``data`` for the next run. Raise ``OSError`` if it cannot be written."""
 
     def read(self, path: Path) -> Plan:
         """Parse a plan. Raise a PlanError if it is not valid."""
 
-    def stamp(self, plans: Iterable[Path]) -> object:
-        """Return a value that changes whenever the plan files change, or the git state that the other methods read
-        changes.
+    def fingerprint_plan_files(self, plans: Iterable[Path]) -> object:
+        """Return a value that changes whenever the plan files or the relevant git state change.
 
-        This must start no process.
+        The relevant state is that which the other methods read. This must start no process.
         """
 
     async def take_plan_snapshot(self, path: Path, name: str) -> PlanSnapshot:
@@ -90,16 +89,18 @@ class PlanFiles(Protocol):
             OSError: a file cannot be read.
         """
 
-    async def is_on_other_branch(self, now: PlanSnapshot, before: PlanSnapshot) -> bool:
-        """Return whether the checked-out branch differs from the one at the plan's last sync, and that earlier
-        branch still exists.
+    async def has_switched_branch(self, now: PlanSnapshot, before: PlanSnapshot) -> bool:
+        """Return whether the user has switched branches since the plan's last sync.
+
+        Return False if the earlier branch no longer exists.
         """
 
     async def explain_why_not_syncable(self, name: str, now: PlanSnapshot, before: PlanSnapshot | None) -> str | None:
-        """Return why the plan ``name`` should not be synced in its state ``now``, such as a rebase in progress, or None
-        if it can be synced.
+        """Return why the plan ``name`` should not be synced now, such as a rebase in progress.
 
-        ``before`` is the plan's snapshot at the last sync.
+        Return None if it can be synced.
+
+        ``now`` is the plan's current snapshot, and ``before`` is its snapshot at the last sync.
         """
 
 
@@ -110,14 +111,14 @@ class GitPlanFiles:
     In a linked worktree, ``git_folder`` is the worktree's own git folder.
     """
 
-    home: Home
+    home: RepositoryHome
     git: Git
     git_folder: Path
     tag: str | None = None
     """Names the Task Master tag whose tasks are synced."""
 
     @classmethod
-    async def from_home(cls, home: Home, tag: str | None = None) -> GitPlanFiles:
+    async def from_home(cls, home: RepositoryHome, tag: str | None = None) -> GitPlanFiles:
         git = Git(home.top, variables={"GIT_OPTIONAL_LOCKS": "0", "GIT_LITERAL_PATHSPECS": "1"})
         return cls(home, git, Path(await git("rev-parse", "--absolute-git-dir")), tag)
 
@@ -130,17 +131,17 @@ class GitPlanFiles:
         folder = Path(read_folder_identity(self.home).first_path)
         return "" if self.home.nodes_folder.exists() else compute_short_hash([platform.node(), ascii(folder)])
 
-    def load(self) -> bytes:
-        return synced_plans_path(self.home).read_bytes()
+    def load_sync_state(self) -> bytes:
+        return get_synced_plans_path(self.home).read_bytes()
 
-    def store(self, data: bytes) -> None:
-        with replace_file_atomically(synced_plans_path(self.home)) as draft:
+    def store_sync_state(self, data: bytes) -> None:
+        with replace_file_atomically(get_synced_plans_path(self.home)) as draft:
             draft.write_bytes(data)
 
     def read(self, path: Path) -> Plan:
         return read_plan(path, self.home.top, self.tag)
 
-    def stamp(self, plans: Iterable[Path]) -> list[object]:
+    def fingerprint_plan_files(self, plans: Iterable[Path]) -> list[object]:
         paths = [self.git_folder / name for name in ("HEAD", "logs/HEAD", *_GIT_OPERATIONS_BY_MARKER)]
         paths.append(self.home.git_folder / "logs/refs/stash")
         for plan in plans:
@@ -168,7 +169,7 @@ class GitPlanFiles:
     async def _read_stash_commit(self) -> str | None:
         return await self.git("for-each-ref", "--format=%(objectname)", "refs/stash") or None
 
-    async def is_on_other_branch(self, now: PlanSnapshot, before: PlanSnapshot) -> bool:
+    async def has_switched_branch(self, now: PlanSnapshot, before: PlanSnapshot) -> bool:
         if not before.branch or now.branch == before.branch:
             return False
         if now.branch is None and await self.git("branch", "--show-current") == before.branch:
@@ -183,7 +184,7 @@ class GitPlanFiles:
             which = "it" if file == "." else file
             if conflict := _CONFLICT_MARKER_PATTERN.search(content):
                 return f"{which} has conflict markers in line {len(content[: conflict.start() + 1].splitlines())}"
-            if before and _is_truncated(before.files.get(file, b""), content):
+            if before and _is_file_truncated(before.files.get(file, b""), content):
                 return f"{which} seems to be cut off; if it is not, end it with a line break"
         if before and not now.is_committed and (shorter := _find_shortened_task_list(before.files, now.files)):
             return f"{shorter} is missing or has lost its last items; if you mean that, commit it, or tick them instead"
@@ -212,7 +213,7 @@ def _find_shortened_task_list(before: Mapping[str, bytes], now: Mapping[str, byt
     return None
 
 
-def _is_truncated(before: bytes, now: bytes) -> bool:
+def _is_file_truncated(before: bytes, now: bytes) -> bool:
     """Return whether a file has become empty, or has been cut off in the middle of a line."""
     if len(now) >= len(before) or not before.startswith(now):
         return False

@@ -21,15 +21,15 @@ from cluster.agents.policy.notices import UserNotice
 from cluster.agents.policy.plans import summary
 from cluster.agents.policy.plans.model import Plan, PlanError
 from cluster.agents.policy.plans.sync import (
+    PlanSourceCheckout,
     PlanSyncDecision,
-    SyncedPlanCheckout,
     build_plan_notice,
     decide_add_only_sync,
     decide_plan_sync,
     format_plan_notice,
 )
 from cluster.agents.policy.plans.validation import validate_plans
-from cluster.agents.policy.refusals import explain_unaccepted_step, is_chart_too_old
+from cluster.agents.policy.refusals import explain_unaccepted_step, is_refused_by_old_statechart
 from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Accepted, Board, ClientError, Refused
@@ -66,9 +66,8 @@ class _LastPlanSync(msgspec.Struct, frozen=True):
 class _LoadedPlans:
     """Holds all plans as they were read at one moment.
 
-    The plans may depend on each other, so no plan is synced if ``wait`` gives a reason to wait. ``only_adds`` means
-    that the reason is that another branch is checked out. In that case, the first sync of a run still adds that
-    branch's new items.
+    The plans may depend on each other, so none is synced if ``wait`` gives a reason to wait. ``only_adds`` is set if
+    the reason is that another branch is checked out. The first sync of a run then still adds that branch's new items.
     """
 
     plans: Sequence[Plan]
@@ -98,22 +97,22 @@ class PlanSync:
     _reading: _LoadedPlans = _LoadedPlans((), {})
     _said: set[str] = field(default_factory=set)
     _waiting: dict[str, BoardTask] = field(default_factory=dict)
-    """Holds the tasks for which a change in the plan could not be applied yet, as those tasks were at the last sync."""
+    """Holds the tasks that still await a change from the plan. Each is stored as it was at the last sync."""
     _outdated: Sequence[str] = ()
     _is_chart_too_old: bool = False
 
     @classmethod
     async def read(cls, checkout: PlanFiles, paths: Sequence[Path], base: str | None, clock: Clock) -> PlanSync:
-        """Read the plans, and check them as far as that needs no board. It writes nothing.
+        """Read the plans, and run the validations that need no board. Write nothing.
 
-        If the user has named the branch that is checked out as ``base``, the plans are followed there from now on.
+        If ``base`` names the checked-out branch, the plans are followed on that branch from now on.
 
         Raises:
             PlanError: a plan is not valid, or keeps changing.
         """
         sync = cls(checkout, list(dict.fromkeys(path.absolute() for path in paths)), clock)
         with suppress(OSError, *DECODE_OR_DEPTH_ERRORS):  # without it, only a little caution is lost
-            sync._followed = msgspec.json.decode(checkout.load(), type=dict[str, _LastPlanSync])
+            sync._followed = msgspec.json.decode(checkout.load_sync_state(), type=dict[str, _LastPlanSync])
         sync._reading = await sync._load_stable_plans(base)
         plans = sync._reading.plans
         may_be_on_board = {name for plan in plans for item in plan.items for name in (item.id, *item.after)}
@@ -126,7 +125,7 @@ class PlanSync:
         return sync
 
     @property
-    def names(self) -> tuple[str, ...]:
+    def plan_names(self) -> tuple[str, ...]:
         """Return the paths of the plans, relative to the top of the repository."""
         return tuple(self._reading.copies)
 
@@ -136,21 +135,22 @@ class PlanSync:
             line for plan in self._reading.plans for line in summary.describe_parsed_plan(plan, all_notes=all_notes)
         ]
 
-    def preview(self, board: Mapping[str, BoardTask]) -> list[str]:
-        """Return lines that list the plans' tasks, and say what ``start`` would do to this board.
+    def preview_board_changes(self, board: Mapping[str, BoardTask]) -> list[str]:
+        """Return lines that list the plans' tasks, and say what ``run_first_sync`` would do to this board.
 
         Raises:
             PlanError: the plans are not valid for the board.
         """
         reading = self._reading
-        sync = decide_add_only_sync(reading.plans, board) if reading.wait else self._compute_sync(board)
+        sync = decide_add_only_sync(reading.plans, board) if reading.wait else self._compute_sync_decision(board)
         outcome = summary.format_sync_preview(sync, board) if reading.only_adds or not reading.wait else ()
         return [*summary.format_plan_outline(sync.items), *outcome, *([reading.wait.text] if reading.wait else ())]
 
     async def start(self, board: Board, say: Callable[[str], None], *, can_wait: bool = True) -> None:
-        """Run the first sync.
+        """Sync the plans to the board for the first time in this run.
 
-        A run that ends by itself cannot wait for new items, since it would report that everything is finished.
+        Set ``can_wait`` to False for a run that ends by itself. Such a run cannot wait for new items, since it would
+        report that everything is finished.
 
         Raises:
             ValueError: the plans are not valid for the board, their new items must wait but cannot, or the cluster has
@@ -192,10 +192,12 @@ class PlanSync:
         await asyncio.Event().wait()
 
     async def sync_if_changed(self, board: Board, say: Callable[[str], None]) -> None:
-        """Sync the plans to the board if the plan files have changed and are stable again, or if a task that awaits
-        a change from the plan has changed its state.
+        """Sync the plans to the board if something has changed.
+
+        Sync once changed plan files are stable again. Also sync if a task that awaits a change from the plan has
+        changed its state.
         """
-        now, stamp = self.clock.monotonic(), self.checkout.stamp(self.paths)
+        now, stamp = self.clock.monotonic(), self.checkout.fingerprint_plan_files(self.paths)
         if stamp != self._latest_stamp:
             self._latest_stamp, self._read_at = stamp, now + POLL_INTERVAL_SECONDS
         try:
@@ -226,7 +228,7 @@ class PlanSync:
                 return _LoadedPlans(
                     plans, copies, build_plan_notice(f"The board does not follow {name} for now: {why}.")
                 )
-            if before and not (base and base == now.branch) and await self.checkout.is_on_other_branch(now, before):
+            if before and not (base and base == now.branch) and await self.checkout.has_switched_branch(now, before):
                 if now.files == before.files:
                     copies[name] = before
                     continue
@@ -243,16 +245,18 @@ class PlanSync:
         A file that is being saved may be half written.
         """
         for _ in range(_READ_TRIES_MAX):
-            self._latest_stamp = self.checkout.stamp(self.paths)
+            self._latest_stamp = self.checkout.fingerprint_plan_files(self.paths)
             reading = await self._load_plans(base)
-            if self.checkout.stamp(self.paths) == self._latest_stamp:
+            if self.checkout.fingerprint_plan_files(self.paths) == self._latest_stamp:
                 return reading
             await self.clock.sleep(POLL_INTERVAL_SECONDS)
         raise PlanError("", None, "the plan keeps changing while it is read; start again when it is saved")
 
     async def _read_and_sync(self, board: Board, say: Callable[[str], None]) -> None:
         reading = await self._load_plans()
-        if self.checkout.stamp(self.paths) != self._latest_stamp:  # it was written meanwhile, as the next look finds
+        if (
+            self.checkout.fingerprint_plan_files(self.paths) != self._latest_stamp
+        ):  # it was written meanwhile, as the next look finds
             return
         if reading.wait:
             self._waiting = {}
@@ -271,13 +275,13 @@ class PlanSync:
             (tasks[name].state, tasks[name].claims) != (old.state, old.claims) for name, old in self._waiting.items()
         )
 
-    def _compute_sync(self, board: Mapping[str, BoardTask]) -> PlanSyncDecision:
+    def _compute_sync_decision(self, board: Mapping[str, BoardTask]) -> PlanSyncDecision:
         copies = self._reading.copies
         known = [self._followed[name].versions for name in copies if name in self._followed]
         before = {item: version for versions in known for item, version in versions.items()} if known else None
         unconfirmed = [name for name, copy in copies.items() if "." in copy.files and not copy.is_committed]
         return decide_plan_sync(
-            self._reading.plans, board, SyncedPlanCheckout(self.checkout.place, before, unconfirmed)
+            self._reading.plans, board, PlanSourceCheckout(self.checkout.place, before, unconfirmed)
         )
 
     async def _sync_board(self, board: Board, say: Callable[[str], None], *, tells_changes: bool) -> None:
@@ -289,7 +293,7 @@ class PlanSync:
         try:
             while True:
                 tasks = (await board.read()).tasks
-                sync = self._compute_sync(tasks)
+                sync = self._compute_sync_decision(tasks)
                 if late := [
                     name
                     for name in sync.outdated
@@ -300,7 +304,7 @@ class PlanSync:
                         await self._stop_outdated_task(board, name)
                 elif (failure := await apply_sync_steps(board, sync.steps)) is None:
                     break
-                elif is_chart_too_old(failure):
+                elif is_refused_by_old_statechart(failure):
                     await self._fall_back_to_adding_items(board, say)
                     return
                 elif (failures := failures + 1) == _SYNC_TRIES_MAX:
@@ -309,9 +313,9 @@ class PlanSync:
             await self._reopen_stopped_tasks(board)
         self._waiting, self._outdated = {name: tasks[name] for name in sync.waiting}, sync.outdated
         if tells_changes and (changes := summary.format_sync_changes(sync)):
-            say(f"The board follows {', '.join(self.names)}: {changes}.")
+            say(f"The board follows {', '.join(self.plan_names)}: {changes}.")
         self._report_new_notices(say, sync.notices, sync.remarks)
-        self._store_versions(sync)
+        self._store_item_versions(sync)
 
     @property
     def _stopped_tasks(self) -> frozenset[str]:
@@ -357,7 +361,7 @@ class PlanSync:
             say(line)
         self.notices, self._said = notices, set(lines)
 
-    def _store_versions(self, sync: PlanSyncDecision) -> None:
+    def _store_item_versions(self, sync: PlanSyncDecision) -> None:
         followed = dict(self._followed)
         for plan in self._reading.plans:
             versions = {item.id: sync.versions[item.id] for item in plan.items if item.id in sync.versions}
@@ -373,4 +377,4 @@ class PlanSync:
         if followed != self._followed:
             self._followed = followed
             with suppress(OSError):
-                self.checkout.store(msgspec.json.encode(followed))
+                self.checkout.store_sync_state(msgspec.json.encode(followed))

@@ -8,20 +8,20 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import GitError, git, git_succeeds
-from cluster.agents.home import Home
+from cluster.agents.git.branches import SharedBranches
+from cluster.agents.git.command import GitError, does_git_command_succeed, run_git_in_folder
+from cluster.agents.home import RepositoryHome
 from cluster.agents.local.server import ServerOperations
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.refusals import explain_unaccepted_step
 from cluster.agents.policy.rules import APPROVALS_LOWERED_REASON, find_sufficiently_approved_tasks
 from cluster.agents.policy.startup.start import (
-    ChangeRulesStep,
-    ConfigureRulesStep,
+    ChangeWorkspaceRulesStep,
     LimitFollowUpsStep,
     ProjectRights,
     SetBudgetsStep,
-    build_rule_steps,
+    SetCoreRulesStep,
+    build_rule_update_steps,
 )
 from cluster.agents.take.manual_merge import list_commits_by_people
 from cluster.agents.take.untaken import list_untaken_work
@@ -35,30 +35,32 @@ from swoosh.state import TaskRules
 _HEALTH_CHECK_TRIES = 4
 
 
-async def choose_default_base(home: Home, wanted: str | None) -> str:
+async def choose_default_base(home: RepositoryHome, wanted: str | None) -> str:
     """Return the branch on which agents begin unless the board names one. After the first start, it may be empty.
 
     Raises:
         GitError: the branch does not exist, it has no commit, or git cannot create the target.
     """
-    if await git_succeeds(home.top, "show-ref", "--quiet", "--verify", "refs/heads/swoosh"):
+    if await does_git_command_succeed(home.top, "show-ref", "--quiet", "--verify", "refs/heads/swoosh"):
         raise GitError(
             f"{home.top} has a branch swoosh, so git cannot make {DEFAULT_TARGET_BRANCH}; rename it: "
             "git branch -m swoosh NEW-NAME"
         )
-    branch = wanted or await git(home.top, "branch", "--show-current")
+    branch = wanted or await run_git_in_folder(home.top, "branch", "--show-current")
     if home.cluster_file.exists() and not wanted:
         return branch
     if not branch:
         raise GitError(f"{home.top} has no branch checked out; name the one where agents begin with --base")
-    if not await git_succeeds(home.top, "rev-parse", "--quiet", "--verify", f"refs/heads/{branch}^{{commit}}"):
+    if not await does_git_command_succeed(
+        home.top, "rev-parse", "--quiet", "--verify", f"refs/heads/{branch}^{{commit}}"
+    ):
         if wanted:
             raise GitError(f"{home.top} has no branch {branch}; `git branch` lists those that it has")
         raise GitError(f"the branch {branch} of {home.top} has no commit yet; agents need one to begin from")
     return branch
 
 
-async def can_follow_new_base(home: Home, board: Board, base: str) -> bool:
+async def can_follow_new_base(home: RepositoryHome, board: Board, base: str) -> bool:
     """Return whether a merger can move the target branch to the new ``base`` branch by itself, because the target
     branch has no work that would have to be carried over.
     """
@@ -68,20 +70,22 @@ async def can_follow_new_base(home: Home, board: Board, base: str) -> bool:
     return not await list_untaken_work(home, BoardSnapshot(replace(seen.rules, base=base), seen.tasks), queue)
 
 
-async def check_new_base(home: Home, rules: TaskRules, base: str) -> None:
+async def raise_if_target_ahead_of_new_base(home: RepositoryHome, rules: TaskRules, base: str) -> None:
     """Raise ``ValueError`` if the target branch has commits that were made for the old base branch and that the new
     ``base`` lacks. The message says how many commits, and what to do.
 
     If the old base branch is gone, it was probably renamed. Then only commits by people count, and the agents' work
     continues on the new base.
     """
-    tips = await Branches(home.git_folder, home.remote).tips(DEFAULT_TARGET_BRANCH, base, *filter(None, [rules.base]))
+    tips = await SharedBranches(home.git_folder, home.remote).read_branch_tips(
+        DEFAULT_TARGET_BRANCH, base, *filter(None, [rules.base])
+    )
     if rules.target != DEFAULT_TARGET_BRANCH or not {DEFAULT_TARGET_BRANCH, base} <= tips.keys():
         return
     ends = tips[base], tips[DEFAULT_TARGET_BRANCH]
     more = len(await list_commits_by_people(home.git_folder, *ends))
     if rules.base in tips:
-        more = int(await git(home.git_folder, "rev-list", "--count", "..".join(ends)))
+        more = int(await run_git_in_folder(home.git_folder, "rev-list", "--count", "..".join(ends)))
     if more:
         rename = f"branch -m {DEFAULT_TARGET_BRANCH} OLD-NAME"
         if home.remote:
@@ -93,9 +97,9 @@ async def check_new_base(home: Home, rules: TaskRules, base: str) -> None:
         )
 
 
-async def activate_chart(client: Client, server: ServerOperations, nodes: Sequence[str]) -> None:
+async def activate_newest_statechart(client: Client, server: ServerOperations, nodes: Sequence[str]) -> None:
     """Activate this version's statechart after an upgrade. All nodes have just been started with it."""
-    chart_hash, version = server.chart()
+    chart_hash, version = server.get_newest_chart_hash_and_version()
     if await _read_active_chart_hash(client) != chart_hash:
         inputs = {"chart_hash": chart_hash, "version": version, "supported_by": nodes}
         _require_accepted(await client.propose("CHART_ACTIVATED", project=CLUSTER, inputs=inputs, on_stale="resubmit"))
@@ -118,7 +122,7 @@ async def _read_active_chart_hash(client: Client) -> str:
         ) from None
 
 
-async def create_project(client: Client, home: Home, project: str) -> None:
+async def create_project(client: Client, home: RepositoryHome, project: str) -> None:
     """Create the project unless it exists, and wait until it accepts steps."""
     about = {"brief": f"The tasks of {home.top.name}", "repository": await read_repository_address(home)}
     folder = re.sub(r"[^\w.-]", "-", home.cache_folder.name, flags=re.ASCII)[-100:]  # it ends with digits of its own
@@ -128,14 +132,14 @@ async def create_project(client: Client, home: Home, project: str) -> None:
     await client.ready(project)
 
 
-async def read_repository_address(home: Home) -> str:
+async def read_repository_address(home: RepositoryHome) -> str:
     """Return the address by which helpers and webhooks know the repository.
 
     That is the URL of the remote that machines share, or else of `origin`, without user name and password. A repository
     with neither is known by its folder.
     """
     with suppress(GitError, ValueError):
-        remote = await git(home.top, "remote", "get-url", home.remote or "origin")
+        remote = await run_git_in_folder(home.top, "remote", "get-url", home.remote or "origin")
         remote = str(home.top / remote) if remote.startswith(".") else remote
         found = parse_repository_address(re.sub(r"^(https?://)[^/]*@", r"\1", remote))
         if home.remote or not found.startswith("file:"):
@@ -143,28 +147,31 @@ async def read_repository_address(home: Home) -> str:
     return parse_repository_address(str(home.top))
 
 
-async def store_rules(board: Board, rights: ProjectRights, before: TaskRules, wanted: TaskRules) -> None:
+async def store_project_rules(board: Board, rights: ProjectRights, before: TaskRules, wanted: TaskRules) -> None:
     """Propose the steps that change the project's rules to the ``wanted`` ones.
 
     Raises:
         ValueError: the cluster refused a step.
     """
-    for step in build_rule_steps(rights, before, wanted, (await board.read()).rules):
+    for step in build_rule_update_steps(rights, before, wanted, (await board.read()).rules):
         match step:
-            case ConfigureRulesStep(rules):
+            case SetCoreRulesStep(rules):
                 _require_accepted(await board.configure(rules))
-            case ChangeRulesStep(setup, protected, caches):
+            case ChangeWorkspaceRulesStep(setup, protected, caches):
                 outcome = await board.change_rules(setup=setup, protected=protected, caches=caches)
-                require_options_stored("--setup, --protect or --cache", outcome)
+                raise_unless_options_stored("--setup, --protect or --cache", outcome)
             case SetBudgetsStep(task, day):
-                require_options_stored("--task-budget or --day-budget", await board.set_budgets(task=task, day=day))
+                raise_unless_options_stored(
+                    "--task-budget or --day-budget", await board.set_budgets(task=task, day=day)
+                )
             case LimitFollowUpsStep(most):
-                require_options_stored("--follow-ups", await board.limit_follow_ups(most))
+                raise_unless_options_stored("--follow-ups", await board.limit_follow_ups(most))
 
 
-def require_options_stored(options: str, outcome: Outcome) -> None:
-    """Raise a ``ValueError`` that names the command-line ``options``, unless ``outcome`` shows that the step which
-    stores them was accepted.
+def raise_unless_options_stored(options: str, outcome: Outcome) -> None:
+    """Raise ``ValueError`` unless the cluster has accepted the step that stores the command-line ``options``.
+
+    ``outcome`` is the outcome of that step. The error message names the options.
     """
     if not isinstance(outcome, Accepted):
         raise ValueError(f"cannot store {options}: {explain_unaccepted_step(outcome)}")

@@ -14,7 +14,7 @@ from tempfile import TemporaryDirectory
 from cluster.agents import process
 from cluster.agents.adapters.base import AgentAdapter
 from cluster.agents.interfaces import PreparedCommand, RepositoryError, SandboxMode
-from cluster.agents.policy.text import sanitize_tail, to_one_line, to_short_line
+from cluster.agents.policy.text import sanitize_last_lines, to_one_line, to_short_line
 from cluster.agents.workspace import sandbox
 from cluster.runtime.clock import Clock
 
@@ -39,12 +39,12 @@ async def check_agent_readiness(
     for adapter in adapters:
         if account := adapter.detect_account(checkout):
             lines.append(to_one_line(f"{adapter.name} is paid for by {account.text}."))
-        if sandbox_warning := await probe_own_sandbox(adapter, checkout, mode, clock):
+        if sandbox_warning := await probe_built_in_sandbox(adapter, checkout, mode, clock):
             lines.append(sandbox_warning)
     return list(dict.fromkeys(lines))
 
 
-async def probe_own_sandbox(
+async def probe_built_in_sandbox(
     adapter: AgentAdapter, checkout: Path | None, mode: SandboxMode, clock: Clock
 ) -> str | None:
     """Run one command through the agent's built-in sandbox, if it has one.
@@ -54,18 +54,18 @@ async def probe_own_sandbox(
     Raises:
         RepositoryError: that sandbox does not work.
     """
-    if (own := adapter.detect_own_sandbox(checkout)) is None:
+    if (own := adapter.detect_built_in_sandbox(checkout)) is None:
         return None
     is_nested = mode is not SandboxMode.OFF
     succeeded, probe_output = await run_probe_command(
-        clock, *(sandbox.wrap_without_mounts(own.trial) if is_nested else own.trial)
+        clock, *(sandbox.wrap_command_for_sandbox_test(own.trial) if is_nested else own.trial)
     )
     if succeeded:
         return None
     if not (errors := _SANDBOX_ERROR_PATTERN.findall(probe_output)):
         return (
             f"It is not known whether the sandbox of {adapter.name} works here: "
-            f"{to_short_line(sanitize_tail(probe_output, 1))}"
+            f"{to_short_line(sanitize_last_lines(probe_output, 1))}"
         )
     cannot, why = (
         f"{adapter.name} can run no command, because its own sandbox does not start",
@@ -89,7 +89,7 @@ async def run_probe_command(clock: Clock, *words: str) -> tuple[bool, str]:
         with TemporaryDirectory() as folder:
             command, output = (
                 PreparedCommand(words, Path(folder), dict(os.environ)),
-                process.OutputFile(Path(folder, "output")),
+                process.CommandOutputFile(Path(folder, "output")),
             )
             ended = await process.run_command(command, output=output, seconds=PROBE_TIMEOUT_SECONDS, clock=clock)
             return ended.succeeded, output.read_raw_tail().strip() or f"it {ended}"

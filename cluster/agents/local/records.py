@@ -7,14 +7,14 @@ from contextlib import suppress
 import msgspec
 from msgspec.structs import replace
 
-from cluster.agents.connecting import are_own_nodes_stopped, open_repository_client, read_temporary_endpoints
-from cluster.agents.home import Home
+from cluster.agents.connecting import are_own_nodes_stopped, open_repository_client, read_temporary_node_endpoints
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.local.files import run_record_path, up_log_path
+from cluster.agents.local.files import get_run_record_path, get_up_log_path
 from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.reports.report import RunRecord, RunReport, RunState, build_run_report
-from cluster.agents.policy.views.source import BoardViewSource
-from cluster.agents.take.manual_merge import plan_manual_merge
+from cluster.agents.policy.views.source import BoardViewInputs
+from cluster.agents.take.manual_merge import build_manual_merge_advice
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, ClientError, Policy
 from swoosh.client.task_index import find_changed_tasks
@@ -36,13 +36,13 @@ class RunRecordFile:
     become larger than the first line.
     """
 
-    def __init__(self, home: Home) -> None:
-        self._path = run_record_path(home)
+    def __init__(self, home: RepositoryHome) -> None:
+        self._path = get_run_record_path(home)
         self._stored: RunRecord | None = None
         self._room = 0
         """How many bytes may still be appended."""
 
-    def store(self, record: RunRecord) -> None:
+    def write_record(self, record: RunRecord) -> None:
         """Bring the file up to date. A reader gets the old record or the new one, never a part.
 
         Raises:
@@ -62,20 +62,20 @@ class RunRecordFile:
         self._stored = record
 
 
-def load_run_record(home: Home) -> RunRecord | None:
+def load_run_record(home: RepositoryHome) -> RunRecord | None:
     """Return the stored record of the latest run of `swoosh up`, or None if no record is stored.
 
     Tolerate an empty file or a truncated last line, which a power failure may leave.
     """
     record, tasks = None, dict[str, BoardTask]()
     with suppress(FileNotFoundError, *DECODE_OR_DEPTH_ERRORS):
-        for line in run_record_path(home).read_bytes().splitlines():
+        for line in get_run_record_path(home).read_bytes().splitlines():
             record = msgspec.json.decode(line, type=RunRecord)
             tasks |= record.tasks
     return None if record is None else replace(record, tasks=tasks)
 
 
-def read_last_base_branch(home: Home) -> str:
+def read_last_base_branch(home: RepositoryHome) -> str:
     """Return the branch on which agents began in the latest run, or an empty string if there was no run."""
     record = load_run_record(home)
     return record.rules.base if record else ""
@@ -89,7 +89,7 @@ def apply_board_snapshot(record: RunRecord, snapshot: FullBoardSnapshot, now_ms:
     return replace(record, as_of_ms=now_ms, queue=queue, usage=usage, pools=pools)
 
 
-async def build_current_report(home: Home, clock: Clock) -> RunReport:
+async def build_current_report(home: RepositoryHome, clock: Clock) -> RunReport:
     """Build the report on the latest run. Use the cluster's board if it responds, and otherwise the stored one.
 
     Raises:
@@ -97,14 +97,14 @@ async def build_current_report(home: Home, clock: Clock) -> RunReport:
     """
     from cluster.agents.workspace.resources import describe_disk_shortage
 
-    project, answer = home.membership().project, await try_read_board(home)
+    project, answer = home.read_membership().project, await try_read_board(home)
     record, now_ms = load_run_record(home), clock.wall_us() // 1000
     if answer is not None:
         empty = RunRecord(project=project, as_of_ms=now_ms, rules=answer.board.rules, tasks={}, state=RunState.STOPPED)
         record = apply_board_snapshot(record or empty, answer, now_ms)
     if record is None:
         raise FileNotFoundError(f"no report is stored for {home.top}, and its cluster does not answer; run `swoosh up`")
-    record = _correct_run_state(home, record)
+    record = _correct_stale_run_state(home, record)
     if answer is None and (
         why := describe_disk_shortage([home.folder])
     ):  # on a full disk, the run could not record that
@@ -114,37 +114,42 @@ async def build_current_report(home: Home, clock: Clock) -> RunReport:
     )
 
 
-def build_view_source(home: Home, project: str, snapshot: FullBoardSnapshot, now_ms: int) -> BoardViewSource:
-    """Combine a board ``snapshot`` with this repository's latest run record, so that a command lists the same
-    things that need a person's attention as `swoosh report`.
+def build_board_view_source(
+    home: RepositoryHome, project: str, snapshot: FullBoardSnapshot, now_ms: int
+) -> BoardViewInputs:
+    """Combine a board ``snapshot`` with this repository's latest run record.
+
+    With the result, a command lists the same items that need a person's attention as `swoosh report` does.
     """
     record = load_run_record(home)
     if record is None or record.project != project:
-        return BoardViewSource(project, snapshot, now_ms)
-    return _correct_run_state(home, apply_board_snapshot(record, snapshot, now_ms)).build_view_source(now_ms)
+        return BoardViewInputs(project, snapshot, now_ms)
+    return _correct_stale_run_state(home, apply_board_snapshot(record, snapshot, now_ms)).build_view_source(now_ms)
 
 
-def _correct_run_state(home: Home, record: RunRecord) -> RunRecord:
+def _correct_stale_run_state(home: RepositoryHome, record: RunRecord) -> RunRecord:
     """Return the record with its ``state`` corrected if the recorded run of `swoosh up` was killed, or if a new run
     is just starting.
     """
-    if home.is_up == (record.state is RunState.RUNNING):
+    if home.is_swoosh_up_running == (record.state is RunState.RUNNING):
         return record
     if record.state is RunState.RUNNING:
         return replace(record, state=RunState.KILLED)
     return replace(record, state=RunState.RUNNING, error=None, warnings=(), notices=(), agents=(), halted={})
 
 
-async def build_report_from_record(home: Home, record: RunRecord, now_ms: int, *, cluster_answers: bool) -> RunReport:
+async def build_report_from_record(
+    home: RepositoryHome, record: RunRecord, now_ms: int, *, cluster_answers: bool
+) -> RunReport:
     """Build the report on this record, including the work that waits in the repository's target branch."""
-    from cluster.agents.take.outstanding import read_outstanding_work
+    from cluster.agents.take.outstanding import read_work_missing_from_user_branch
 
     commits, command, work = None, None, None
     with suppress(
         RepositoryError, OSError
     ):  # the remote is away or the disk full; the rest of the report is still true
-        commits, command = await plan_manual_merge(home, record.rules)
-        work = await read_outstanding_work(home, record.board, record.queue)
+        commits, command = await build_manual_merge_advice(home, record.rules)
+        work = await read_work_missing_from_user_branch(home, record.board, record.queue)
     return build_run_report(
         record,
         now_ms=now_ms,
@@ -152,16 +157,16 @@ async def build_report_from_record(home: Home, record: RunRecord, now_ms: int, *
         commits=commits,
         take_over=command,
         outstanding=work,
-        log=str(up_log_path(home)),
+        log=str(get_up_log_path(home)),
     )
 
 
-async def try_read_board(home: Home) -> FullBoardSnapshot | None:
+async def try_read_board(home: RepositoryHome) -> FullBoardSnapshot | None:
     """Return a snapshot of the board, or None if the cluster is not running or does not respond."""
-    temporary, policy = tuple(read_temporary_endpoints(home)), Policy(budget=BOARD_READ_TIMEOUT_SECONDS)
-    if are_own_nodes_stopped(home) and not (temporary or home.is_up):
+    temporary, policy = tuple(read_temporary_node_endpoints(home)), Policy(budget=BOARD_READ_TIMEOUT_SECONDS)
+    if are_own_nodes_stopped(home) and not (temporary or home.is_swoosh_up_running):
         return None
-    membership, key = home.membership(), home.key()
+    membership, key = home.read_membership(), home.load_signing_key()
     with suppress(ClientError):
         client = (
             replace(membership, endpoints=temporary).open_client(key, policy)

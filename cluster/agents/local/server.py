@@ -18,11 +18,11 @@ class ServerOperations(Protocol):
     councils. Node 1 listens on the port after ``base_port``.
     """
 
-    def ports(self, base_port: int, nodes: int) -> list[int]:
+    def list_cluster_ports(self, base_port: int, nodes: int) -> list[int]:
         """Return all ports on which a cluster with this base port and size listens."""
         ...
 
-    def create(self, folder: Path, base_port: int, nodes: int) -> Path:
+    def create_cluster_files(self, folder: Path, base_port: int, nodes: int) -> Path:
         """Write the files of a new cluster that accepts only signed proposals. Return the path of the user's key."""
         ...
 
@@ -30,7 +30,7 @@ class ServerOperations(Protocol):
         """Give the cluster in ``folder`` a fresh development license."""
         ...
 
-    def chart(self) -> tuple[str, str]:
+    def get_newest_chart_hash_and_version(self) -> tuple[str, str]:
         """Return the hash and the version of the newest statechart that the nodes know."""
         ...
 

@@ -12,11 +12,11 @@ from collections.abc import Callable, Sequence
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from urllib.parse import urlsplit
 
-from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import GitError, git, git_succeeds
+from cluster.agents.git.branches import SharedBranches
+from cluster.agents.git.command import GitError, does_git_command_succeed, run_git_in_folder
 from cluster.agents.git.remote import RefUpdate
-from cluster.agents.home import Home
-from cluster.agents.local.files import listen_address_path
+from cluster.agents.home import RepositoryHome
+from cluster.agents.local.files import get_listen_address_path
 from cluster.agents.local.records import load_run_record
 from cluster.agents.policy.submissions.pushes import ALL_PATHS_PATTERNS, PushScanOptions
 from cluster.runtime.durable import replace_file_atomically
@@ -34,29 +34,34 @@ LISTEN_INSTRUCTIONS = (
 )
 
 
-def read_listen_address(home: Home) -> IpAddress | None:
+def read_listen_address(home: RepositoryHome) -> IpAddress | None:
     """Return the address at which the repository's nodes listen for other machines, or None if they do not.
 
     Raises:
         ValueError: the file is damaged.
     """
-    return ip_address(listen_address_path(home).read_text().strip()) if listen_address_path(home).exists() else None
+    return (
+        ip_address(get_listen_address_path(home).read_text().strip())
+        if get_listen_address_path(home).exists()
+        else None
+    )
 
 
-def choose_listen_address(home: Home, wanted: str | None) -> IpAddress | None:
-    """Return the address at which the nodes listen in this run, and remember ``wanted``: an IP address, or empty to
-    stop listening.
+def choose_listen_address(home: RepositoryHome, wanted: str | None) -> IpAddress | None:
+    """Return the address at which the nodes listen for other machines in this run.
+
+    ``wanted`` is an IP address, or is empty to stop listening. It is remembered for later runs.
 
     Raises:
         OSError: this machine does not have the address.
     """
     if wanted == "":
-        listen_address_path(home).unlink(missing_ok=True)
+        get_listen_address_path(home).unlink(missing_ok=True)
     address = ip_address(wanted) if wanted else read_listen_address(home)
     if address is not None and not _is_address_of_this_machine(address):
         raise OSError(f"this machine has no address {address}; name another with --listen, or none: --listen ''")
     if wanted:
-        with replace_file_atomically(listen_address_path(home)) as draft:
+        with replace_file_atomically(get_listen_address_path(home)) as draft:
             draft.write_text(f"{address}\n")
     return address
 
@@ -69,8 +74,9 @@ def build_listen_variables(endpoint: str, listen: IpAddress | None) -> dict[str,
 
 
 def resolve_local_endpoint(endpoint: str, listen: IpAddress | None) -> str:
-    """Return the URL at which this machine reaches the node ``endpoint`` while that node listens for other machines
-    at the address ``listen``.
+    """Return the URL at which this machine reaches one of its own nodes.
+
+    ``endpoint`` is the node's configured endpoint. ``listen`` is the address at which it listens for other machines.
     """
     if listen is not None and listen.is_unspecified:
         listen = ip_address("127.0.0.1" if listen.version == 4 else "::1")
@@ -82,8 +88,10 @@ def _format_host_and_port(endpoint: str, address: IpAddress) -> str:
     return f"{host}:{urlsplit(endpoint).port}"
 
 
-def list_external_endpoints(home: Home, endpoints: Sequence[str]) -> tuple[str, ...]:
-    """Return the addresses at which other machines probably reach the cluster that this one reaches at ``endpoints``.
+def list_external_endpoints(home: RepositoryHome, endpoints: Sequence[str]) -> tuple[str, ...]:
+    """Return the addresses at which other machines probably reach the cluster.
+
+    ``endpoints`` are the addresses that this machine uses.
 
     Raises:
         ValueError: the repository's own nodes do not listen for other machines.
@@ -96,7 +104,9 @@ def list_external_endpoints(home: Home, endpoints: Sequence[str]) -> tuple[str, 
     return tuple(endpoints)
 
 
-async def share_branches(home: Home, say: Callable[[str], None], remote: str = "origin") -> Home:
+async def start_sharing_branches_on_remote(
+    home: RepositoryHome, say: Callable[[str], None], remote: str = "origin"
+) -> RepositoryHome:
     """Make ``remote`` the remote where machines share their branches, and push the existing work.
 
     Change nothing if one is shared already, or if the repository lacks this remote.
@@ -104,21 +114,21 @@ async def share_branches(home: Home, say: Callable[[str], None], remote: str = "
     Raises:
         GitError: the work cannot be pushed. The setting then stays unchanged.
     """
-    if home.remote or not await git_succeeds(home.top, "remote", "get-url", remote):
+    if home.remote or not await does_git_command_succeed(home.top, "remote", "get-url", remote):
         return home
-    listed = await git(home.top, "for-each-ref", "--format=%(refname) %(objectname)", "refs/heads")
+    listed = await run_git_in_folder(home.top, "for-each-ref", "--format=%(refname) %(objectname)", "refs/heads")
     tips = dict(line.split() for line in listed.splitlines())
     if updates := [RefUpdate(ref, commit) for ref, commit in tips.items() if ref.startswith(_SWOOSH_BRANCH_PREFIX)]:
         record = load_run_record(home)
         decided = [commit for ref, commit in tips.items() if not ref.startswith(_UNACCEPTED_WORK_PREFIXES)]
         scan = PushScanOptions(record.rules.protected or () if record else ALL_PATHS_PATTERNS, decided)
         try:
-            await Branches(home.git_folder, remote).shared.push(updates, scan, "--atomic")
+            await SharedBranches(home.git_folder, remote).shared.push(updates, scan, "--atomic")
         except GitError as error:
             raise GitError(
                 f"the branches swoosh/* cannot be pushed to {remote}, where machines share them. {error}"
             ) from None
-    await git(home.top, "config", "swoosh.remote", remote)
+    await run_git_in_folder(home.top, "config", "swoosh.remote", remote)
     say(f"The branches swoosh/* are on {remote} from now on. Agents see only those of your commits that you push.")
     return home._replace(remote=remote)
 

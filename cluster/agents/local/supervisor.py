@@ -18,7 +18,7 @@ from cluster.agents.forges.registry import TOKEN_VARIABLES
 from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.workspace.resources import describe_disk_shortage
 from cluster.runtime.children import PACKAGE_ROOT, ChildProcess, StdioTarget
-from cluster.runtime.clock import Clock, wait_until_deadline
+from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.watchdog import Watchdog, kill_child_if_parent_dies
 
@@ -71,7 +71,7 @@ class ServiceSupervisor:
         self.notices: dict[str, UserNotice] = {}
         """By service: why it is not running."""
 
-    async def keep_running(self, service: SupervisedService) -> None:
+    async def keep_service_running(self, service: SupervisedService) -> None:
         """Keep a service running until this is cancelled; then stop it with SIGTERM.
 
         Raises:
@@ -80,7 +80,7 @@ class ServiceSupervisor:
         name, quick = service.name, 0
         while True:
             began = self._clock.monotonic()
-            code = await self._run_once(service)
+            code = await self._run_service_once(service)
             if code == ExitCode.DISK and (why := describe_disk_shortage([self._folder])):
                 await self._wait_for_disk_space(name, why)
                 continue
@@ -88,7 +88,7 @@ class ServiceSupervisor:
                 self._say(f"{name} was killed, and starts again in {self._restarts.pause_seconds:g} s.")
             else:
                 quick = quick + 1 if self._clock.monotonic() - began < QUICK_SECONDS else 0
-                why = f": {_read_last_log_reason(service.log)} (its log: {service.log})" if service.log else ""
+                why = f": {_read_exit_reason_from_log(service.log)} (its log: {service.log})" if service.log else ""
                 if quick >= QUICK_ENDS_MAX:
                     raise ServiceFailed(f"{name} ended {quick} times with code {code}{why}")
                 self._say(f"{name} ended with code {code} and starts again" + (why if code > 0 else ""))
@@ -104,7 +104,7 @@ class ServiceSupervisor:
             await self._clock.sleep(self._restarts.pause_seconds)
         del self.notices[name]
 
-    async def _run_once(self, service: SupervisedService) -> int:
+    async def _run_service_once(self, service: SupervisedService) -> int:
         """Run the service once, and return its exit code."""
         has_pid_file = self._restarts.expects_kills
         with service.watchdog() as watchdog:
@@ -120,12 +120,12 @@ class ServiceSupervisor:
             return
         process.terminate()
         ended = asyncio.ensure_future(process.wait())
-        if not await wait_until_deadline(self._clock, self._clock.monotonic() + STOP_GRACE_SECONDS, ended):
+        if not await wait_for_future_or_deadline(self._clock, self._clock.monotonic() + STOP_GRACE_SECONDS, ended):
             process.kill()
         await ended
 
 
-def pid_file_path(folder: Path, name: str) -> Path:
+def get_pid_file_path(folder: Path, name: str) -> Path:
     """Return the file that has the process id of a service while it runs."""
     return folder / f"{name}.pid"
 
@@ -133,7 +133,7 @@ def pid_file_path(folder: Path, name: str) -> Path:
 @contextmanager
 def maintain_pid_file(folder: Path, name: str, pid: int) -> Iterator[None]:
     """Write a service's PID file, and remove it after the block."""
-    path = pid_file_path(folder, name)
+    path = get_pid_file_path(folder, name)
     path.write_text(f"{pid}\n")
     try:
         yield
@@ -157,9 +157,10 @@ async def _start_service(service: SupervisedService, watchdog: Watchdog) -> asyn
         ).start()
 
 
-def _read_last_log_reason(log: Path) -> str:
-    """Return the reason for a service's exit from the last line of its ``log``: the line's JSON field ``reason`` or
-    ``event``, or else the whole line.
+def _read_exit_reason_from_log(log: Path) -> str:
+    """Read the reason for a service's exit from the last line of its ``log``.
+
+    Return the line's JSON field ``reason`` or ``event``, or else the whole line.
     """
     lines = log.read_text(errors="replace").splitlines()
     try:

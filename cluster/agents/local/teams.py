@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from cluster.agents.adapters.registry import create_adapter
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.readiness import check_agent_readiness
 from cluster.agents.policy.attempts.memory import MB
@@ -15,7 +15,7 @@ from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG
 from cluster.agents.policy.rules import ATTEMPT_SECONDS, WORKERS, compute_reviewer_count
 from cluster.agents.policy.scheduling.routing import build_label_options
 from cluster.agents.policy.status.usage import format_budget_setting
-from cluster.agents.runner.launcher import SILENCE_TIMEOUT_SECONDS, ProcessLauncher
+from cluster.agents.runner.launcher import SILENCE_TIMEOUT_SECONDS, AgentProcessLauncher
 from cluster.agents.runner.pool import PoolOptions
 from cluster.agents.runner.start import AgentTeam
 from cluster.runtime.clock import Clock
@@ -72,7 +72,7 @@ class AgentOptions:
         if only_plans and (council.phase == "IDLE" or council.brief_owner not in self.assign_agents_to_roles(council)):
             raise ValueError(f"only the council's {council.brief_owner} plans, once it has its seat: run `swoosh up`")
 
-    async def check_readiness(self, home: Home, sandbox: SandboxMode, clock: Clock) -> list[str]:
+    async def check_readiness(self, home: RepositoryHome, sandbox: SandboxMode, clock: Clock) -> list[str]:
         """Check the agents, and return the messages to show before they start.
 
         Raise RepositoryError if one of them cannot run any command.
@@ -92,7 +92,7 @@ class AgentOptions:
         )
 
     def build_teams(
-        self, home: Home, approvals: int, clock: Clock, council: BoardCouncil | None = None
+        self, home: RepositoryHome, approvals: int, clock: Clock, council: BoardCouncil | None = None
     ) -> list[AgentTeam]:
         """Build the team of workers, and a team of reviewers if tasks need approvals.
 
@@ -101,7 +101,7 @@ class AgentOptions:
         """
         logs = home.folder / "logs"
         launchers = {
-            spec: ProcessLauncher(
+            spec: AgentProcessLauncher(
                 create_adapter(spec),
                 logs,
                 clock,

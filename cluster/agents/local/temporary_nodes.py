@@ -17,21 +17,25 @@ import socket
 from contextlib import ExitStack, suppress
 from ipaddress import ip_address
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.local import records
 from cluster.agents.local.background import STOP_POLL_SECONDS
-from cluster.agents.local.files import commands_lock_path, listen_address_path
+from cluster.agents.local.files import get_commands_lock_path, get_listen_address_path
 from cluster.agents.local.node_ports import read_node_ports, write_node_ports
-from cluster.agents.local.nodes import LocalNodes
+from cluster.agents.local.nodes import LocalNodeRunner
 from cluster.agents.local.server import ServerOperations
 from cluster.agents.local.supervisor import RestartPolicy
 from cluster.agents.names import has_shared_lock
 from cluster.runtime.clock import Clock
-from cluster.runtime.together import run_and_cancel_in_order
+from cluster.runtime.together import run_until_first_ends_then_cancel_in_order
 
 
-async def serve_commands(home: Home, lock: int, server: ServerOperations, clock: Clock) -> None:
-    """Run the nodes for as long as commands need them. ``lock`` is the descriptor that holds ``home.temporary_lock``.
+async def run_nodes_while_commands_need_them(
+    home: RepositoryHome, lock: int, server: ServerOperations, clock: Clock
+) -> None:
+    """Run the nodes for as long as commands need them.
+
+    ``lock`` is the descriptor that holds the lock on ``home.temporary_nodes_lock_path``.
 
     Raises:
         ServiceFailed, OSError, ValueError: they cannot run; the text says why.
@@ -41,21 +45,23 @@ async def serve_commands(home: Home, lock: int, server: ServerOperations, clock:
     summary = write_node_ports(
         home.nodes_folder, _find_free_ports(len(read_node_ports(home.nodes_folder))), "temporary-"
     )
-    listen = ip_address("127.0.0.1") if listen_address_path(home).exists() else None  # so that reads still need a token
-    nodes = LocalNodes(summary, clock, lambda _: None, listen=listen, restarts=RestartPolicy(waits_for_room=False))
+    listen = (
+        ip_address("127.0.0.1") if get_listen_address_path(home).exists() else None
+    )  # so that reads still need a token
+    nodes = LocalNodeRunner(summary, clock, lambda _: None, listen=listen, restarts=RestartPolicy(waits_for_room=False))
     server.renew_license(home.nodes_folder, nodes.cluster_id)
     os.write(lock, " ".join(nodes.endpoints).encode())
     try:
-        await run_and_cancel_in_order(_wait_until_unneeded(home, clock), nodes.run())
+        await run_until_first_ends_then_cancel_in_order(_wait_until_nodes_unneeded(home, clock), nodes.run())
     finally:
         os.ftruncate(lock, 0)
 
 
-def _are_nodes_needed(home: Home) -> bool:
-    return has_shared_lock(commands_lock_path(home)) and not home.is_up
+def _are_nodes_needed(home: RepositoryHome) -> bool:
+    return has_shared_lock(get_commands_lock_path(home)) and not home.is_swoosh_up_running
 
 
-async def _wait_until_unneeded(home: Home, clock: Clock) -> None:
+async def _wait_until_nodes_unneeded(home: RepositoryHome, clock: Clock) -> None:
     """Wait until no command needs the temporary nodes any more.
 
     Then store the board in the run record, so that `swoosh report` shows what the commands have changed.
@@ -64,7 +70,9 @@ async def _wait_until_unneeded(home: Home, clock: Clock) -> None:
         await clock.sleep(STOP_POLL_SECONDS)
     with suppress(OSError):
         if (record := records.load_run_record(home)) and (board := await records.try_read_board(home)):
-            records.RunRecordFile(home).store(records.apply_board_snapshot(record, board, clock.wall_us() // 1000))
+            records.RunRecordFile(home).write_record(
+                records.apply_board_snapshot(record, board, clock.wall_us() // 1000)
+            )
 
 
 def _find_free_ports(count: int) -> list[int]:

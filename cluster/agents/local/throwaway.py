@@ -12,12 +12,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from cluster.agents.names import try_lock, wait_for_lock
+from cluster.agents.names import try_lock_file, wait_for_file_lock
 
 _PREFIX, _LOCK, _NODES = "throwaway-", "lock", "nodes"
 
 
-def command_state_folder(command: str) -> Path:
+def get_command_state_folder(command: str) -> Path:
     """Return the XDG state folder for the files that a command may leave behind when it is killed."""
     return Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state").resolve() / "swoosh" / command
 
@@ -31,7 +31,7 @@ def create_throwaway_folder(parent: Path) -> Iterator[Path]:
     """
     parent.mkdir(parents=True, exist_ok=True)
     folder = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=parent))
-    lock = wait_for_lock(folder / _LOCK)
+    lock = wait_for_file_lock(folder / _LOCK)
     try:
         yield folder / _NODES
     finally:
@@ -45,7 +45,7 @@ def remove_abandoned_folders(parent: Path) -> int:
     """
     removed = 0
     for nodes in list(parent.glob(f"{_PREFIX}*/{_NODES}")):  # a folder without it may not be locked yet
-        if (lock := try_lock(nodes.parent / _LOCK)) is not None:
+        if (lock := try_lock_file(nodes.parent / _LOCK)) is not None:
             shutil.rmtree(nodes.parent, ignore_errors=True)
             os.close(lock)
             removed += 1

@@ -15,28 +15,28 @@ from itertools import chain, repeat
 from msgspec.structs import replace
 
 from cluster.agents.checks.result import CheckResult
-from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import Git, git_succeeds
-from cluster.agents.home import Home
+from cluster.agents.git.branches import SharedBranches
+from cluster.agents.git.command import Git, does_git_command_succeed
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.local import passed_trial
 from cluster.agents.local.trial_run import TrialProgress, TrialRunResult, run_trial
 from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerger
 from cluster.agents.policy.ecosystems.detection import (
-    DetectedCheck,
+    DetectedCheckCommand,
     detect_check_commands,
     is_content_needed_for_detection,
 )
 from cluster.agents.policy.ecosystems.model import ProjectFiles
-from cluster.agents.policy.rules import RuleOptions
+from cluster.agents.policy.rules import BoardRuleOptions
 from cluster.agents.policy.startup.start import StartupDecision
 from cluster.agents.policy.startup.trial_run import (
     FailedTrialDecision,
     decide_after_failed_trial,
     describe_detected_check,
-    format_already_failing_error,
     format_broken_target_warning,
+    format_check_already_failing_error,
     format_missing_programs_error,
     format_no_check_warning,
 )
@@ -54,7 +54,7 @@ _NO_TEST_COMMAND_REASON = "because SWOOSH found no test command. Name one with -
 
 
 @dataclass(frozen=True, slots=True)
-class TriedRules:
+class RulesAfterTrialRun:
     """Holds the project rules to store after a trial run, and the trial's warnings, which `swoosh report` repeats."""
 
     rules: TaskRules
@@ -90,7 +90,7 @@ class TrialRunner:
     say: Callable[[str], None]
     confirm: ConfirmCallback | None = None
 
-    async def try_rules(self, rules: TaskRules, start: StartupDecision) -> TriedRules:
+    async def complete_and_try_rules(self, rules: TaskRules, start: StartupDecision) -> RulesAfterTrialRun:
         """Complete the rules with the repository's usual check, and try them on the commit where agents begin.
 
         Raises:
@@ -107,7 +107,7 @@ class TrialRunner:
         outcome = await (
             self._try_candidate_checks(found, rules, start.options.rules, commit, own)
             if found
-            else self._evaluate_rules(rules, commit, own)
+            else self._run_trial_of_rules(rules, commit, own)
         )
         tried, trial = outcome.rules, outcome.trial
         if isinstance(trial, SetupFailed):
@@ -115,9 +115,9 @@ class TrialRunner:
             if own != commit and await self._passes_without_agent_work(own, replace(tried, check="")):
                 advice = format_broken_target_warning(tried, str(tried.setup))
             raise SetupFailed(f"{trial}\nNo agent was started. {advice}")
-        result = TriedRules(tried, trial.warnings)
+        result = RulesAfterTrialRun(tried, trial.warnings)
         if needs_check and not found:
-            result = TriedRules(
+            result = RulesAfterTrialRun(
                 tried, (f"{format_no_check_warning(rules)}, {_NO_TEST_COMMAND_REASON}", *trial.warnings)
             )
         elif not trial.check.passed:
@@ -129,7 +129,7 @@ class TrialRunner:
         return result
 
     async def _try_candidate_checks(
-        self, found: Sequence[DetectedCheck], rules: TaskRules, options: RuleOptions, commit: str, own: str
+        self, found: Sequence[DetectedCheckCommand], rules: TaskRules, options: BoardRuleOptions, commit: str, own: str
     ) -> _TrialOutcome:
         """Try each detected test command in ``found``, and return the outcome of the first command that works.
 
@@ -150,16 +150,16 @@ class TrialRunner:
                 self.say("That has failed. There is another way to run these tests.")
             for line in describe_detected_check(each, with_setup=chooses_setup):
                 self.say(line)
-            if (outcome := await self._evaluate_rules(tried, commit, own)).is_usable:
+            if (outcome := await self._run_trial_of_rules(tried, commit, own)).is_usable:
                 return outcome
             failed.append(outcome)
         if found[0].missing and chooses_setup:
             raise SetupFailed(format_missing_programs_error(found[0]))
         return failed[0]
 
-    async def _evaluate_rules(self, rules: TaskRules, commit: str, own: str) -> _TrialOutcome:
+    async def _run_trial_of_rules(self, rules: TaskRules, commit: str, own: str) -> _TrialOutcome:
         try:
-            trial = await self.run_unless_passed(commit, rules)
+            trial = await self.run_trial_unless_passed_before(commit, rules)
         except SetupFailed as error:
             return _TrialOutcome(rules, error, passes_on_branch=False)
         return _TrialOutcome(
@@ -168,21 +168,21 @@ class TrialRunner:
 
     async def _handle_failed_check(
         self, decided: FailedTrialDecision, rules: TaskRules, trial: TrialRunResult
-    ) -> TriedRules:
+    ) -> RulesAfterTrialRun:
         failure, (_, *others) = trial.check.text, trial.warnings
         if decided is FailedTrialDecision.KEEP:
-            return TriedRules(rules, trial.warnings)
+            return RulesAfterTrialRun(rules, trial.warnings)
         if decided is FailedTrialDecision.TARGET_BROKEN:
             stays = "The check stays on, so only work that makes it pass is merged."
-            return TriedRules(
+            return RulesAfterTrialRun(
                 rules, (f"{format_broken_target_warning(rules, rules.check)} {stays}\n{failure}", *others)
             )
         if decided is FailedTrialDecision.ASK and self.confirm:
-            self.say(f"{failure}\n\n{format_already_failing_error(rules)}")
+            self.say(f"{failure}\n\n{format_check_already_failing_error(rules)}")
             if not await self.confirm(f"Start the agents anyway? Then {format_no_check_warning(rules)}."):
                 raise ValueError("No agent was started. To go without a check and not be asked, add --check ''")
-        warning = f"{format_no_check_warning(rules)}, because {format_already_failing_error(rules)}\n{failure}"
-        return TriedRules(replace(rules, check=""), (warning, *others))
+        warning = f"{format_no_check_warning(rules)}, because {format_check_already_failing_error(rules)}\n{failure}"
+        return RulesAfterTrialRun(replace(rules, check=""), (warning, *others))
 
     async def has_same_trial_passed(self, commit: str, rules: TaskRules) -> bool:
         """Return whether a trial run with the same files, rules and environment has already passed, so that it need
@@ -191,7 +191,7 @@ class TrialRunner:
         inputs = await passed_trial.hash_trial_inputs(self.workspaces, commit, rules, self.check_seconds)
         return passed_trial.load_passed_trial(self.workspaces.home, inputs) is not None
 
-    async def run_unless_passed(self, commit: str, rules: TaskRules) -> TrialRunResult:
+    async def run_trial_unless_passed_before(self, commit: str, rules: TaskRules) -> TrialRunResult:
         """Run the trial of the setup and check on ``commit``, unless an identical trial has passed before.
 
         Raise the same errors as ``run_trial``.
@@ -203,7 +203,7 @@ class TrialRunner:
             self.say(f"Nothing has changed since {commands} passed the last trial run.")
             return TrialRunResult(CheckResult(), last.warnings)
         self.say(f"Trying {commands} once before the agents start.")
-        trial = await self._run_with_progress(commit, rules)
+        trial = await self._run_trial_with_progress(commit, rules)
         if trial.check.passed:
             passed_trial.save_passed_trial(home, passed_trial.PassedTrial(inputs, trial.warnings))
         return trial
@@ -211,11 +211,11 @@ class TrialRunner:
     async def _passes_without_agent_work(self, own: str, rules: TaskRules) -> bool:
         self.say(f"That has failed. Trying it on {rules.base} too, without the agents' work.")
         try:
-            return (await self._run_with_progress(own, rules)).check.passed
+            return (await self._run_trial_with_progress(own, rules)).check.passed
         except SetupFailed:
             return False
 
-    async def _run_with_progress(self, commit: str, rules: TaskRules) -> TrialRunResult:
+    async def _run_trial_with_progress(self, commit: str, rules: TaskRules) -> TrialRunResult:
         progress = TrialProgress()
         showing = asyncio.ensure_future(self._report_progress(progress))
         try:
@@ -236,36 +236,38 @@ class TrialRunner:
             )
 
 
-async def _find_commit_without_agent_work(home: Home, rules: TaskRules, commit: str) -> str:
+async def _find_commit_without_agent_work(home: RepositoryHome, rules: TaskRules, commit: str) -> str:
     """Return the tip of the user's branch, which lacks the agents' work.
 
     Return ``commit`` itself if it has the same files, or if the project delivers pull requests.
     """
     if rules.delivery:
         return commit
-    own = (await Branches(home.git_folder, home.remote).tips(rules.base)).get(rules.base, commit)
-    return commit if await git_succeeds(home.git_folder, "diff-tree", "--quiet", own, commit) else own
+    own = (await SharedBranches(home.git_folder, home.remote).read_branch_tips(rules.base)).get(rules.base, commit)
+    return commit if await does_git_command_succeed(home.git_folder, "diff-tree", "--quiet", own, commit) else own
 
 
-async def find_unmerged_base_tip(home: Home, rules: TaskRules) -> str | None:
+async def find_unmerged_base_tip(home: RepositoryHome, rules: TaskRules) -> str | None:
     """Return the newest commit of the base branch, if the target branch exists and does not contain that commit yet.
 
     Otherwise return None.
     """
     if rules.delivery:  # agents begin on the base branch itself
         return None
-    branches = Branches(home.git_folder, home.remote)
-    tips = await branches.tips(rules.target, rules.base)
-    if {rules.target, rules.base} <= tips.keys() and not await branches.contains(tips[rules.target], tips[rules.base]):
+    branches = SharedBranches(home.git_folder, home.remote)
+    tips = await branches.read_branch_tips(rules.target, rules.base)
+    if {rules.target, rules.base} <= tips.keys() and not await branches.has_ancestor(
+        tips[rules.target], tips[rules.base]
+    ):
         return tips[rules.base]
     return None
 
 
 async def compute_start_commit(workspaces: WorkspaceFactory, rules: TaskRules) -> str:
-    """Return the commit on which agents will begin, once the merger has brought the user's newest commits into the
-    target branch.
+    """Return the commit on which agents will begin. It includes the user's newest commits.
 
-    The user's newest commits are included because they may fix the problem that the last trial run found.
+    The merger will bring those commits into the target branch, and they may fix the problem that the last trial run
+    found.
     """
     tip, newest = (
         await GitRepository(workspaces).find_start_commit(rules),
@@ -278,10 +280,10 @@ async def compute_start_commit(workspaces: WorkspaceFactory, rules: TaskRules) -
     return newest if isinstance(merged, MergeConflict) else merged.commit
 
 
-async def detect_test_commands(home: Home, commit: str) -> list[DetectedCheck]:
+async def detect_test_commands(home: RepositoryHome, commit: str) -> list[DetectedCheckCommand]:
     """Return the usual test commands of the repository at this commit, with the likeliest first."""
     repository = Git(home.git_folder)
-    entries = [line.partition("\t") for line in await repository.read_entries("ls-tree", "-rtz", commit)]
+    entries = [line.partition("\t") for line in await repository.read_nul_terminated_entries("ls-tree", "-rtz", commit)]
     blobs = {
         path: about.split()[2]
         for about, _, path in entries

@@ -12,7 +12,7 @@ from cluster.agents.checks.caches import CheckCaches
 from cluster.agents.checks.result import CheckResult, CheckStatus
 from cluster.agents.checks.running import run_setup_and_check
 from cluster.agents.git.command import MERGER_NAME, Git
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.submissions import gate_rules
 from cluster.agents.policy.text import format_name_list, to_short_line
@@ -58,7 +58,7 @@ async def run_trial(
         SetupFailed: the setup command failed.
         RepositoryError: no workspace can be made.
     """
-    workspace = await workspaces.create_clean_workspace("trial", commit, rules, setup=False)
+    workspace = await workspaces.create_agentless_workspace("trial", commit, rules, setup=False)
     try:
         at_first = await _list_unignored_changes(workspace)
         unusable = CheckCaches(workspaces.root, workspace.folder, rules.caches or ()).unusable
@@ -92,7 +92,7 @@ async def run_trial(
     except OSError as error:
         raise RepositoryError(f"the trial run cannot be made: {error}") from None
     finally:
-        await workspace.discard()
+        await workspace.remove_ignoring_errors()
 
 
 async def _list_unignored_changes(workspace: GitWorkspace) -> set[str]:
@@ -101,7 +101,7 @@ async def _list_unignored_changes(workspace: GitWorkspace) -> set[str]:
     return set((await workspace.git(*words)).split("\0")[:-1])
 
 
-async def _format_failed_check_warning(home: Home, workspace: GitWorkspace, result: CheckResult) -> str:
+async def _format_failed_check_warning(home: RepositoryHome, workspace: GitWorkspace, result: CheckResult) -> str:
     lines = [f"the check fails in a new workspace, so only work that fixes it would be merged: {result.text}"]
     if result.status is CheckStatus.PROGRAM_MISSING:
         lines.append("A program that it needs was not found there.")
@@ -114,15 +114,14 @@ async def _format_failed_check_warning(home: Home, workspace: GitWorkspace, resu
     return "\n".join(lines)
 
 
-async def _find_missing_ignored_files(home: Home, workspace: GitWorkspace) -> list[str]:
-    """Return the files and folders that git ignores and that the user's checkout has but the workspace lacks, except
-    caches.
+async def _find_missing_ignored_files(home: RepositoryHome, workspace: GitWorkspace) -> list[str]:
+    """Return the ignored files and folders that the user's checkout has and the workspace lacks.
 
-    Paths at the top level come first.
+    Leave out caches. Paths at the top level come first.
     """
     if home.top == home.git_folder:
         return []
-    ignored = await Git(home.top).read_entries(
+    ignored = await Git(home.top).read_nul_terminated_entries(
         "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"
     )
     missing = [path for path in ignored if "cache" not in path and not os.path.lexists(workspace.folder / path)]
@@ -133,7 +132,7 @@ async def _try_commit_hooks(workspaces: WorkspaceFactory, workspace: GitWorkspac
     installed = await find_installed_hooks(workspaces.home, workspace.base)
     if not installed.names:
         return []
-    await workspace.checkout(workspace.base)
+    await workspace.check_out_commit(workspace.base)
     hooks, warnings = CommitHookRunner(workspace, workspaces.clock, installed, MERGER_NAME, rules), []
     remedy = "with `--setup COMMAND`, or name the ignored files that it needs in .worktreeinclude"
     if absent := sorted(set(installed.names) - set(await hooks.list_present_hooks())):

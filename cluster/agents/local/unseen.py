@@ -9,11 +9,15 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.startup.mentioned_files import find_mentioned_paths
 from cluster.agents.policy.text import format_path_list
-from cluster.agents.workspace.includes import WORKTREE_INCLUDE_FILE, filter_ignored_paths, list_included_files_under
+from cluster.agents.workspace.includes import (
+    WORKTREE_INCLUDE_FILE,
+    list_worktreeinclude_files_under,
+    select_git_ignored_paths,
+)
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, ClientError
 from swoosh.client.tasks import BoardSnapshot
@@ -22,7 +26,7 @@ from swoosh.state import BoardTask, TaskState
 POLL_INTERVAL_SECONDS = 20.0
 
 
-def resolve_start_folder(home: Home, named: Path) -> Path:
+def resolve_start_folder(home: RepositoryHome, named: Path) -> Path:
     """Return the folder that the user has named or is in, relative to the top of the checkout."""
     folder, top = named.resolve(), home.top.resolve()
     is_inside = folder.is_relative_to(top) and not folder.is_relative_to(home.git_folder.resolve())
@@ -44,12 +48,12 @@ class UncommittedFileFinder:
     Each such file is reported until it is committed.
     """
 
-    def __init__(self, home: Home, start: Path, say: Callable[[str], None]) -> None:
+    def __init__(self, home: RepositoryHome, start: Path, say: Callable[[str], None]) -> None:
         self._home, self._start, self._say = home, start.as_posix(), say
         self._read: set[int] = set()
         self._unseen: set[str] = set()
 
-    def notices(self) -> list[UserNotice]:
+    def list_uncommitted_file_notices(self) -> list[UserNotice]:
         """Return the report's warning about uncommitted files that tasks mention, if there are any."""
         return [UserNotice(NoticeKind.UNCOMMITTED, _format_uncommitted_warning(self._unseen))] if self._unseen else []
 
@@ -58,9 +62,9 @@ class UncommittedFileFinder:
         while True:
             await clock.sleep(POLL_INTERVAL_SECONDS)
             with suppress(ClientError):
-                await self.check_new_tasks(await board.read())
+                await self.warn_of_uncommitted_files(await board.read())
 
-    async def check_new_tasks(self, board: BoardSnapshot) -> None:
+    async def warn_of_uncommitted_files(self, board: BoardSnapshot) -> None:
         """Read the new or changed tasks, and warn about mentioned files that their agents will not see."""
         tasks = (
             board.tasks[name] for state in (TaskState.OPEN, TaskState.CLAIMED) for name in board.list_in_states(state)
@@ -84,16 +88,18 @@ class UncommittedFileFinder:
             return set()
         git = Git(self._home.top)
         listing = ("--literal-pathspecs", "ls-tree", "-tz", "--name-only", f"refs/heads/{branch}", "--")
-        lacking = sorted(paths - set(await git.read_entries(*listing, *sorted(paths))))
+        lacking = sorted(paths - set(await git.read_nul_terminated_entries(*listing, *sorted(paths))))
         if lacking:
-            lacking = sorted(set(lacking) - set(await list_included_files_under(git, lacking)))
+            lacking = sorted(set(lacking) - set(await list_worktreeinclude_files_under(git, lacking)))
         if not lacking:
             return set()
         # Git lists no file of a submodule here, nor one behind a link.
-        known = await git.read_entries("ls-files", "-zco", "--", *(f":(literal){path}" for path in lacking))
+        known = await git.read_nul_terminated_entries(
+            "ls-files", "-zco", "--", *(f":(literal){path}" for path in lacking)
+        )
         files = set(lacking) & set(known)
         folders = {path for path in lacking if any(each.startswith(f"{path}/") for each in known)}
-        return files | (folders - set(await filter_ignored_paths(git, folders)))
+        return files | (folders - set(await select_git_ignored_paths(git, folders)))
 
 
 def _hash_task_content(task: BoardTask) -> int:

@@ -18,38 +18,38 @@ from pathlib import Path
 
 from cluster.agents.actions.goals import add_goal_if_missing
 from cluster.agents.connecting import open_repository_client
-from cluster.agents.home import Home, find_home
+from cluster.agents.home import RepositoryHome, find_repository_home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import project
-from cluster.agents.local.awake import keep_awake
-from cluster.agents.local.background import hold_up_lock, reject_agent_callers
+from cluster.agents.local.awake import keep_machine_awake
+from cluster.agents.local.background import hold_swoosh_up_lock, raise_if_called_by_agent
 from cluster.agents.local.council import CouncilOptions, apply_council_options
-from cluster.agents.local.delivery import DeliveryRunner, apply_delivery_options, format_missing_forge_warning
-from cluster.agents.local.files import no_check_marker_path
+from cluster.agents.local.delivery import AcceptedWorkDeliverer, apply_delivery_options, format_missing_forge_warning
+from cluster.agents.local.files import get_check_disabled_marker_path
 from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions
 from cluster.agents.local.greeting import build_ready_message
 from cluster.agents.local.membership import (
     START_TIMEOUT_SECONDS,
-    JoinOptions,
+    ClusterJoinOptions,
     LocalClusterOptions,
     join_cluster,
     prepare_local_nodes,
     read_own_rights,
 )
 from cluster.agents.local.monitor import RunDisplay, RunLog, RunMonitor
-from cluster.agents.local.nodes import LocalNodes
+from cluster.agents.local.nodes import LocalNodeRunner
 from cluster.agents.local.plan_checkout import GitPlanFiles
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.local.records import build_report_from_record, load_run_record, read_last_base_branch
-from cluster.agents.local.remote import diagnose_remote, wait_for_remote
+from cluster.agents.local.remote import explain_why_remote_unreadable, wait_for_remote
 from cluster.agents.local.server import ServerOperations
-from cluster.agents.local.sharing import share_branches
+from cluster.agents.local.sharing import start_sharing_branches_on_remote
 from cluster.agents.local.supervisor import ServiceFailed
 from cluster.agents.local.teams import AgentOptions
 from cluster.agents.local.trial import (
     ConfirmCallback,
+    RulesAfterTrialRun,
     TrialRunner,
-    TriedRules,
     compute_start_commit,
     find_unmerged_base_tip,
 )
@@ -63,21 +63,21 @@ from cluster.agents.page.server import serve_page
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.plans.goals import NewGoal, describe_goal_status
-from cluster.agents.policy.reports.notifications import add_run_ended_event, add_run_failed_event
+from cluster.agents.policy.reports.notifications import prepend_run_ended_event, prepend_run_failed_event
 from cluster.agents.policy.reports.report import RunRecord, RunReport, RunState
-from cluster.agents.policy.rules import CHECK_SECONDS, NOTIFY_URLS_VARIABLE, RuleOptions, apply_rule_options
-from cluster.agents.policy.startup.start import BoardOptions, StartupDecision, decide_startup
-from cluster.agents.policy.status.usage import warn_of_money_only_budget
-from cluster.agents.runner.pool import GoalRestriction, PoolOptions
+from cluster.agents.policy.rules import CHECK_SECONDS, NOTIFY_URLS_VARIABLE, BoardRuleOptions, apply_rule_options
+from cluster.agents.policy.startup.start import StartupBoardOptions, StartupDecision, decide_startup
+from cluster.agents.policy.status.usage import format_money_only_budget_warning
+from cluster.agents.runner.pool import PoolOptions, SingleGoalRestriction
 from cluster.agents.runner.pusher import SubmissionPusher
 from cluster.agents.runner.start import run_agents
 from cluster.agents.runner.status import AgentStatus
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
-from cluster.agents.workspace.sandbox import choose_sandbox_mode, default_sandbox_mode
+from cluster.agents.workspace.sandbox import choose_sandbox_mode, get_default_sandbox_mode
 from cluster.runtime.clock import Clock
 from cluster.runtime.process import catch_stop_signals
-from cluster.runtime.together import cancel_and_wait, run_and_cancel_in_order, run_until_first_ends
+from cluster.runtime.together import cancel_and_wait, run_until_first_ends, run_until_first_ends_then_cancel_in_order
 from swoosh.board_council import BoardCouncil
 from swoosh.budgets import format_utc_day
 from swoosh.client import Board, Client, ClientError, Policy
@@ -101,8 +101,8 @@ class UpOptions:
 
     repository: Path
     plans: Sequence[Path]
-    rules: RuleOptions
-    cluster: LocalClusterOptions | JoinOptions
+    rules: BoardRuleOptions
+    cluster: LocalClusterOptions | ClusterJoinOptions
     agents: AgentOptions | None = None
     sandbox: SandboxMode | None = None
     detached: bool = False
@@ -129,8 +129,8 @@ async def run_swoosh_up(
         One of ``EXPECTED_ERRORS``, or a ClientError: the start failed. A later error is in the report.
     """
     os.environ.pop(NOTIFY_URLS_VARIABLE, None)  # no program that this one starts may inherit it
-    home = await find_home(request.repository)
-    reject_agent_callers(home, "up")
+    home = await find_repository_home(request.repository)
+    raise_if_called_by_agent(home, "up")
     if request.notify:
         await check_notification_urls(request.notify, clock)
     on_sandbox = list[str]()
@@ -139,28 +139,28 @@ async def run_swoosh_up(
     )
     base = await project.choose_default_base(home, request.rules.base)
     agents = request.agents
-    default = default_sandbox_mode(
+    default = get_default_sandbox_mode(
         has_adapter=agents is not None, allows_commands=bool(agents and agents.allows_commands)
     )
     sandbox = await choose_sandbox_mode(request.sandbox, default, on_sandbox.append)
     on_agents = await agents.check_readiness(home, sandbox, clock) if agents else []
-    with hold_up_lock(home):
+    with hold_swoosh_up_lock(home):
         log, own = _StartupLog(home, display, clock), request.cluster
         for text in (*plans.describe_parsing(), *on_agents):
             log.say(text)
         for text in on_sandbox:
-            log.warn(text)
+            log.log_and_keep_warning(text)
         if (folder := resolve_start_folder(home, request.repository)).parts:
-            log.warn(format_subfolder_warning(folder))
+            log.log_and_keep_warning(format_subfolder_warning(folder))
         forge = ForgeConnector(home, request.forge, clock)
-        await forge.prepare_start(request.rules.base or read_last_base_branch(home) or base, log.say)
+        await forge.prepare_forge_for_startup(request.rules.base or read_last_base_branch(home) or base, log.say)
         home = forge.home
-        if isinstance(own, JoinOptions):
-            await join_cluster(home, own, log.warn)
+        if isinstance(own, ClusterJoinOptions):
+            await join_cluster(home, own, log.log_and_keep_warning)
             own = LocalClusterOptions()
-        nodes = prepare_local_nodes(home, own, server, clock, log.warn)
+        nodes = prepare_local_nodes(home, own, server, clock, log.log_and_keep_warning)
         if own.listen:
-            home = forge.home = await share_branches(home, log.say)
+            home = forge.home = await start_sharing_branches_on_remote(home, log.say)
         stopped = asyncio.ensure_future(catch_stop_signals())
         running = [stopped]
         if nodes:
@@ -168,23 +168,23 @@ async def run_swoosh_up(
             running.append(asyncio.ensure_future(nodes.run()))
         try:
             async with (
-                open_repository_client(home, home.key(), Policy(budget=START_TIMEOUT_SECONDS)) as client,
+                open_repository_client(home, home.load_signing_key(), Policy(budget=START_TIMEOUT_SECONDS)) as client,
                 serve_page(home, request.page_port, clock, log.say, log.write_to_file) as (page, port),
             ):
                 notifier = Notifier(request.notify, home, page.build_view_source, build_page_url(port), clock, log.say)
-                run = _UpRun(
+                run = _SwooshUpRun(
                     request, forge, client, server, sandbox, display, log, clock, page, port, notifier, plans, nodes
                 )
                 preparing = asyncio.ensure_future(run.prepare_project(base))
                 try:
-                    await run_and_cancel_in_order(preparing, *map(asyncio.shield, running))
+                    await run_until_first_ends_then_cancel_in_order(preparing, *map(asyncio.shield, running))
                 except (*EXPECTED_ERRORS, ClientError) as error:
-                    await run.notify_of_end(str(error), stopped)
+                    await run.send_run_ended_notification(str(error), stopped)
                     raise
                 if preparing.cancelled():
                     return None
                 record = await run.run_components(preparing.result(), stopped, running)
-                await run.notify_of_end(record.error, stopped)
+                await run.send_run_ended_notification(record.error, stopped)
         finally:
             await cancel_and_wait(running)
     return await build_report_from_record(forge.home, record, record.as_of_ms, cluster_answers=nodes is None)
@@ -195,13 +195,13 @@ class _StartupLog(RunLog):
 
     warnings: tuple[str, ...] = ()
 
-    def warn(self, text: str) -> None:
+    def log_and_keep_warning(self, text: str) -> None:
         self.say(text)
         self.warnings += (text,)
 
 
 @dataclass(slots=True)
-class _UpRun:
+class _SwooshUpRun:
     """Holds the state of one run of `swoosh up` whose cluster is starting or running."""
 
     request: UpOptions
@@ -216,7 +216,7 @@ class _UpRun:
     page_port: int
     notifier: Notifier
     plans: PlanSync
-    nodes: LocalNodes | None
+    nodes: LocalNodeRunner | None
     notices: dict[NoticeKind, UserNotice] = field(default_factory=dict)
     start: StartupDecision = field(init=False)
     council: BoardCouncil | None = field(init=False)
@@ -225,41 +225,41 @@ class _UpRun:
     remote_is_usable: asyncio.Event = field(default_factory=asyncio.Event)
 
     @property
-    def home(self) -> Home:
+    def home(self) -> RepositoryHome:
         return self.forge.home
 
     @property
     def board(self) -> Board:
-        return Board(self.client, self.home.membership().project)
+        return Board(self.client, self.home.read_membership().project)
 
     async def prepare_project(self, base: str) -> RunRecord:
         """Create the project, store its rules and tasks, and tell the user what comes next."""
         home, board, say = self.home, self.board, self.log.say
         if self.nodes:
-            await project.activate_chart(self.client, self.server, self.nodes.names)
-        start = self.start = await self._decide_start()
+            await project.activate_newest_statechart(self.client, self.server, self.nodes.names)
+        start = self.start = await self._decide_startup_actions()
         if start.rights.may_merge:
             await project.create_project(self.client, home, board.project)
         options, agents = start.options.rules, self.request.agents
         stored = await self._apply_delivery_rule()
         home = self.page.home = self.home
-        tried = TriedRules(apply_rule_options(options, stored, base=base, target=DEFAULT_TARGET_BRANCH))
+        tried = RulesAfterTrialRun(apply_rule_options(options, stored, base=base, target=DEFAULT_TARGET_BRANCH))
         is_new_base = tried.rules.base != stored.base and not stored.delivery
         if is_new_base and not await project.can_follow_new_base(home, board, tried.rules.base):
-            await project.check_new_base(home, stored, tried.rules.base)
+            await project.raise_if_target_ahead_of_new_base(home, stored, tried.rules.base)
         if start.tries_rules and self.remote_is_usable.is_set():
             workspaces = WorkspaceFactory(home, self.clock, self.sandbox)
             trials = TrialRunner(workspaces, self.request.check_seconds, say, self.request.confirm)
-            tried = await trials.try_rules(tried.rules, start)
-        await project.store_rules(board, start.rights, stored, tried.rules)
+            tried = await trials.complete_and_try_rules(tried.rules, start)
+        await project.store_project_rules(board, start.rights, stored, tried.rules)
         council = self.request.council if start.rights.may_merge else CouncilOptions()
         await apply_council_options(board, council, agents.by_role if agents else (), say)
-        if warning := warn_of_money_only_budget(
+        if warning := format_money_only_budget_warning(
             options.task_budget, options.day_budget, agents.run_budget if agents else None
         ):
-            self.log.warn(warning)
+            self.log.log_and_keep_warning(warning)
         if options.check == "":
-            no_check_marker_path(home).touch()
+            get_check_disabled_marker_path(home).touch()
         if start.rights.may_merge:  # before the merger starts, so that they share a batch
             await project.accept_approved_submissions(self.client, board, say)
         await self.plans.start(board, say, can_wait=not (agents and agents.until_done))
@@ -270,7 +270,7 @@ class _UpRun:
         if seen.council and agents:
             agents.require_usable_for_council(seen.council, only_plans=self.request.plan_only is not None)
         self.unseen = UncommittedFileFinder(home, resolve_start_folder(home, self.request.repository), say)
-        await self.unseen.check_new_tasks(seen)
+        await self.unseen.warn_of_uncommitted_files(seen)
         url = build_page_url(self.page_port)
         with_token = build_page_url(self.page_port, load_or_create_token(home)) if self.request.on_terminal else url
         lines = await build_ready_message(
@@ -285,24 +285,25 @@ class _UpRun:
             rules=seen.rules,
             tasks=seen.tasks,
             options=agents.to_command_line(self.request.sandbox) if agents else (),
-            plans=last_run.plans if last_run else self.plans.names,
+            plans=last_run.plans if last_run else self.plans.plan_names,
             tag=last_run.tag if last_run else self.request.tag,
             warnings=(*self.log.warnings, *tried.warnings),
         )
 
-    async def _decide_start(self) -> StartupDecision:
-        """Decide what this run of `swoosh up` does, and ignore the forge options and plans for which the user's key
-        has no rights.
+    async def _decide_startup_actions(self) -> StartupDecision:
+        """Decide what this run of `swoosh up` does.
+
+        Ignore the forge options and plans for which the user's key has no rights.
         """
         request = self.request
         start = decide_startup(
-            BoardOptions(
+            StartupBoardOptions(
                 request.rules, request.forge.wanted, bool(request.plans), request.goal, request.council.wanted
             ),
             await read_own_rights(self.client, self.board.project),
             has_agents=request.agents is not None,
             only_plans=request.plan_only is not None,
-            wants_no_check=no_check_marker_path(self.home).exists(),
+            wants_no_check=get_check_disabled_marker_path(self.home).exists(),
         )
         self.forge.options = replace(self.forge.options, wanted=start.options.forge)
         if not start.options.has_plans:
@@ -310,7 +311,9 @@ class _UpRun:
         if not start.rights.may_merge:
             self.log.say("This machine may only run agents. Another one merges their work.")
         if start.ignores_options:
-            self.log.warn("The options for tasks, rules and budgets are ignored here; the board's settings apply.")
+            self.log.log_and_keep_warning(
+                "The options for tasks, rules and budgets are ignored here; the board's settings apply."
+            )
         return start
 
     async def _apply_delivery_rule(self) -> TaskRules:
@@ -324,8 +327,8 @@ class _UpRun:
         if self.start.rights.may_merge and (
             warning := format_missing_forge_warning(self.forge, rules.delivery or None)
         ):
-            self.log.warn(warning)
-        if rules.delivery and (why := await diagnose_remote(self.home, self.clock)):
+            self.log.log_and_keep_warning(warning)
+        if rules.delivery and (why := await explain_why_remote_unreadable(self.home, self.clock)):
             if must_end:
                 raise RepositoryError(why)
             is_unsaid = self.forge.why_not and not self.start.rights.may_merge
@@ -344,11 +347,13 @@ class _UpRun:
         """
         home, board, agents = self.home, self.board, self.request.agents
         repository = GitMergeRepository(home, self.clock, self.sandbox)
-        deliverer = DeliveryRunner(board, repository, self.forge, self.clock, self.log.say, self.request.check_seconds)
+        deliverer = AcceptedWorkDeliverer(
+            board, repository, self.forge, self.clock, self.log.say, self.request.check_seconds
+        )
         monitor = RunMonitor(home, board, record, self.log, self.clock, partial(self._collect_notices, deliverer))
-        self.page.notices = monitor.notices
+        self.page.notices = monitor.list_current_notices
         parts: list[Awaitable[object]] = [
-            monitor.follow_board(),
+            monitor.report_board_changes(),
             monitor.refresh_periodically(self.display),
             self._keep_awake_and_signal_start(monitor),
         ]
@@ -357,7 +362,7 @@ class _UpRun:
             parts[:0] = [
                 self.plans.run(board, self.log.say, self._log_and_describe_error),
                 self.unseen.watch_board(board, self.clock),
-                self._run_delivery(deliverer, record.rules),
+                self._run_work_delivery(deliverer, record.rules),
                 self.server.serve_council(board, workspaces, self.request.check_seconds, self.log.say),
             ]
         if not self.remote_is_usable.is_set():
@@ -370,34 +375,35 @@ class _UpRun:
         if self.request.notify:
             parts.insert(0, self._run_notifier(monitor))
         try:
-            await run_and_cancel_in_order(*parts, *map(asyncio.shield, running))
+            await run_until_first_ends_then_cancel_in_order(*parts, *map(asyncio.shield, running))
         except Exception as error:  # whatever it is, the report must tell it in the morning
-            return await monitor.finish(RunState.FAILED, self._log_and_describe_error(error))
-        return await monitor.finish(RunState.STOPPED if stopped.done() else RunState.DONE, None)
+            return await monitor.record_end_of_run(RunState.FAILED, self._log_and_describe_error(error))
+        return await monitor.record_end_of_run(RunState.STOPPED if stopped.done() else RunState.DONE, None)
 
-    def _collect_notices(self, deliverer: DeliveryRunner) -> list[UserNotice]:
+    def _collect_notices(self, deliverer: AcceptedWorkDeliverer) -> list[UserNotice]:
         own = [*self.notices.values(), *(self.nodes.notices.values() if self.nodes else ())]
         return [
             *own,
-            *deliverer.notices(),
+            *deliverer.list_user_notices(),
             *self.plans.notices,
             *self.notifier.list_failure_notices(),
-            *self.unseen.notices(),
+            *self.unseen.list_uncommitted_file_notices(),
         ]
 
     def _add_notice(self, kind: NoticeKind, text: str) -> None:
         self.notices[kind] = UserNotice(kind, text)
         self.log.say(text)
 
-    async def notify_of_end(self, error: str | None, stopped: asyncio.Future[object]) -> None:
-        """Send the notification that the run has ended, unless the user has stopped the run or stops it while the
-        notification is being sent.
+    async def send_run_ended_notification(self, error: str | None, stopped: asyncio.Future[object]) -> None:
+        """Send the notification that the run has ended.
+
+        Skip it if the user has stopped the run, and abandon it if the user stops the run meanwhile.
         """
         now_ms = self.page.now_ms
         ending = (
-            partial(add_run_failed_event, error=error, day=format_utc_day(now_ms))
+            partial(prepend_run_failed_event, error=error, day=format_utc_day(now_ms))
             if error
-            else partial(add_run_ended_event, now_ms=now_ms)
+            else partial(prepend_run_ended_event, now_ms=now_ms)
         )
         try:
             if not stopped.done():
@@ -432,25 +438,25 @@ class _UpRun:
         self.remote_is_usable.set()
         await asyncio.Event().wait()
 
-    async def _run_delivery(self, deliverer: DeliveryRunner, rules: TaskRules) -> None:
+    async def _run_work_delivery(self, deliverer: AcceptedWorkDeliverer, rules: TaskRules) -> None:
         await self.remote_is_usable.wait()
         agents = self.request.agents
         await deliverer.run(rules.delivery or None, compare_first=bool(agents and agents.until_done))
 
     async def _run_agents(
-        self, agents: AgentOptions, rules: TaskRules, monitor: RunMonitor, deliverer: DeliveryRunner
+        self, agents: AgentOptions, rules: TaskRules, monitor: RunMonitor, deliverer: AcceptedWorkDeliverer
     ) -> None:
-        """Run the agents, once the target branch has the user's newest commits or the merger has reported why it cannot
-        get them.
+        """Run the agents.
 
-        With ``--until-done``, first wait until the board has the latest changes from the forge.
+        First wait until the target branch has the user's newest commits, or the merger has reported why it cannot get
+        them. With ``--until-done``, also wait until the board has the latest changes from the forge.
         """
         await self.remote_is_usable.wait()
         teams = agents.build_teams(self.home, rules.approvals, self.clock, self.council)
         options = replace(agents.pool_options, check_seconds=self.request.check_seconds)
         if goal := self.request.plan_only:  # no merger runs, so the user's newest commits are merged for the planner
             commit = await compute_start_commit(WorkspaceFactory(self.home, self.clock, self.sandbox), rules)
-            teams, options = [replace(teams[0], count=1)], PoolOptions(only_goal=GoalRestriction(goal, commit))
+            teams, options = [replace(teams[0], count=1)], PoolOptions(only_goal=SingleGoalRestriction(goal, commit))
         elif self.start.merges and await find_unmerged_base_tip(self.home, rules):
             self.log.say(f"The agents start when the newest commits of {rules.base} are in {rules.target}.")
             while not deliverer.is_following_blocked and await find_unmerged_base_tip(self.home, rules):
@@ -465,7 +471,7 @@ class _UpRun:
         await run_agents(self.home, teams, options, self.sandbox, self.log.say, observe)
         if not agents.until_done:
             raise OSError("all agents have stopped")
-        await deliverer.flush_to_forge()
+        await deliverer.publish_final_state_to_forge()
 
     def _announce_shutdown(self, stopped: asyncio.Future[object]) -> None:
         if not stopped.cancelled():
@@ -475,7 +481,7 @@ class _UpRun:
         """Keep the machine awake for the agents, and tell the display when they are running. End only when
         cancelled.
         """
-        awake = [asyncio.ensure_future(keep_awake(self.log.say))] if self.request.agents else []
+        awake = [asyncio.ensure_future(keep_machine_awake(self.log.say))] if self.request.agents else []
         try:
             if awake and self.remote_is_usable.is_set():
                 await monitor.agents_started.wait()

@@ -25,10 +25,10 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.types import Receive, Scope, Send
 
 from cluster.agents.mcp.server import build_mcp_server
-from cluster.agents.mcp.session import LazySession, join_project
+from cluster.agents.mcp.session import LazyMcpSession, join_project
 from cluster.agents.mcp.tools import McpTools
 from cluster.runtime import system
-from cluster.runtime.clock import Clock, wait_until_deadline
+from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from swoosh.regions.board.fields import check_task_ids
 
 MCP_PATH_PREFIX = "/mcp/"
@@ -46,7 +46,7 @@ class AgentEndpoint:
     """Serves the URL of one agent, and holds that agent's session."""
 
     def __init__(self, where: Path, name: str, clock: Clock, labels: Sequence[str]) -> None:
-        self._session, self._clock = LazySession(lambda: join_project(where, name, clock, exactly=True)), clock
+        self._session, self._clock = LazyMcpSession(lambda: join_project(where, name, clock, exactly=True)), clock
         self._server = build_mcp_server(McpTools(self._session.get_session, labels))
         self._app = self._server.streamable_http_app(
             streamable_http_path=MCP_PATH_PREFIX + name, session_idle_timeout=None
@@ -60,7 +60,7 @@ class AgentEndpoint:
         async with self._session, self._server.session_manager.run():
             self._ready.set_result(None)
             while self._requests or self._clock.monotonic() < self._heard + IDLE_TIMEOUT_SECONDS:
-                if await wait_until_deadline(
+                if await wait_for_future_or_deadline(
                     self._clock, self._clock.monotonic() + IDLE_CHECK_INTERVAL_SECONDS, self._left
                 ):
                     return
@@ -96,14 +96,14 @@ class AgentRouter:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         name = scope["path"].removeprefix(MCP_PATH_PREFIX)
-        answer = self._refuse_other_user(scope) or await self._guard.validate_request(Request(scope))
+        answer = self._build_refusal_if_other_user(scope) or await self._guard.validate_request(Request(scope))
         try:
             check_task_ids("the agent's name in the address", name)
         except ValueError as error:
             answer = answer or PlainTextResponse(f"{error}; use for example {MCP_PATH_PREFIX}ada\n", 404)
         await (answer or self._get_or_create_endpoint(name).handle_request)(scope, receive, send)
 
-    def _refuse_other_user(self, scope: Scope) -> Response | None:
+    def _build_refusal_if_other_user(self, scope: Scope) -> Response | None:
         ends = scope.get("server"), scope.get("client")
         if self._other_users or (ends[0] and ends[1] and not system.is_connection_from_other_user(ends[0], ends[1])):
             return None
@@ -117,7 +117,7 @@ class AgentRouter:
 
 
 class _ServerWithoutSignals(uvicorn.Server):
-    """Is a uvicorn server that installs no signal handlers.
+    """Extends uvicorn's server so that it installs no signal handlers.
 
     The `swoosh mcp` command handles signals itself, because it has to release its agents' tasks before the process
     exits.

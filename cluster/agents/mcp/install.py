@@ -49,7 +49,11 @@ def plan_mcp_install_changes(top: Path, name: str, program: str) -> Iterator[Ins
     agent = MCP_CLIENTS_BY_NAME[name]
     path, server = top / agent.file, agent.entry(program, ["mcp", "--name", name])
     existing, is_toml = _read_text_or_empty(path), path.suffix == ".toml"
-    added = _format_toml_table(agent.servers, server) if is_toml else _insert_json_server("{}\n", agent.servers, server)
+    added = (
+        _format_server_as_toml_table(agent.servers, server)
+        if is_toml
+        else _insert_json_server("{}\n", agent.servers, server)
+    )
     try:
         parsed = (tomllib if is_toml else json).loads(existing or ("" if is_toml else "{}"))
         if SERVER not in parsed.get(agent.servers, {}):
@@ -81,7 +85,7 @@ def _append_paragraph(text: str, added: str) -> str:
     return text + (f"\n{added}" if text else added).replace("\n", _detect_line_ending(text))
 
 
-def _format_toml_table(servers: str, server: Mapping[str, Any]) -> str:
+def _format_server_as_toml_table(servers: str, server: Mapping[str, Any]) -> str:
     """Format the MCP server's entry as a TOML table.
 
     The values are written as JSON, which has the same syntax as TOML for these values.

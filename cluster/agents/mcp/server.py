@@ -15,7 +15,7 @@ from mcp.server import MCPServer
 from mcp.types import CallToolResult, TextContent, ToolAnnotations
 
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.mcp.session import LazySession, join_project
+from cluster.agents.mcp.session import LazyMcpSession, join_project
 from cluster.agents.mcp.tools import McpTools, ToolRefusal
 from cluster.agents.runner.attempt import StepNotAccepted
 from cluster.runtime.clock import Clock
@@ -35,7 +35,7 @@ def build_mcp_server(tools: McpTools) -> MCPServer:
     mcp_server = MCPServer("swoosh", instructions=SERVER_INSTRUCTIONS, log_level="WARNING", subscriptions=False)
     for tool in _list_offered_tools(tools):
         mcp_server.add_tool(
-            _report_expected_errors(tool),
+            _wrap_errors_as_tool_results(tool),
             description=getdoc(tool),
             annotations=_build_tool_annotations(tool),
             structured_output=False,
@@ -53,7 +53,7 @@ def _build_tool_annotations(tool: ToolFunction) -> ToolAnnotations:
     return ToolAnnotations(read_only_hint=is_reading, destructive_hint=False, open_world_hint=False)
 
 
-def _report_expected_errors(tool: ToolFunction) -> Callable[..., Awaitable[str | CallToolResult]]:
+def _wrap_errors_as_tool_results(tool: ToolFunction) -> Callable[..., Awaitable[str | CallToolResult]]:
     """Wrap a tool so that it returns an error result instead of raising an expected error."""
 
     @functools.wraps(tool)
@@ -70,5 +70,5 @@ async def serve_over_stdio(where: Path, word: str, clock: Clock, labels: Sequenc
     """Serve MCP over standard input and output to the agent that started this process, until the agent closes
     standard input.
     """
-    async with LazySession(lambda: join_project(where, word, clock)) as session:
+    async with LazyMcpSession(lambda: join_project(where, word, clock)) as session:
         await build_mcp_server(McpTools(session.get_session, labels)).run_stdio_async()

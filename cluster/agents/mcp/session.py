@@ -18,16 +18,16 @@ from types import TracebackType
 from typing import Self
 
 from cluster.agents import names
-from cluster.agents.adapters.registry import can_edit_outside_its_folder
+from cluster.agents.adapters.registry import can_agent_edit_outside_start_folder
 from cluster.agents.checks.running import read_check_timeout
 from cluster.agents.connecting import open_repository_client
 from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.examiner import SubmissionExaminer
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
-from cluster.agents.home import Home, find_home
+from cluster.agents.home import RepositoryHome, find_repository_home
 from cluster.agents.interfaces import (
     AgentIdentity,
-    MergeMissing,
+    DependencyMergeMissing,
     RepositoryError,
     SandboxMode,
     UnusableDependencies,
@@ -37,8 +37,8 @@ from cluster.agents.policy.attempts import outcomes, supervision
 from cluster.agents.policy.runs import AgentUnavailability
 from cluster.agents.runner.attempt import ClaimLost, StepNotAccepted, TaskAttempt
 from cluster.agents.runner.connection import AgentConnection
-from cluster.agents.runner.sleep import SleepDetector
-from cluster.agents.runner.start import register_and_announce
+from cluster.agents.runner.sleep import MachineSleepDetector
+from cluster.agents.runner.start import register_and_announce_agent
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.location import IN_CHECKOUT_WORKSPACES_FOLDER
 from cluster.agents.workspace.repository import GitRepository
@@ -73,7 +73,7 @@ class McpAgentSession:
         repository: GitRepository,
         examiner: SubmissionExaminer,
         inside: Path | None = None,
-        home: Home | None = None,
+        home: RepositoryHome | None = None,
     ) -> None:
         self.agent, self.connection, self.repository, self.inside = agent, connection, repository, inside
         self.examiner, self.home = examiner, home
@@ -88,7 +88,7 @@ class McpAgentSession:
 
     async def resume_claimed_tasks(self) -> None:
         """Resume the tasks that are still claimed by the agent after a crash."""
-        await self.repository.recover([self.agent])
+        await self.repository.recover_abandoned_workspaces([self.agent])
         board = await self.connection.read_board()
         for name in board.list_in_states(TaskState.CLAIMED):
             if board.tasks[name].owner == self.connection.principal:
@@ -96,7 +96,7 @@ class McpAgentSession:
 
     async def claim_task(self, name: str) -> TaskAttempt:
         """Claim a task. The returned attempt has no workspace yet."""
-        self.held[name] = await TaskAttempt.claim(self.agent, self.connection, self.repository, name)
+        self.held[name] = await TaskAttempt.claim_and_start(self.agent, self.connection, self.repository, name)
         self._untold.pop(name, None)
         for earlier in filter(None, (self.lost.pop(name, None), self._ended.pop(name, None))):
             with suppress(*_EXPECTED_ERRORS):  # then the new workspace takes the work from the old one
@@ -112,7 +112,7 @@ class McpAgentSession:
         except UnusableDependencies as error:
             await self.release_task(attempt, attempt.build_blocked_ending(error))
             raise RepositoryError(f"{attempt.name} waits for a merge, because {error}; take another task") from None
-        except MergeMissing as error:
+        except DependencyMergeMissing as error:
             await self.release_task(attempt, outcomes.build_question_ending(str(error)))
             raise RepositoryError(f"{attempt.name} waits for a person: {error}") from None
         except (RepositoryError, OSError) as error:
@@ -126,13 +126,13 @@ class McpAgentSession:
         """Save the attempt's work, and reopen its task for other agents."""
         try:
             if saved := await attempt.save_work():
-                await attempt.publish(saved)
+                await attempt.publish_on_task_branch(saved)
         except (RepositoryError, OSError):
             pass  # the workspace stays, and the next attempt takes the work from there
-        await attempt.give_back(ending)
-        self.mark_ended(attempt)
+        await attempt.return_task_to_board(ending)
+        self.mark_attempt_ended(attempt)
 
-    def mark_ended(self, attempt: TaskAttempt) -> None:
+    def mark_attempt_ended(self, attempt: TaskAttempt) -> None:
         """Record that an attempt has ended."""
         self._ended[attempt.name] = attempt
         for tasks in (self.held, self.lost, self._untold):  # ``look`` may have taken the agent's own step for a stop
@@ -164,10 +164,10 @@ class McpAgentSession:
 
         If a claim expired while the machine slept, claim the task again if no other agent has it.
         """
-        clock, seconds = self.connection.clock, self.connection.heartbeat_seconds
+        clock, seconds = self.connection.clock, self.connection.heartbeat_interval_seconds
         while True:
             due = clock.monotonic() + seconds
-            with SleepDetector(clock, seconds) as detector:
+            with MachineSleepDetector(clock, seconds) as detector:
                 while clock.monotonic() < due:
                     await clock.sleep(min(BOARD_POLL_SECONDS, seconds))
                     if self.held:
@@ -186,12 +186,12 @@ class McpAgentSession:
             if self.held.get(attempt.name) is not attempt:
                 return  # a person has stopped it, or the agent itself has just ended it
             try:
-                await attempt.claim_again()
+                await attempt.reclaim_after_lease_expiry()
             except ClaimLost:
                 if self.held.pop(attempt.name, None):
                     self.lost[attempt.name] = attempt
 
-    async def leave(self) -> None:
+    async def release_tasks_and_clean_up(self) -> None:
         """Release all tasks, and then delete the workspaces. A claim that cannot be released expires by itself."""
         ending = outcomes.build_interrupted_ending(AttemptCause.STOPPED, "the agent's session ended")
         await asyncio.gather(*(self.release_task(each, ending) for each in self.held.values()), return_exceptions=True)
@@ -209,7 +209,7 @@ async def _save_and_publish_on_separate_branch(attempt: TaskAttempt) -> None:
 async def _close_ended_attempt(attempt: TaskAttempt) -> None:
     """Delete the workspace of an ended attempt, after saving anything that was written there since it ended."""
     await _save_and_publish_on_separate_branch(attempt)
-    await attempt.close_workspace()
+    await attempt.delete_workspace_if_published()
 
 
 @asynccontextmanager
@@ -227,37 +227,43 @@ async def join_project(
         PermissionError: The cluster does not register the agent.
         ClientError: The cluster does not respond.
     """
-    home = await find_home(where)
-    member, folder = home.membership(), home.folder / "agents"
+    home = await find_repository_home(where)
+    member, folder = home.read_membership(), home.folder / "agents"
     repository = GitRepository(WorkspaceFactory(home, clock, SandboxMode.OFF, root=_choose_workspace_root(home, word)))
     checker = GitEvidenceChecker(WorkspaceFactory(home, clock, SandboxMode.OFF), read_check_timeout(home))
     examiner = SubmissionExaminer(checker, EvidenceMode.OFF)
     async with AsyncExitStack() as stack:
-        client = await stack.enter_async_context(open_repository_client(home, home.key(), RETRY_POLICY))
+        client = await stack.enter_async_context(open_repository_client(home, home.load_signing_key(), RETRY_POLICY))
         if home.agent_name is not None:  # `swoosh agent` has started this agent: it has its key, and its one task
             agent = AgentIdentity(home.agent_name, home.agent_name)
             yield McpAgentSession(
                 agent, AgentConnection(client, member.project, clock, LEASE_SECONDS), repository, examiner, home.top
             )
             return
-        name = names.reserve_name(folder, word) if exactly else names.reserve_numbered_names(folder, word, 1)[0]
+        name = (
+            names.reserve_agent_name(folder, word)
+            if exactly
+            else names.reserve_numbered_agent_names(folder, word, 1)[0]
+        )
         stack.callback(os.close, name.lock)
-        agent, client = await stack.enter_async_context(register_and_announce(home, name, word, client, RETRY_POLICY))
+        agent, client = await stack.enter_async_context(
+            register_and_announce_agent(home, name, word, client, RETRY_POLICY)
+        )
         session = McpAgentSession(
             agent, AgentConnection(client, member.project, clock, LEASE_SECONDS), repository, examiner, home=home
         )
         await session.resume_claimed_tasks()
-        stack.push_async_callback(session.leave)
+        stack.push_async_callback(session.release_tasks_and_clean_up)
         stack.push_async_callback(cancel_and_wait, [asyncio.ensure_future(session.renew_claims_forever())])
         yield session
 
 
-def _choose_workspace_root(home: Home, word: str) -> Path | None:
+def _choose_workspace_root(home: RepositoryHome, word: str) -> Path | None:
     """Return the folder for the workspaces of this kind of agent, or None for the default folder."""
-    return None if can_edit_outside_its_folder(word) else home.top / IN_CHECKOUT_WORKSPACES_FOLDER
+    return None if can_agent_edit_outside_start_folder(word) else home.top / IN_CHECKOUT_WORKSPACES_FOLDER
 
 
-class LazySession:
+class LazyMcpSession:
     """Joins the project when the session is first needed, and leaves it at the end of the ``async with`` block."""
 
     def __init__(self, join: Callable[[], AbstractAsyncContextManager[McpAgentSession]]) -> None:

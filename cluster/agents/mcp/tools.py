@@ -16,8 +16,8 @@ from contextlib import suppress
 from typing import Any, Concatenate, ParamSpec
 
 from cluster.agents.checks.output_location import describe_output_location
-from cluster.agents.evidence.examiner import ExaminationFailure
-from cluster.agents.home import Home
+from cluster.agents.evidence.examiner import FailureCausedByWork
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import NO_CHANGE_SUBMISSION, GateRefusal, RepositoryError, SavedWork, Submission
 from cluster.agents.mcp.session import McpAgentSession
 from cluster.agents.policy import text
@@ -25,13 +25,13 @@ from cluster.agents.policy.attempts import outcomes, supervision
 from cluster.agents.policy.attempts.replies import UNCHANGED_EVIDENCE_PREFIX, GivingUpSignal
 from cluster.agents.policy.scheduling import scheduler
 from cluster.agents.policy.scheduling.routing import (
-    PresentWorkers,
-    build_own_worker_pool,
+    PresentWorkerPools,
+    build_local_worker_pool,
     format_label_phrase,
     list_missing_labels,
 )
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.status.queue_status import format_task_checks, get_running_check
+from cluster.agents.policy.status.queue_status import format_task_check_history, get_running_check
 from cluster.agents.policy.submissions import findings
 from cluster.agents.policy.tasks.revert import describe_revert_status
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
@@ -39,7 +39,7 @@ from cluster.agents.runner import prompts
 from cluster.agents.runner.attempt import ClaimLost, StepNotAccepted, TaskAttempt
 from swoosh.client import Accepted, ClientError, Outcome
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
-from swoosh.hashing import refers_to_result
+from swoosh.hashing import refers_to_commit_or_evidence
 from swoosh.regions.board.verdicts import APPROVE, REJECT
 from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import AttemptCause, BoardTask, RunningCheck, TaskState
@@ -54,7 +54,7 @@ class ToolRefusal(Exception):
     """Says why a tool did not do what was asked, and what the agent should do next."""
 
 
-def _append_task_updates(
+def _with_task_updates_appended(
     tool: Callable[Concatenate[McpTools, P], Awaitable[str]],
 ) -> Callable[Concatenate[McpTools, P], Coroutine[Any, Any, str]]:
     """Wrap a tool so that its response, or its refusal, ends with updates on the agent's tasks."""
@@ -86,34 +86,38 @@ class McpTools:
     def __init__(self, session: Callable[[], Awaitable[McpAgentSession]], labels: Sequence[str] = ()) -> None:
         self._session, self._labels = session, labels
 
-    @_append_task_updates
+    @_with_task_updates_appended
     async def tasks(self, task: str = "") -> str:
         """See what you can do next: your tasks, open ones, and work that awaits a review. With `task`, read all about
         that one, such as why you cannot claim it."""
         session = await self._session()
         if not task:
-            return "\n".join(_format_overview(session, await session.refresh_board(), self._labels))
+            return "\n".join(_format_available_work(session, await session.refresh_board(), self._labels))
         board, queue = await session.connection.board.read_with_queue()
         found = _require_task(task, board)
         if found.removed:
             return f"{task_wording.capitalize_first_letter(describe_removed_task(task, found))}."
-        since = (await session.repository.change(found.commit, found.branch, board.rules)).since if found.commit else ""
+        since = (
+            (await session.repository.read_submission_diff(found.commit, found.branch, board.rules)).since
+            if found.commit
+            else ""
+        )
         running = get_running_check(queue, session.connection.clock.wall_us() // 1000)
         return "\n".join(_describe_task(task, board, since, running, session.home))
 
-    @_append_task_updates
+    @_with_task_updates_appended
     async def claim(self, task: str = "") -> str:
         """Take a task, or the next open one. The answer has its text and the folder to work in."""
         session = await self._session()
-        _check_not_started_for_one_task(session, "Claim")
+        _refuse_if_started_for_one_task(session, "Claim")
         snapshot = await session.refresh_board()
         attempt = session.held.get(task or next(iter(session.held), ""))
         if attempt is None:
-            if hold := supervision.find_work_hold(snapshot, session.connection.now_ms):
+            if hold := supervision.find_pause_or_budget_hold(snapshot, session.connection.now_ms):
                 raise ToolRefusal(f"{_PAUSE_NOTICE_PREFIX}{hold.reason}")
-            _check_not_goal(task, snapshot.board)
-            _check_not_stuck(task, snapshot.board)
-            _check_agent_has_labels(task, snapshot.board, self._labels)
+            _refuse_if_goal(task, snapshot.board)
+            _refuse_if_task_stuck(task, snapshot.board)
+            _refuse_if_labels_missing(task, snapshot.board, self._labels)
             attempt = await _claim_first_available(
                 session, [task] if task else _list_claimable_tasks(session, snapshot, self._labels)
             )
@@ -122,14 +126,14 @@ class McpTools:
         attempt.messages = max(attempt.messages, attempt.task.messages_sent)
         return f"{attempt.name} is yours.\n\n{prompt}"
 
-    @_append_task_updates
+    @_with_task_updates_appended
     async def progress(self, note: str, task: str = "") -> str:
         """Say in one sentence how your task goes. People see it on the board."""
         attempt = await _find_own_attempt(await self._session(), task)
-        await attempt.send_heartbeat(text.sanitize_head(note))
+        await attempt.send_heartbeat(text.sanitize_text_beginning(note))
         return f"{attempt.name}: {note}"
 
-    @_append_task_updates
+    @_with_task_updates_appended
     async def done(
         self, summary: str, task: str = "", commit: str = "", evidence: str = "", unchanged: bool = False
     ) -> str:
@@ -138,8 +142,8 @@ class McpTools:
         no change."""
         session = await self._session()
         attempt = await _find_own_attempt(session, task)
-        _check_messages_read(session, attempt, "done")
-        saved = await _collect_work(session, attempt, commit)
+        _refuse_if_messages_unread(session, attempt, "done")
+        saved = await _collect_work_to_submit(session, attempt, commit)
         submission, branch = None, None
         attempt.summary = summary
         if saved is not None and unchanged and saved.snapshot == saved.base and not saved.strays:
@@ -151,11 +155,11 @@ class McpTools:
             submission = await _test_submission(
                 session, attempt, saved, await _build_submission(attempt, saved, summary)
             )
-            branch = await attempt.publish(saved, submission)
+            branch = await attempt.publish_on_task_branch(saved, submission)
         elif not evidence:
             raise ToolRefusal(f"{attempt.name} has no folder yet; `claim` makes it")
-        await attempt.submit(submission, branch, text.sanitize_head(summary), evidence)
-        session.mark_ended(attempt)
+        await attempt.submit(submission, branch, text.sanitize_text_beginning(summary), evidence)
+        session.mark_attempt_ended(attempt)
         now = (await session.connection.read_board()).tasks[attempt.name]
         then = "another agent or a person reviews it" if now.state == TaskState.DONE else f"it is {now.state}"
         then = f"a person must approve it: {now.holds[0]}" if now.holds else then
@@ -164,7 +168,7 @@ class McpTools:
             "`tasks` shows what is next."
         )
 
-    @_append_task_updates
+    @_with_task_updates_appended
     async def give_back(
         self, reason: str, task: str = "", failed: bool = False, needs: Sequence[str] = (), question: bool = False
     ) -> str:
@@ -173,7 +177,7 @@ class McpTools:
         session = await self._session()
         attempt = await _find_own_attempt(session, task)
         if question or needs or failed:
-            _check_messages_read(session, attempt, "give_back")
+            _refuse_if_messages_unread(session, attempt, "give_back")
         if question:
             ending = outcomes.build_question_ending(reason)
         elif needs:
@@ -190,22 +194,22 @@ class McpTools:
         await session.release_task(attempt, ending)
         return f"{attempt.name} is not yours any more. What you did is kept for the next agent."
 
-    @_append_task_updates
+    @_with_task_updates_appended
     async def review(self, task: str, commit: str, approve: bool, reason: str = "") -> str:
         """Judge the work of another agent, after you have read exactly this commit. If you do not approve, say why."""
         session = await self._session()
-        _check_not_started_for_one_task(session, "Review")
+        _refuse_if_started_for_one_task(session, "Review")
         connection = session.connection
         board = await connection.read_board()
-        _check_not_goal(task, board)
+        _refuse_if_goal(task, board)
         found = _require_task(task, board)
         work = found.commit or found.evidence
-        named = work if refers_to_result(commit, work) else commit
-        why = text.sanitize_head(reason, 4 * text.CHARS)
+        named = work if refers_to_commit_or_evidence(commit, work) else commit
+        why = text.sanitize_text_beginning(reason, 4 * text.CHARS)
         _require_accepted(await connection.board.judge(task, named, APPROVE if approve else REJECT, why))
         return f"Recorded. {task} is {(await connection.read_board()).tasks[task].state} now."
 
-    @_append_task_updates
+    @_with_task_updates_appended
     async def add_task(self, task: str, title: str, text: str = "", after: Sequence[str] = ()) -> str:
         """Put a task on the board for any agent. `task` is its new name, such as `fix-login`; `text` says all that one
         must know; `after` names tasks that must be merged first."""
@@ -219,14 +223,14 @@ class McpTools:
 
 def _list_claimable_tasks(session: McpAgentSession, snapshot: FullBoardSnapshot, labels: Sequence[str]) -> list[str]:
     """List the tasks that this agent should claim, the best first."""
-    own = build_own_worker_pool(labels, session.agent.kind)
+    own = build_local_worker_pool(labels, session.agent.kind)
     offers = scheduler.AvailableWork(
-        snapshot.board, PresentWorkers.from_announced_pools(snapshot.pools, session.connection.now_ms, own)
+        snapshot.board, PresentWorkerPools.from_announced_pools(snapshot.pools, session.connection.now_ms, own)
     )
     return [name for name in offers.iter_tasks_for_pool(own) if not snapshot.board.tasks[name].goal]
 
 
-def _check_not_goal(name: str, board: BoardSnapshot) -> None:
+def _refuse_if_goal(name: str, board: BoardSnapshot) -> None:
     """Raise ``ToolRefusal`` if the task ``name`` is a goal.
 
     An MCP session cannot submit a plan for a goal, and only a person decides on such a plan.
@@ -238,9 +242,9 @@ def _check_not_goal(name: str, board: BoardSnapshot) -> None:
         )
 
 
-def _check_agent_has_labels(name: str, board: BoardSnapshot, labels: Sequence[str]) -> None:
+def _refuse_if_labels_missing(name: str, board: BoardSnapshot, labels: Sequence[str]) -> None:
     needed = board.tasks[name].labels if name in board.tasks else None
-    if missing := list_missing_labels(build_own_worker_pool(labels), needed or ()):
+    if missing := list_missing_labels(build_local_worker_pool(labels), needed or ()):
         raise ToolRefusal(
             f"{name} is for agents with {format_label_phrase(missing)}, so choose another task. "
             "Your user can give you labels with `swoosh mcp --label`"
@@ -258,7 +262,7 @@ async def _claim_first_available(session: McpAgentSession, names: Sequence[str])
     raise lost or ToolRefusal("no task is open now; `tasks` shows what awaits a review, and what others work on")
 
 
-def _check_not_stuck(name: str, board: BoardSnapshot) -> None:
+def _refuse_if_task_stuck(name: str, board: BoardSnapshot) -> None:
     """Raise ``ToolRefusal`` if the task ``name`` is stuck, and say why it waits for a person, such as a spent budget.
 
     The cluster's refusal of a claim would not give that reason.
@@ -271,7 +275,7 @@ def _check_not_stuck(name: str, board: BoardSnapshot) -> None:
 
 async def _find_own_attempt(session: McpAgentSession, task: str) -> TaskAttempt:
     """Return the agent's attempt at the named task, or its only attempt if it names no task."""
-    _check_not_started_for_one_task(session, "Claim")
+    _refuse_if_started_for_one_task(session, "Claim")
     await session.refresh_board()
     has = list(session.held or session.lost)
     if not task and len(has) > 1:
@@ -288,7 +292,7 @@ async def _find_own_attempt(session: McpAgentSession, task: str) -> TaskAttempt:
     return session.held[task]
 
 
-def _check_messages_read(session: McpAgentSession, attempt: TaskAttempt, tool: str) -> None:
+def _refuse_if_messages_unread(session: McpAgentSession, attempt: TaskAttempt, tool: str) -> None:
     """Raise ``ToolRefusal`` if the agent wants to end its attempt while it has an unread message.
 
     The tool wrapper then appends that message to the refusal.
@@ -297,11 +301,11 @@ def _check_messages_read(session: McpAgentSession, attempt: TaskAttempt, tool: s
         raise ToolRefusal(f"{attempt.name} is still yours: act on the new message first, and then call `{tool}` again")
 
 
-async def _collect_work(session: McpAgentSession, attempt: TaskAttempt, commit: str) -> SavedWork | None:
+async def _collect_work_to_submit(session: McpAgentSession, attempt: TaskAttempt, commit: str) -> SavedWork | None:
     """Return the work to submit: the commit that the agent names, or else the contents of its workspace."""
     try:
         if commit:
-            return await session.repository.adopt(commit, attempt.board.rules)
+            return await session.repository.adopt_commit_as_work(commit, attempt.board.rules)
         saved = await attempt.save_work()
         completed = await attempt.update_lock_files(saved) if saved else None
     except RepositoryError as error:
@@ -322,16 +326,16 @@ async def _build_submission(attempt: TaskAttempt, saved: SavedWork, summary: str
 async def _test_submission(
     session: McpAgentSession, attempt: TaskAttempt, saved: SavedWork, submission: Submission
 ) -> Submission:
-    tested = await attempt.test_submission(session.examiner, saved, submission)
-    if isinstance(tested, ExaminationFailure):
-        reason = attempt.add_failure_hints(tested.reason, saved, submission)
+    tested = await attempt.run_checks_on_submission(session.examiner, saved, submission)
+    if isinstance(tested, FailureCausedByWork):
+        reason = attempt.append_possible_failure_causes(tested.reason, saved, submission)
         raise ToolRefusal(
             f"{attempt.name} is still yours, and not handed in: {reason}\nFix that and call `done` again."
         )
     return tested
 
 
-def _check_not_started_for_one_task(session: McpAgentSession, verb: str) -> None:
+def _refuse_if_started_for_one_task(session: McpAgentSession, verb: str) -> None:
     """Raise ``ToolRefusal`` if the agent was started for one specific task, and so may not choose other work.
 
     Besides SWOOSH_TASK_ID, check whether the server runs in a workspace, because not every agent passes its environment
@@ -385,13 +389,15 @@ async def _collect_task_updates(session: McpAgentSession) -> list[str]:
     return news
 
 
-def _format_overview(session: McpAgentSession, snapshot: FullBoardSnapshot, labels: Sequence[str]) -> Iterator[str]:
+def _format_available_work(
+    session: McpAgentSession, snapshot: FullBoardSnapshot, labels: Sequence[str]
+) -> Iterator[str]:
     """Yield lines that list what the agent can do, the most urgent first."""
     yield f"You are {session.agent.public_name} in the project {session.connection.board.project}."
     board = snapshot.board
     claimable = _list_claimable_tasks(session, snapshot, labels)
     yield from _format_task_list("Yours, to finish", list(session.held), board)
-    if hold := supervision.find_work_hold(snapshot, session.connection.now_ms):
+    if hold := supervision.find_pause_or_budget_hold(snapshot, session.connection.now_ms):
         yield f"{_PAUSE_NOTICE_PREFIX}{hold.reason}"
     else:
         yield from _format_task_list(
@@ -414,7 +420,7 @@ def _format_task_list(title: str, names: list[str], board: BoardSnapshot) -> Ite
 
 
 def _describe_task(
-    name: str, board: BoardSnapshot, since: str, running: RunningCheck | None, home: Home | None
+    name: str, board: BoardSnapshot, since: str, running: RunningCheck | None, home: RepositoryHome | None
 ) -> Iterator[str]:
     task = board.tasks[name]
     by = f" by {task.agent}" if task.agent else ""
@@ -425,7 +431,7 @@ def _describe_task(
         yield f"Why it waits: {why}"
     elif task.state == TaskState.MERGED and (reverted := describe_revert_status(name, board.tasks)):
         yield reverted
-    yield from format_task_checks(task, lambda check: describe_output_location(home, check))
+    yield from format_task_check_history(task, lambda check: describe_output_location(home, check))
     if task.note:
         yield f"Note: {task.note}"
     if task.commit:
@@ -436,7 +442,7 @@ def _describe_task(
     elif task.evidence:
         yield f"Its result: {task.evidence}"
     if task.runs:
-        yield from (f"Result of {line}" for line in findings.format_evidence_runs(task.runs))
+        yield from (f"Result of {line}" for line in findings.format_test_runs(task.runs))
     points = (
         *map(findings.format_finding, findings.sort_findings_by_weight(task.findings or ())),
         *findings.list_nonredundant_remarks(task),

@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.merge_queue.broken_target import BrokenTargetRetries
+from cluster.agents.merge_queue.broken_target import BrokenTargetRetrySchedule
 from cluster.agents.merge_queue.failure_reasons import FailureExplainer, explain_file_conflict
 from cluster.agents.merge_queue.policy import decision
 from cluster.agents.merge_queue.policy.decision import MergeCandidate
@@ -16,13 +16,13 @@ from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, Tr
 from cluster.agents.merging.log import ConflictReport, MergerLog, QueueSnapshot
 from cluster.agents.merging.messages import BatchItem
 from cluster.agents.merging.notes import MergerReporter
-from cluster.agents.merging.progress import PassOutcome
-from cluster.agents.merging.rebasing import InseparableChange, find_own_change
+from cluster.agents.merging.progress import MergerPassOutcome
+from cluster.agents.merging.rebasing import InseparableChange, find_change_to_rebase
 from cluster.agents.merging.recorded_checks import CheckRecorder
 from cluster.agents.policy.commits.model import CommitChange
 from cluster.agents.policy.merging.check_results import RecordedCheckResults
-from cluster.agents.policy.merging.problems import MergerProblem, build_submission_warning
-from cluster.agents.policy.merging.target import TargetBranchState, list_tasks_merged_by
+from cluster.agents.policy.merging.problems import MergerProblem, build_submission_error_warning
+from cluster.agents.policy.merging.target import TargetBranchState, list_tasks_merged_by_commits
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
 from cluster.runtime.clock import Clock
 from swoosh.state import Check, CheckPurpose, ConflictCause, ConflictSource, MergeWarning
@@ -33,8 +33,8 @@ _CACHED_MERGES_MAX = 1_024
 class PassedBatch(NamedTuple):
     """Holds a batch of tasks that have passed ``check`` together.
 
-    ``rebased`` names the tasks whose change was applied to the target branch as a new commit, instead of their own
-    commit being merged.
+    ``rebased`` names the tasks whose own commit was not merged. Their change was applied to the target branch as a new
+    commit instead.
     """
 
     batch: list[BatchItem]
@@ -58,30 +58,31 @@ class BatchTester:
         self._usable: set[tuple[str, tuple[str, ...]]] = set()
         """The submissions that are in this repository, each with the discarded tips whose work it does not contain."""
         self._changes: tuple[TargetBranchState | None, dict[str, CommitChange | InseparableChange | None]] = None, {}
-        """A target, and the cached results of ``find_own_change`` for it, by submission."""
-        self._broken_target = BrokenTargetRetries(clock)
+        """A target, and the cached results of ``find_change_to_rebase`` for it, by submission."""
+        self._broken_target = BrokenTargetRetrySchedule(clock)
         self._batch_size_limit = decision.BATCH_MAX
         self._unusable: dict[str, str] = {}
         """The submissions for which git has failed, each with git's error."""
 
-    def reset_errors(self) -> None:
+    def forget_git_errors(self) -> None:
         """Forget earlier git errors, so that the submissions which those errors affected are tried again."""
         self._batch_size_limit, self._unusable = decision.BATCH_MAX, {}
 
-    async def advance(
+    async def take_next_batch_step(
         self, snapshot: QueueSnapshot, target: TargetBranchState, names: Sequence[str]
-    ) -> PassedBatch | PassOutcome:
-        """Take the merge queue's next step for the waiting tasks ``names``: run one check, send tasks back, or
-        return a batch that has passed.
+    ) -> PassedBatch | MergerPassOutcome:
+        """Take the merge queue's next step for the waiting tasks ``names``.
+
+        The step runs one check, sends tasks back, or returns a batch that has passed.
         """
-        tip = TrialMerge(target.tip, await self._repository.tree(target.tip))
-        results = snapshot.check_results(tip.tree)
-        self._broken_target.update(results)
+        tip = TrialMerge(target.tip, await self._repository.read_tree_id(target.tip))
+        results = snapshot.get_recorded_check_results(tip.tree)
+        self._broken_target.reset_tried_submissions_if_due(results)
         chain = await self._build_merge_chain(snapshot, target, names, results)
-        if isinstance(chain, PassOutcome):
+        if isinstance(chain, MergerPassOutcome):
             return chain
         if not chain and not results.is_target_broken:
-            return PassOutcome.NOTHING
+            return MergerPassOutcome.NOTHING
         candidates = [
             MergeCandidate(name, each.tree, snapshot.waiting[name].checks or ()) for name, each in chain.items()
         ]
@@ -93,27 +94,29 @@ class BatchTester:
             case decision.CheckBatch(size):
                 tasks = list(chain)[: min(size, self._batch_size_limit)]
                 await self._check_batch(snapshot, tasks, chain[tasks[-1]])
-            case decision.CheckTarget():
-                await self._checks.run(snapshot, CheckPurpose.TARGET, tip, retest=results.is_target_broken)
+            case decision.CheckTargetAlone():
+                await self._checks.run_and_record_check(
+                    snapshot, CheckPurpose.TARGET, tip, retest=results.is_target_broken
+                )
                 self._broken_target.mark_target_checked()
             case decision.BlameFirstCandidate(check):
                 name = candidates[0].task
                 is_rebased = bool(await self._find_own_change(snapshot, target, name))
                 failure = await self._explainer.explain_failure(snapshot, target, name, check, is_rebased=is_rebased)
                 if await self._log.is_snapshot_current(snapshot, [name]):
-                    await self._log.record_failure(name, snapshot.waiting[name], *failure)
-            case decision.TargetBroken():
-                self._broken_target.mark_all_tried()
+                    await self._log.reopen_task_as_failed(name, snapshot.waiting[name], *failure)
+            case decision.WaitForTargetFix():
+                self._broken_target.mark_all_submissions_tried()
                 reason = f"only work that fixes {target.branch} is merged now, because it fails by itself"
                 self._notes.add_delay(
                     MergeWarning(MergerProblem.TARGET_BROKEN, reason, detail=snapshot.queue.target_failure)
                 )
-                return PassOutcome.BLOCKED
-        return PassOutcome.CHANGED
+                return MergerPassOutcome.BLOCKED
+        return MergerPassOutcome.CHANGED
 
-    async def _merge_alone(
+    async def _trial_merge_single_submission(
         self, snapshot: QueueSnapshot, target: TargetBranchState, name: str
-    ) -> TrialMerge | PassOutcome:
+    ) -> TrialMerge | MergerPassOutcome:
         """Make a trial merge of the task's submission into the target branch, without other submissions.
 
         If the merge fails, send the task back or delay it.
@@ -122,13 +125,17 @@ class BatchTester:
         if task.commit in self._unusable:
             return self._delay_task(name, self._unusable[task.commit])
         if not await self._fetch_submission(snapshot, name):
-            if task.base and snapshot.following.replaced and not await self._repository.fetch_if_missing(task.base):
+            if (
+                task.base
+                and snapshot.following_state.replaced
+                and not await self._repository.fetch_commit_if_missing(task.base)
+            ):
                 # a purge of history has deleted the submission and its base
                 return await self._send_back_for_lost_base(snapshot, target, name, task.base)
-            return self._delay_task(name, f"{self._repository.location} lacks its commit {task.commit}")
-        if conflict := await self.find_discarded_work(snapshot, target, task.commit):
-            await self._log.record_conflict(name, task, conflict)
-            return PassOutcome.CHANGED
+            return self._delay_task(name, f"{self._repository.branch_location} lacks its commit {task.commit}")
+        if conflict := await self.find_discarded_work_conflict(snapshot, target, task.commit):
+            await self._log.reopen_task_for_conflict(name, task, conflict)
+            return MergerPassOutcome.CHANGED
         change = await self._find_own_change(snapshot, target, name)
         if isinstance(change, InseparableChange):
             return await self._send_back_for_lost_base(snapshot, target, name, change.commit)
@@ -137,23 +144,23 @@ class BatchTester:
             return merged
         if merged.files:
             conflict = await explain_file_conflict(self._repository, task.commit, merged.files, target)
-            await self._log.record_conflict(name, task, conflict)
+            await self._log.reopen_task_for_conflict(name, task, conflict)
         else:
-            await self._log.record_failure(
+            await self._log.reopen_task_as_failed(
                 name, task, f"the work has no common history with {target.branch}; begin it there"
             )
-        return PassOutcome.CHANGED
+        return MergerPassOutcome.CHANGED
 
     async def _send_back_for_lost_base(
         self, snapshot: QueueSnapshot, target: TargetBranchState, name: str, commit: str
-    ) -> PassOutcome:
+    ) -> MergerPassOutcome:
         reason = (
             f"it builds on {commit[:SHORT_COMMIT_DIGITS]}, which {target.branch} has lost; "
             "the next attempt begins without that"
         )
         source = ConflictSource(ConflictCause.DROPPED_BASE, commit)
-        await self._log.record_conflict(name, snapshot.waiting[name], ConflictReport(source, reason))
-        return PassOutcome.CHANGED
+        await self._log.reopen_task_for_conflict(name, snapshot.waiting[name], ConflictReport(source, reason))
+        return MergerPassOutcome.CHANGED
 
     async def _find_own_change(
         self, snapshot: QueueSnapshot, target: TargetBranchState, name: str
@@ -162,12 +169,12 @@ class BatchTester:
             self._changes = target, {}
         task, changes = snapshot.waiting[name], self._changes[1]
         if task.commit not in changes:
-            changes[task.commit] = await find_own_change(self._repository, snapshot, target, task)
+            changes[task.commit] = await find_change_to_rebase(self._repository, snapshot, target, task)
         return changes[task.commit]
 
     async def _build_merge_chain(
         self, snapshot: QueueSnapshot, target: TargetBranchState, names: Sequence[str], results: RecordedCheckResults
-    ) -> dict[str, TrialMerge] | PassOutcome:
+    ) -> dict[str, TrialMerge] | MergerPassOutcome:
         """Return the trial merge of each submission on top of the submissions before it, or ``CHANGED`` if any task was
         sent back.
 
@@ -181,18 +188,18 @@ class BatchTester:
             if len(chain) >= decision.count_candidates_needed(results, snapshot.waiting[name].checks or ()):
                 break
             try:
-                merged = await self._merge_on_top(snapshot, target, name, last)
+                merged = await self._trial_merge_onto_chain(snapshot, target, name, last)
             except (RepositoryError, OSError) as error:
                 self._unusable[snapshot.waiting[name].commit] = str(error)
                 merged = self._delay_task(name, str(error))
-            sent_back |= merged is PassOutcome.CHANGED
+            sent_back |= merged is MergerPassOutcome.CHANGED
             if isinstance(merged, TrialMerge) and not self._broken_target.should_skip_submission(merged.tree, results):
                 chain[name] = last = merged
-        return PassOutcome.CHANGED if sent_back else chain
+        return MergerPassOutcome.CHANGED if sent_back else chain
 
-    async def _merge_on_top(
+    async def _trial_merge_onto_chain(
         self, snapshot: QueueSnapshot, target: TargetBranchState, name: str, last: TrialMerge | None
-    ) -> TrialMerge | PassOutcome:
+    ) -> TrialMerge | MergerPassOutcome:
         commit = snapshot.waiting[name].commit
         if (
             last is not None
@@ -204,8 +211,8 @@ class BatchTester:
                     merged = await self.merge(last.commit, change or commit, snapshot)
                     if isinstance(merged, TrialMerge):
                         return merged
-        alone = await self._merge_alone(snapshot, target, name)
-        return PassOutcome.NOTHING if last is not None and isinstance(alone, TrialMerge) else alone
+        alone = await self._trial_merge_single_submission(snapshot, target, name)
+        return MergerPassOutcome.NOTHING if last is not None and isinstance(alone, TrialMerge) else alone
 
     async def _check_batch(self, snapshot: QueueSnapshot, tasks: list[str], merged: TrialMerge) -> None:
         """Run the check on the merged batch ``tasks``.
@@ -214,7 +221,7 @@ class BatchTester:
         block the others.
         """
         try:
-            await self._checks.run(snapshot, CheckPurpose.BATCH, merged, tasks)
+            await self._checks.run_and_record_check(snapshot, CheckPurpose.BATCH, merged, tasks)
         except (RepositoryError, OSError) as error:
             self._merges.clear()  # git may have pruned the cached commits
             self._batch_size_limit = max(1, len(tasks) // 2)
@@ -229,11 +236,12 @@ class BatchTester:
 
     async def _fetch_submission(self, snapshot: QueueSnapshot, name: str) -> bool:
         task = snapshot.waiting[name]
-        return (task.commit, snapshot.queue.discarded) in self._usable or await self._repository.fetch_if_missing(
-            task.commit, task.branch
-        )
+        return (
+            task.commit,
+            snapshot.queue.discarded,
+        ) in self._usable or await self._repository.fetch_commit_if_missing(task.commit, task.branch)
 
-    async def find_discarded_work(
+    async def find_discarded_work_conflict(
         self, snapshot: QueueSnapshot, target: TargetBranchState, commit: str
     ) -> ConflictReport | None:
         """Return a conflict report if merging ``commit`` would bring back work that was discarded from the target
@@ -245,16 +253,20 @@ class BatchTester:
         return ConflictReport(ConflictSource(ConflictCause.DISCARDED_WORK, tip), reason)
 
     async def _find_discarded_tip(self, snapshot: QueueSnapshot, target: TargetBranchState, commit: str) -> str | None:
-        """Return the discarded former tip of the target branch whose work the submission ``commit`` would bring
-        back, or None.
+        """Return a discarded former tip of the target branch, if merging the submission ``commit`` would bring its work
+        back.
+
+        Otherwise return None.
         """
         if (commit, snapshot.queue.discarded) in self._usable:
             return None
         for tip in snapshot.queue.discarded:
-            if await self._repository.fetch_if_missing(tip):
-                if await self._repository.find_merge_bases_outside(commit, [tip], [target.tip]):
+            if await self._repository.fetch_commit_if_missing(tip):
+                if await self._repository.find_merge_bases_not_in_tips(commit, [tip], [target.tip]):
                     return tip
-            elif list_tasks_merged_by(await self._repository.history(commit, without=[target.tip], first_parent=False)):
+            elif list_tasks_merged_by_commits(
+                await self._repository.history(commit, without=[target.tip], first_parent=False)
+            ):
                 return tip
         waiting = {task.commit for task in snapshot.waiting.values()}
         self._usable = {each for each in self._usable if each[0] in waiting} | {(commit, snapshot.queue.discarded)}
@@ -268,7 +280,9 @@ class BatchTester:
         if (onto, work) not in self._merges:
             try:
                 if isinstance(work, CommitChange):
-                    self._merges[onto, work] = await self._repository.apply(onto, work, snapshot.rules)
+                    self._merges[onto, work] = await self._repository.apply_change_as_trial_merge(
+                        onto, work, snapshot.rules
+                    )
                 else:
                     self._merges[onto, work] = await self._repository.merge(onto, work, snapshot.rules)
             except RepositoryError:
@@ -282,6 +296,6 @@ class BatchTester:
         """Forget the cached trial merges. Call this after an error, since git may have pruned their commits."""
         self._merges.clear()
 
-    def _delay_task(self, name: str, reason: str) -> PassOutcome:
-        self._notes.add_delay(build_submission_warning(name, reason))
-        return PassOutcome.NOTHING
+    def _delay_task(self, name: str, reason: str) -> MergerPassOutcome:
+        self._notes.add_delay(build_submission_error_warning(name, reason))
+        return MergerPassOutcome.NOTHING

@@ -12,11 +12,11 @@ REPAIR_RETRY_SECONDS = 3_600.0
 """Sets how soon the submissions that have not fixed a failing target branch are all tried again."""
 
 
-class BrokenTargetRetries:
-    """Tracks when to check a target branch again that fails the check by itself, and which submissions have failed to
-    fix it.
+class BrokenTargetRetrySchedule:
+    """Schedules retries while the target branch fails the check by itself.
 
-    This state belongs to one merger, so a new merger tries every submission once more.
+    It tracks when to check the branch again, and which submissions have failed to fix it. This state belongs to one
+    merger, so a new merger tries every submission once more.
     """
 
     def __init__(self, clock: Clock) -> None:
@@ -32,17 +32,19 @@ class BrokenTargetRetries:
         """Return whether it is time to run the check on the target branch by itself again."""
         return self._clock.monotonic() >= self._retest_at
 
-    def update(self, results: RecordedCheckResults) -> None:
-        """Forget which submissions have failed to fix the target branch, so that all are tried again, if the retry
-        interval has passed or the target branch has passed its check.
+    def reset_tried_submissions_if_due(self, results: RecordedCheckResults) -> None:
+        """Forget which submissions have failed to fix the target branch, so that all are tried again.
+
+        Do so only if the retry interval is over, or the target branch has passed its check.
         """
         if self._clock.monotonic() >= self._next_round_at or results.has_tree_passed(results.target):
             self._next_round_at, self._tried = math.inf, set()
             self._round_began = max((each.number for each in results.checks), default=0)
 
     def should_skip_submission(self, tree: str, results: RecordedCheckResults) -> bool:
-        """Return whether the target branch fails its check, and the submission that gives ``tree`` has already
-        failed to fix it in the current round of tries.
+        """Return whether a submission has already failed to fix the broken target branch in the current round of tries.
+
+        ``tree`` is the result of merging that submission.
         """
         if results.fails_to_repair_target(tree, self._round_began):
             self._tried.add((results.rules, tree))
@@ -52,6 +54,6 @@ class BrokenTargetRetries:
         """Note that the target itself was just checked, and schedule its next check."""
         self._retest_at = self._clock.monotonic() + RETEST_SECONDS
 
-    def mark_all_tried(self) -> None:
+    def mark_all_submissions_tried(self) -> None:
         """Note that no waiting submission fixes the target, and schedule the next round of tries."""
         self._next_round_at = min(self._next_round_at, self._clock.monotonic() + REPAIR_RETRY_SECONDS)

@@ -11,10 +11,10 @@ from cluster.agents.merge_queue.policy.decision import BATCH_MAX
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import MergerLog, QueueSnapshot
 from cluster.agents.merging.messages import MergeMessageWriter
-from cluster.agents.merging.progress import PassOutcome
+from cluster.agents.merging.progress import MergerPassOutcome
 from cluster.agents.merging.rebasing import write_rebased_commit
-from cluster.agents.policy.merging.target import TargetBranchState, find_checked_merge, is_merge_of_submission
-from cluster.agents.target_branch.keeper import TargetKeeper
+from cluster.agents.policy.merging.target import TargetBranchState, find_verified_merge_commit, is_merge_of_submission
+from cluster.agents.target_branch.keeper import TargetBranchManager
 
 _SEARCHED_COMMITS_MAX = 4 * BATCH_MAX
 """Limits how many of the target branch's newest commits are searched for merges that the log has not recorded yet."""
@@ -30,51 +30,54 @@ class MergeQueueDriver:
         self,
         repository: MergeRepository,
         log: MergerLog,
-        keeper: TargetKeeper,
+        keeper: TargetBranchManager,
         batches: BatchTester,
         messages: MergeMessageWriter,
     ) -> None:
         self._repository, self._log, self._keeper = repository, log, keeper
         self._batches, self._messages = batches, messages
 
-    async def record_merges(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
-        """Record as merged the waiting tasks whose merge commit is already on the target branch, whichever merger
-        has put it there.
+    async def record_merges_found_on_target(
+        self, snapshot: QueueSnapshot, target: TargetBranchState
+    ) -> MergerPassOutcome:
+        """Record waiting tasks as merged if their merge commit is already on the target branch.
+
+        It does not matter which merger has put it there.
         """
         checked = {
             name: task
             for name, task in snapshot.waiting.items()
-            if any(each.passed for each in task.checks or ()) or not self._log.shares_checks
+            if any(each.passed for each in task.checks or ()) or not self._log.records_checks_in_log
         }
         latest = await self._repository.history(target.tip, most=_SEARCHED_COMMITS_MAX) if checked else []
         merges: dict[str, tuple[str, int]] = {}
         for name, task in checked.items():
-            if merge := find_checked_merge(name, task, latest):
+            if merge := find_verified_merge_commit(name, task, latest):
                 merges[name] = merge.commit, merge.check.number
-            elif not self._log.shares_checks:  # the checks of other mergers are unknown
+            elif not self._log.records_checks_in_log:  # the checks of other mergers are unknown
                 merges.update((name, (each.id, 0)) for each in latest if is_merge_of_submission(each, name, task))
         if not merges:
-            return PassOutcome.NOTHING
+            return MergerPassOutcome.NOTHING
         await self._repository.delete_merged_branches(list(merges), target.tip)
         for each in latest:
             # it was rebased
-            if each.task in merges and each.submission == checked[each.task].commit not in each.parents:
-                await self._repository.delete_merged_branches([each.task], each.submission)
+            if each.task in merges and each.submitted_commit == checked[each.task].commit not in each.parents:
+                await self._repository.delete_merged_branches([each.task], each.submitted_commit)
         for name, (commit, check) in merges.items():
             await self._log.record_merge(name, checked[name], commit, check)
-        return PassOutcome.CHANGED
+        return MergerPassOutcome.CHANGED
 
-    async def advance(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
+    async def advance_merge_queue(self, snapshot: QueueSnapshot, target: TargetBranchState) -> MergerPassOutcome:
         """Take the next step with the waiting submissions, and merge a batch once it has passed its check."""
         if not snapshot.waiting:
-            return PassOutcome.NOTHING
+            return MergerPassOutcome.NOTHING
         if not await self._keeper.can_move_target(target):
-            return PassOutcome.BLOCKED
-        step = await self._batches.advance(snapshot, target, list(snapshot.waiting))
-        if isinstance(step, PassOutcome):
+            return MergerPassOutcome.BLOCKED
+        step = await self._batches.take_next_batch_step(snapshot, target, list(snapshot.waiting))
+        if isinstance(step, MergerPassOutcome):
             return step
         await self._merge_batch(snapshot, target, step)
-        return PassOutcome.CHANGED
+        return MergerPassOutcome.CHANGED
 
     async def _merge_batch(self, snapshot: QueueSnapshot, target: TargetBranchState, passed: PassedBatch) -> None:
         """Write a batch's merge commits with their receipts, and move the target. The next pass records the merges."""
@@ -84,8 +87,12 @@ class MergeQueueDriver:
                 (original,) = await self._repository.read_commits([each.task.commit])
                 copy = await write_rebased_commit(self._repository, original, each.tree, tip)
                 passed.batch[index] = each._replace(rebased_commit=copy)
-            message = await self._messages.write_message(passed.batch, index, tip, passed.check, snapshot.rules)
-            tip = await self._repository.commit(each.tree, [tip, passed.batch[index].parent], message)
+            message = await self._messages.build_merge_commit_message(
+                passed.batch, index, tip, passed.check, snapshot.rules
+            )
+            tip = await self._repository.write_merger_commit(
+                each.tree, [tip, passed.batch[index].merge_parent_commit], message
+            )
             merges.append(tip)
-        await self._repository.store_receipts(merges, self._messages.sign)
-        await self._keeper.move(snapshot, target, tip, *(each.name for each in passed.batch))
+        await self._repository.store_merge_receipts(merges, self._messages.sign)
+        await self._keeper.move_target_branch(snapshot, target, tip, *(each.name for each in passed.batch))

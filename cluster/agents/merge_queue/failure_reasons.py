@@ -11,13 +11,14 @@ from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
 from cluster.agents.merging.log import ConflictReport, QueueSnapshot
 from cluster.agents.merging.recorded_checks import CheckRecorder
 from cluster.agents.policy.commits.model import HistoryCommit
-from cluster.agents.policy.merging.target import TargetBranchState, format_newest_commits, list_tasks_merged_by
+from cluster.agents.policy.merging.target import TargetBranchState, format_newest_commits, list_tasks_merged_by_commits
 from cluster.agents.policy.text import format_name_list, format_path_list, to_short_line
 from swoosh.state import Check, CheckOutcome, CheckPurpose, ConflictCause, ConflictSource
 
 DIAGNOSIS_BACKLOG_MAX = 10
-"""Limits how many other submissions may be waiting while the merger runs extra checks to find out which merged task
-makes a submission fail. With a longer queue, that search is skipped.
+"""Limits the length of the queue at which the merger still runs extra checks to diagnose a failure.
+
+Those checks find the merged task that makes a submission fail. With a longer queue, they are skipped.
 """
 _TASKS_NAMED_MAX = 20
 _TASK_NAMES_CHARS_MAX = 700
@@ -27,7 +28,7 @@ _TASK_NAMES_CHARS_MAX = 700
 class SubmissionFailure(NamedTuple):
     """Holds the reason why a submission is sent back.
 
-    ``fails_with`` is the merged task in combination with which the submission fails, if that is known.
+    If the submission is known to fail only together with a certain merged task, ``fails_with`` names that task.
     """
 
     reason: str
@@ -45,7 +46,7 @@ async def explain_file_conflict(
     target branch gets the same source again, however far the branch has moved.
     """
     changes = await repository.history(target.tip, without=[commit], paths=files)
-    others = list_tasks_merged_by(changes)
+    others = list_tasks_merged_by_commits(changes)
     by = f", changed by {format_name_list(others[::-1], _TASKS_NAMED_MAX)}" if others else ""
     reason = (
         f"the work conflicts with {target.branch} in {format_path_list(files)}{by}; the next attempt begins with these "
@@ -72,7 +73,7 @@ class FailureExplainer:
                 f"{target.rules.base} was rewritten since the work began, and now it {fails}: {output}"
             )
         since = await self._repository.history(target.tip, without=[task.commit])
-        others = list_tasks_merged_by(since)
+        others = list_tasks_merged_by_commits(since)
         if not others:
             return SubmissionFailure(f"{summary}: {output}")
         if len(snapshot.waiting) - 1 > DIAGNOSIS_BACKLOG_MAX:
@@ -82,7 +83,7 @@ class FailureExplainer:
             )
         culprit = None
         with suppress(RepositoryError, OSError):  # the queue must not wait for an explanation
-            culprit = await self._bisect_target(snapshot, name, since)
+            culprit = await self._bisect_for_breaking_commit(snapshot, name, since)
         if culprit is None:
             return SubmissionFailure(f"{summary}: {output}")
         other = snapshot.board.tasks.get(culprit.task or "")
@@ -97,30 +98,30 @@ class FailureExplainer:
             culprit.task or "",
         )
 
-    async def _bisect_target(
+    async def _bisect_for_breaking_commit(
         self, snapshot: QueueSnapshot, name: str, since: Sequence[HistoryCommit]
     ) -> HistoryCommit | None:
-        """Bisect the target branch's commits in ``since``, and return the first commit in combination with which the
-        task's submission fails the check.
+        """Find the first commit of the target branch on which the task's submission fails the check.
 
-        Return None if the submission also fails without those commits, or if the commit cannot be determined.
+        Bisect the commits in ``since``. Return None if the submission also fails without them, or if the commit cannot
+        be determined.
         """
-        if not since[0].parents or not await self._check_on_commit(snapshot, name, since[0].parents[0]):
+        if not since[0].parents or not await self._check_submission_on_commit(snapshot, name, since[0].parents[0]):
             return None
         good, bad = -1, len(since) - 1
         while bad - good > 1:
             middle = (good + bad) // 2
-            passes = await self._check_on_commit(snapshot, name, since[middle].id)
+            passes = await self._check_submission_on_commit(snapshot, name, since[middle].id)
             if passes is None:
                 return None
             good, bad = (middle, bad) if passes else (good, middle)
         return since[bad]
 
-    async def _check_on_commit(self, snapshot: QueueSnapshot, name: str, commit: str) -> bool | None:
+    async def _check_submission_on_commit(self, snapshot: QueueSnapshot, name: str, commit: str) -> bool | None:
         """Check a submission on an older commit of the target. Return whether it passes, or None if it conflicts."""
         merged = await self._repository.merge(commit, snapshot.waiting[name].commit, snapshot.rules)
         if isinstance(merged, MergeConflict):
             return None
-        if checks := snapshot.check_results(merged.tree).list_tree_checks(merged.tree):
+        if checks := snapshot.get_recorded_check_results(merged.tree).list_checks_of_tree(merged.tree):
             return checks[-1].passed
-        return (await self._checks.run(snapshot, CheckPurpose.DIAGNOSIS, merged, [name])).passed
+        return (await self._checks.run_and_record_check(snapshot, CheckPurpose.DIAGNOSIS, merged, [name])).passed

@@ -22,7 +22,9 @@ async def read_history(
     if most and not paths:
         options.append(f"--max-count={most}")
     revisions = f"{tip}\n" + "".join(f"^{each}\n" for each in without)
-    records = await git.read_entries("rev-list", *_COMMIT_FORMAT_OPTIONS, *options, "--stdin", send=revisions)
+    records = await git.read_nul_terminated_entries(
+        "rev-list", *_COMMIT_FORMAT_OPTIONS, *options, "--stdin", send=revisions
+    )
     commits = _reclassify_false_merger_commits([_parse_commit(each.removeprefix("\n")) for each in records])
     if paths:
         changing = await _find_commits_changing(git, commits, paths)
@@ -35,7 +37,7 @@ async def read_commits(git: Git, names: Sequence[str]) -> list[HistoryCommit]:
     if not names:
         return []
     arguments = ("rev-list", *_COMMIT_FORMAT_OPTIONS, "--no-walk=unsorted", "--ignore-missing", "--stdin")
-    records = await git.read_entries(*arguments, send="".join(f"{each}\n" for each in names))
+    records = await git.read_nul_terminated_entries(*arguments, send="".join(f"{each}\n" for each in names))
     return [_parse_commit(each.removeprefix("\n")) for each in records]
 
 
@@ -45,7 +47,7 @@ async def read_edits(git: Git, changes: Sequence[CommitChange]) -> dict[CommitCh
         return {}
     arguments = ("diff-tree", "--stdin", "-r", "-z", "--root", "--always", "--no-renames", "--ignore-submodules=none")
     request = "".join(f"{each.after} {each.before}\n" if each.before else f"{each.after}\n" for each in changes)
-    fields, edits = iter(await git.read_entries(*arguments, send=request)), list[list[FileEdit]]()
+    fields, edits = iter(await git.read_nul_terminated_entries(*arguments, send=request)), list[list[FileEdit]]()
     for field in fields:
         if field.startswith(":"):
             old_mode, new_mode, old, new, _ = field[1:].split()

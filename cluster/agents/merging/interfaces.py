@@ -10,7 +10,7 @@ from contextlib import AbstractAsyncContextManager
 from typing import NamedTuple, Protocol
 
 from cluster.agents.checks.result import CheckResult, CheckStartCallback
-from cluster.agents.policy.commits.model import CommitChange, FileEdit, HistoryCommit, SigningSettings
+from cluster.agents.policy.commits.model import CommitChange, CommitSigningSettings, FileEdit, HistoryCommit
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.format import ReceiptIdentity
 from swoosh.state import TaskRules
@@ -47,17 +47,16 @@ class PullRequestCommits(Protocol):
     Every method may raise ``RepositoryError`` or ``OSError``.
     """
 
-    async def read_signing_settings(self) -> SigningSettings:
+    async def read_signing_settings(self) -> CommitSigningSettings:
         """Read the user's git settings for signing commits."""
         ...
 
-    async def choose_accepted_message(
+    async def choose_message_accepted_by_hooks(
         self, task: str, base: str, rules: TaskRules, messages: Sequence[str]
     ) -> str | None:
-        """Return the first of the commit ``messages`` that the git hooks of the commit ``base`` accept, including any
-        edits that the hooks make to it.
+        """Return the first of the commit ``messages`` that the git hooks accept, with any edits that they make to it.
 
-        Return None if the hooks accept no message.
+        The hooks are those of the commit ``base``. Return None if they accept no message.
         """
         ...
 
@@ -69,23 +68,23 @@ class PullRequestCommits(Protocol):
         """
         ...
 
-    async def keep_submission(self, task: str, commit: str) -> None:
+    async def back_up_submission_on_remote(self, task: str, commit: str) -> None:
         """Push a submission to a separate ref, so that other machines can fetch it after the task's branch moves."""
         ...
 
-    async def store_receipt(self, merge: str, changes: Sequence[CommitChange], sign: Sign) -> None:
-        """Store and push a signed statement that the receipt in the merge commit ``merge`` also covers ``changes``.
+    async def store_receipt_for_changes(self, merge: str, changes: Sequence[CommitChange], sign: Sign) -> None:
+        """Extend the receipt in the merge commit ``merge`` so that it also covers ``changes``.
 
-        The receipt in ``merge`` must have been written by this merger.
+        Sign a statement that says so, and store and push it. This merger must have written the receipt in ``merge``.
         """
         ...
 
-    async def extend_receipt(
+    async def extend_submission_receipt(
         self, task: str, submission: str, change: CommitChange, signer: tuple[ReceiptIdentity, ...], sign: Sign
     ) -> None:
-        """Store and push a signed statement that the receipt for a task's ``submission`` also covers ``change``.
+        """Extend the receipt for a task's ``submission`` so that it also covers ``change``.
 
-        The original receipt may have been stored by any merger.
+        Sign a statement that says so, and store and push it. Any merger may have stored the original receipt.
         """
         ...
 
@@ -98,7 +97,7 @@ class MergeRepository(Protocol):
     """
 
     @property
-    def location(self) -> str:
+    def branch_location(self) -> str:
         """Return where the branches are, for messages: a folder, or the name of the remote."""
         ...
 
@@ -120,7 +119,7 @@ class MergeRepository(Protocol):
         """Return the object that writes the commits of pull requests. Only a project with pull requests needs it."""
         ...
 
-    def reserve(self) -> AbstractAsyncContextManager[bool]:
+    def try_hold_merger_lock(self) -> AbstractAsyncContextManager[bool]:
         """Hold the lock that keeps this machine's other mergers out of the repository.
 
         Yield True if the lock was acquired, and False if another merger holds it.
@@ -132,26 +131,26 @@ class MergeRepository(Protocol):
 
     # --- branches -----------------------------------------------------------------------------------------------------
 
-    async def tips(self, *branches: str) -> Mapping[str, str]:
+    async def read_branch_tips(self, *branches: str) -> Mapping[str, str]:
         """Return the newest commit of each of these branches that exists. Commits of a remote are fetched."""
         ...
 
-    async def default_branch(self) -> str:
+    async def find_default_branch(self) -> str:
         """Return the checked-out branch, or the remote's default branch. Return an empty string if there is none."""
         ...
 
-    async def find_checkout(self, branch: str) -> str:
+    async def find_checkout_folder(self, branch: str) -> str:
         """Return the folder in which a branch is checked out, or an empty string if there is none."""
         ...
 
-    async def move(self, branch: str, commit: str, old: str) -> bool:
+    async def move_branch_if_unchanged(self, branch: str, commit: str, old: str) -> bool:
         """Point a branch to ``commit``, unless it is checked out or no longer at ``old``. Return whether it moved.
 
         An empty ``old`` creates the branch, and an empty ``commit`` deletes it.
         """
         ...
 
-    async def pin_target(self, commit: str) -> None:
+    async def protect_target_commit_from_pruning(self, commit: str) -> None:
         """Keep ``commit``, the target branch's recorded commit, from being pruned by git, even if somebody moves
         the branch.
         """
@@ -161,7 +160,7 @@ class MergeRepository(Protocol):
         """Delete the branches of these tasks that ``tip`` contains. Ignore errors."""
         ...
 
-    async def find_former_commits(self, branch: str) -> set[str]:
+    async def find_commits_dropped_from_branch(self, branch: str) -> set[str]:
         """Return the commits that ``branch`` has lost through an amend, a rebase or a reset.
 
         The set is empty if the branch is on a remote.
@@ -174,7 +173,7 @@ class MergeRepository(Protocol):
 
     # --- commits ------------------------------------------------------------------------------------------------------
 
-    async def fetch_if_missing(self, commit: str, branch: str = "") -> bool:
+    async def fetch_commit_if_missing(self, commit: str, branch: str = "") -> bool:
         """Fetch ``commit``, or the ``branch`` that contains it, unless the repository already has the commit.
 
         Return whether the repository has the commit afterwards.
@@ -183,17 +182,18 @@ class MergeRepository(Protocol):
         """
         ...
 
-    async def contains(self, tip: str, commit: str) -> bool:
+    async def has_ancestor(self, tip: str, commit: str) -> bool:
         """Return whether ``commit`` is ``tip`` or one of its ancestors."""
         ...
 
-    async def find_missing_from(self, tip: str, commits: Collection[str]) -> set[str]:
+    async def find_commits_missing_from_tip(self, tip: str, commits: Collection[str]) -> set[str]:
         """Return the given commits that are in this repository, but that ``tip`` does not contain."""
         ...
 
-    async def find_merge_bases_outside(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
-        """Return the merge bases of ``commit`` with the commits ``others``, except the merge bases that any of
-        ``tips`` contains.
+    async def find_merge_bases_not_in_tips(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
+        """Return the merge bases of ``commit`` with the commits ``others``.
+
+        Leave out each merge base that one of ``tips`` contains.
         """
         ...
 
@@ -201,7 +201,7 @@ class MergeRepository(Protocol):
         """Read these commits, and skip any that this repository lacks."""
         ...
 
-    async def read_edits(self, changes: Sequence[CommitChange]) -> dict[CommitChange, frozenset[FileEdit]]:
+    async def read_file_edits(self, changes: Sequence[CommitChange]) -> dict[CommitChange, frozenset[FileEdit]]:
         """Return the edits that each change makes to files. A renamed file counts as deleted and added."""
         ...
 
@@ -209,11 +209,11 @@ class MergeRepository(Protocol):
         """Return the id of a change, which stays the same if the change is applied to another base."""
         ...
 
-    async def tree(self, commit: str) -> str:
+    async def read_tree_id(self, commit: str) -> str:
         """Return the id of a commit's tree."""
         ...
 
-    async def changed_files(self, one: str, other: str) -> Sequence[str]:
+    async def list_changed_files(self, one: str, other: str) -> Sequence[str]:
         """Return the files that differ between two commits. A renamed file is listed under both names."""
         ...
 
@@ -241,7 +241,7 @@ class MergeRepository(Protocol):
         """
         ...
 
-    async def apply(
+    async def apply_change_as_trial_merge(
         self, onto: str, change: CommitChange, rules: TaskRules, *, runs_tools: bool = True
     ) -> TrialMerge | MergeConflict:
         """Apply a change to ``onto``, like a cherry-pick, without moving a branch.
@@ -251,17 +251,18 @@ class MergeRepository(Protocol):
         """
         ...
 
-    async def copy_commit(self, original: str, tree: str, parent: str, message: str) -> str:
+    async def write_commit_with_same_author(self, original: str, tree: str, parent: str, message: str) -> str:
         """Write a commit with the same author as ``original``, without moving a branch."""
         ...
 
-    async def commit(self, tree: str, parents: Sequence[str], message: str) -> str:
+    async def write_merger_commit(self, tree: str, parents: Sequence[str], message: str) -> str:
         """Write a commit in the merger's name with exactly this message, without moving a branch."""
         ...
 
-    async def store_receipts(self, merges: Sequence[str], sign: Sign) -> None:
-        """Store the receipts of the merge commits ``merges`` separately, so that the receipts can also verify
-        copies of the changes, such as a squash.
+    async def store_merge_receipts(self, merges: Sequence[str], sign: Sign) -> None:
+        """Store the receipts of the merge commits ``merges`` outside those commits.
+
+        The receipts can then also verify copies of the changes, such as a squash.
         """
         ...
 

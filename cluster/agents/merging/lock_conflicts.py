@@ -14,18 +14,18 @@ from cluster.agents.git.command import Git, join_nul_terminated
 from cluster.agents.git.merge import BASE, OURS, PLAIN_MERGE_OPTIONS, THEIRS, FileVersion, UnmergedFiles, stage_files
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.policy.ecosystems.files import LOCK_FILE_NAMES
-from cluster.agents.policy.ecosystems.lock_upgrades import is_upgrade_lost
+from cluster.agents.policy.ecosystems.lock_upgrades import is_package_upgrade_lost
 from cluster.agents.policy.ecosystems.locks import LockFile
 from cluster.agents.policy.paths import matches_path_patterns
 from cluster.agents.policy.text import get_secret_scanner
-from cluster.agents.workspace.lock_files import find_dependency_changes, update_lock_file
+from cluster.agents.workspace.lock_files import find_dependency_changes, regenerate_lock_file
 from cluster.agents.workspace.workspace import GitWorkspace
 
 LOCK_FILE_MODE = "100644"
 _LOCK_FILE_BYTES_MAX = 64 << 20
 
 
-def are_lock_files(paths: Collection[str]) -> bool:
+def are_all_lock_files(paths: Collection[str]) -> bool:
     """Return whether there is at least one path, and all paths are named like lock files."""
     return bool(paths) and all(matches_path_patterns(LOCK_FILE_NAMES, path) for path in paths)
 
@@ -49,12 +49,13 @@ class LockConflict(NamedTuple):
 async def prepare_lock_conflicts(
     git: Git, unmerged: UnmergedFiles, commit: str, *, only_ours: bool
 ) -> list[LockConflict] | None:
-    """During a merge of ``commit``, check out the version of each conflicted lock file that its package manager should
-    start from, and return the conflicts.
+    """Prepare the conflicted lock files in a merge of ``commit`` for their package managers, and return the conflicts.
 
-    A package manager can only reproduce what a side has changed in its manifests. An upgrade in the lock file alone
-    would be lost, so the package manager starts from the side with such an upgrade. Return None if neither side has
-    changed the manifests, or if there is another kind of conflict.
+    For each file, check out the version that the package manager should start from. It can only reproduce what a side
+    has changed in its manifests. So it starts from the side that has an upgrade in the lock file alone, which would
+    otherwise be lost.
+
+    Return None if neither side has changed the manifests, or if there is another kind of conflict.
     """
     base = await git("merge-base", "HEAD", commit)
     ours = {} if only_ours else await _find_affected_lock_files(git, base, "HEAD")
@@ -88,7 +89,7 @@ async def regenerate_lock_files(
             await _check_out_files(git, {lock.path: start.version})
             if (text := await _run_package_manager(workspace, lock, start.text)) is None:
                 return None
-            if not is_upgrade_lost(base, start.text, other.text, text):
+            if not is_package_upgrade_lost(base, start.text, other.text, text):
                 written[lock.path] = text
                 break
         else:
@@ -102,7 +103,7 @@ async def _run_package_manager(workspace: GitWorkspace, lock: LockFile, old: str
     Return None if the package manager fails or writes a secret, such as a registry's token.
     """
     try:
-        await update_lock_file(workspace, lock)
+        await regenerate_lock_file(workspace, lock)
     except SetupFailed:
         return None
     data = workspace.read(lock.path, _LOCK_FILE_BYTES_MAX)
@@ -121,7 +122,8 @@ async def _check_out_files(git: Git, files: Mapping[str, FileVersion]) -> None:
 
 
 async def _find_affected_lock_files(git: Git, base: str, side: str) -> dict[str, LockFile]:
-    """Return the lock files, by path, that belong to the manifests whose dependencies have changed between the
-    commits ``base`` and ``side``.
+    """Find the manifests whose dependencies differ between the commits ``base`` and ``side``.
+
+    Return their lock files, by path.
     """
     return {lock.path: lock for lock in (await find_dependency_changes(git, base, side)).locks}

@@ -10,14 +10,14 @@ from itertools import chain
 
 from msgspec.structs import replace
 
-from cluster.agents.compatibility.merger_board import MergerBoard
+from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.policy.merging.check_results import RecordedCheckResults
 from cluster.agents.policy.merging.problems import format_full_warning
 from cluster.agents.policy.merging.target import TargetBranchState
-from cluster.agents.policy.refusals import is_chart_too_old
-from cluster.agents.policy.text import sanitize_head, sanitize_tail, to_short_line
-from cluster.agents.steps import is_refused_by_guard, propose_with_text
+from cluster.agents.policy.refusals import is_refused_by_old_statechart
+from cluster.agents.policy.text import sanitize_last_lines, sanitize_text_beginning, to_short_line
+from cluster.agents.steps import is_refused_by_guard, propose_with_text_or_placeholder
 from swoosh import limits
 from swoosh.client import Accepted, Outcome, Refused
 from swoosh.client.tasks import BoardSnapshot, FinishedCheck, WorkLocation
@@ -44,13 +44,14 @@ RACE_GUARDS = (
 """Lists the guards that refuse a merger's step because another merger or a person has acted first."""
 
 
-class NotRecorded(Exception):
+class MergerStepNotRecorded(Exception):
     """The cluster has not accepted a merger's step. The merger retries later."""
 
 
-class RecordOutcome(Enum):
-    """Says whether a merger's step that needs statechart version 6 was recorded, was overtaken by a concurrent
-    step, or is not supported by the cluster.
+class StepRecordingOutcome(Enum):
+    """Says what happened to a merger's step that needs statechart version 6.
+
+    The step was recorded, another step came first, or the cluster does not support it.
     """
 
     YES = auto()
@@ -90,11 +91,11 @@ class QueueSnapshot:
         return self.board.rules
 
     @property
-    def following(self) -> Following:
+    def following_state(self) -> Following:
         """Return what the cluster's log has recorded about the user's branch, which the target branch follows."""
         return self.queue.following or Following()
 
-    def check_results(self, target_tree: str) -> RecordedCheckResults:
+    def get_recorded_check_results(self, target_tree: str) -> RecordedCheckResults:
         """Return the recorded check results, interpreted for a target branch whose tree is ``target_tree``."""
         checks = chain(self.queue.checks, *(task.checks or () for task in self.waiting.values()))
         return RecordedCheckResults(checks, self.rules.check_hash, self.machine, target_tree)
@@ -105,10 +106,10 @@ class MergerLog:
 
     If a method that proposes a step returns normally, the step was accepted or is no longer needed, and the caller must
     read the board again. Every method may raise ``Unavailable``, and the methods that propose steps may also raise
-    ``NotRecorded``.
+    ``MergerStepNotRecorded``.
     """
 
-    def __init__(self, board: MergerBoard, notes: MergerReporter, machine: str) -> None:
+    def __init__(self, board: MergerBoardWithMemoryFallback, notes: MergerReporter, machine: str) -> None:
         self._board, self._notes, self._machine = board, notes, machine
         self._unrecorded: tuple[FinishedCheck, str] | None = None
         """A finished check that is not in the log yet, with its idempotency key. Running it again could take long."""
@@ -117,15 +118,15 @@ class MergerLog:
         """The last reason for a delay that this merger has recorded, by task, commit and whether it is at the forge."""
 
     @property
-    def shares_checks(self) -> bool:
+    def records_checks_in_log(self) -> bool:
         """Return whether the cluster's log records checks, so that this merger also sees the checks of other
         mergers.
         """
-        return self._board.shares_checks
+        return self._board.records_checks_in_log
 
     async def read(self) -> QueueSnapshot:
         """Read the board. If a finished check could not be recorded earlier, record it first."""
-        await self._record_check()
+        await self._record_pending_check_result()
         board, queue = await self._board.read_with_queue()
         accepted = [(name, task) for name in board.active if (task := board.tasks[name]).state == TaskState.ACCEPTED]
         accepted = [(name, task) for name, task in accepted if not task.awaited_push]
@@ -134,8 +135,10 @@ class MergerLog:
         return self._latest
 
     async def is_snapshot_current(self, snapshot: QueueSnapshot, tasks: Sequence[str] = ()) -> bool:
-        """Return whether ``snapshot`` is still valid to act on: the project accepts steps, and its rules, the
-        recorded commit of the target branch and the submissions of ``tasks`` are unchanged.
+        """Return whether the merger may still act on ``snapshot``.
+
+        It may if the project accepts steps, and three things are unchanged: the project's rules, the recorded commit of
+        the target branch, and the submissions of ``tasks``.
         """
         if await self._board.hold():
             return False
@@ -144,21 +147,25 @@ class MergerLog:
             name in now.waiting and now.waiting[name].commit == snapshot.waiting[name].commit for name in tasks
         )
         same_target = (now.queue.commit, now.queue.resets) == (snapshot.queue.commit, snapshot.queue.resets)
-        return same_tasks and same_target and (now.rules, now.following) == (snapshot.rules, snapshot.following)
+        return (
+            same_tasks
+            and same_target
+            and (now.rules, now.following_state) == (snapshot.rules, snapshot.following_state)
+        )
 
     # --- checks and the target ----------------------------------------------------------------------------------------
 
-    async def start_check(self, purpose: CheckPurpose, tasks: Sequence[str], seconds: float) -> None:
+    async def record_check_start(self, purpose: CheckPurpose, tasks: Sequence[str], seconds: float) -> None:
         """Record that a check has started, so that the board shows what is being checked."""
         _raise_unless_recorded(await self._board.start_check(purpose, tasks, seconds=seconds))
 
-    async def finish_check(self, check: FinishedCheck) -> None:
-        """Record the result of a check. If that fails, the next ``read`` tries again."""
-        check = check._replace(failure=sanitize_head(check.failure, limits.TEXT_CHARS_MAX))
+    async def record_check_result(self, check: FinishedCheck) -> None:
+        """Record the result of a check. If that fails, the next ``read_queue_snapshot`` tries again."""
+        check = check._replace(failure=sanitize_text_beginning(check.failure, limits.TEXT_CHARS_MAX))
         self._unrecorded = check, self._board.client.new_key(self._board.project, "CHECK_FINISHED")
-        await self._record_check()
+        await self._record_pending_check_result()
 
-    async def _record_check(self) -> None:
+    async def _record_pending_check_result(self) -> None:
         if self._unrecorded is None:
             return
         check, key = self._unrecorded
@@ -166,7 +173,7 @@ class MergerLog:
         def step(failure: str) -> Awaitable[Outcome]:
             return self._board.finish_check(check._replace(failure=failure), idem_key=key)
 
-        outcome = await propose_with_text(step, check.failure)
+        outcome = await propose_with_text_or_placeholder(step, check.failure)
         if isinstance(outcome, Refused) and (outcome.findings or outcome.code == Code.INPUTS_INVALID):
             self._unrecorded = None  # it would never be accepted
         _raise_unless_recorded(outcome)
@@ -175,10 +182,9 @@ class MergerLog:
     async def record_target_move(
         self, snapshot: QueueSnapshot, branch: str, commit: str, foreign: Sequence[str] = ()
     ) -> bool:
-        """Record that the target ``branch`` is at ``commit``.
+        """Record that the target ``branch`` is at ``commit``. Return whether the step was accepted.
 
-        Return whether the step was accepted, which is False if somebody else has recorded a commit for the branch since
-        ``snapshot``.
+        It is refused if somebody else has recorded a commit for the branch since ``snapshot`` was read.
         """
         latest = foreign[-limits.TARGET_COMMITS_KEPT :]
         previous, resets = snapshot.queue.commit, snapshot.queue.resets
@@ -193,30 +199,30 @@ class MergerLog:
 
         The result is False if the log already has that commit, or if the cluster's statechart is too old to store it.
         """
-        if (snapshot.following.branch, snapshot.following.commit) == (branch, commit):
+        if (snapshot.following_state.branch, snapshot.following_state.commit) == (branch, commit):
             return False
         return (
             _to_record_outcome(await self._board.follow_base(snapshot.queue, branch, commit))
-            is not RecordOutcome.UNSUPPORTED
+            is not StepRecordingOutcome.UNSUPPORTED
         )
 
     async def record_work_locations(
         self, snapshot: QueueSnapshot, *, taken: Sequence[WorkLocation] = (), carried: Sequence[WorkLocation] = ()
     ) -> bool:
-        """Record which commits contain tasks' work after the user has ``taken`` it into their branch, or a rebuild has
-        ``carried`` it over. Return whether the board may have changed.
+        """Record which commits now contain the work of tasks. Return whether the board may have changed.
 
-        The result is False if there is nothing to record, or if the cluster's statechart is too old to store the
-        locations.
+        ``taken`` lists work that the user has copied into their branch. ``carried`` lists work that a rebuild has
+        carried over. The result is False if there is nothing to record, or if the cluster's statechart is too old to
+        store the locations.
         """
-        queue, following, size = snapshot.queue, snapshot.following, limits.LOCATIONS_MAX
+        queue, following, size = snapshot.queue, snapshot.following_state, limits.LOCATIONS_MAX
         for start in range(0, max(len(taken), len(carried)), size):
             part = slice(start, start + size)
             recorded = _to_record_outcome(
                 await self._board.locate_work(queue, taken=taken[part], carried=carried[part])
             )
-            if recorded is not RecordOutcome.YES:
-                return recorded is RecordOutcome.OVERTAKEN
+            if recorded is not StepRecordingOutcome.YES:
+                return recorded is StepRecordingOutcome.OVERTAKEN
             following = replace(following, version=following.version + 1)
             queue = replace(queue, following=following)
         return bool(taken or carried)
@@ -228,7 +234,7 @@ class MergerLog:
         commit: str,
         removed: Sequence[str],
         foreign: Sequence[str],
-    ) -> RecordOutcome:
+    ) -> StepRecordingOutcome:
         """Record that the target branch was rebuilt, so that ``commit`` replaces the ``old`` state of the branch."""
         limit, replaced = limits.TARGET_COMMITS_KEPT, list(dict.fromkeys([snapshot.queue.commit, old.tip]))
         outcome = await self._board.target_rebuilt(
@@ -247,11 +253,13 @@ class MergerLog:
         """Record that a task is merged in ``commit``. ``check`` is the number of the check that the task has passed."""
         _raise_unless_recorded(await self._board.merged(name, task.commit, commit, check=check))
 
-    async def record_failure(self, name: str, task: BoardTask, reason: str, fails_with: str = "") -> None:
+    async def reopen_task_as_failed(self, name: str, task: BoardTask, reason: str, fails_with: str = "") -> None:
         """Reopen a task because its submission has failed. This counts as a failed attempt."""
-        await self._reopen(name, task, reason, partial(self._board.reopen, failed=True, fails_with=fails_with))
+        await self._propose_task_reopening(
+            name, task, reason, partial(self._board.reopen, failed=True, fails_with=fails_with)
+        )
 
-    async def record_conflict(self, name: str, task: BoardTask, conflict: ConflictReport) -> None:
+    async def reopen_task_for_conflict(self, name: str, task: BoardTask, conflict: ConflictReport) -> None:
         """Reopen a task because its submission has a merge conflict.
 
         The statechart decides whether that counts as a failed attempt.
@@ -259,19 +267,21 @@ class MergerLog:
         named = [
             cleaned
             for path in conflict.files[: limits.CONFLICTS_KEPT]
-            if (cleaned := sanitize_head(to_short_line(path)))
+            if (cleaned := sanitize_text_beginning(to_short_line(path)))
         ]
         step = partial(self._board.reopen, conflict=True, files=named, source=conflict.source)
-        await self._reopen(name, task, conflict.reason, step)
+        await self._propose_task_reopening(name, task, conflict.reason, step)
 
-    async def _reopen(self, name: str, task: BoardTask, reason: str, step: Callable[..., Awaitable[Outcome]]) -> None:
-        reason = sanitize_head(reason, limits.TEXT_CHARS_MAX)
-        outcome = await propose_with_text(partial(step, name, commit=task.commit), reason)
+    async def _propose_task_reopening(
+        self, name: str, task: BoardTask, reason: str, step: Callable[..., Awaitable[Outcome]]
+    ) -> None:
+        reason = sanitize_text_beginning(reason, limits.TEXT_CHARS_MAX)
+        outcome = await propose_with_text_or_placeholder(partial(step, name, commit=task.commit), reason)
         if isinstance(outcome, Refused) and outcome.findings:  # the nodes' policy forbids the name of a file
-            outcome = await propose_with_text(partial(step, name, commit=task.commit, files=()), reason)
+            outcome = await propose_with_text_or_placeholder(partial(step, name, commit=task.commit, files=()), reason)
         _raise_unless_recorded(outcome)
 
-    async def record_delays(self) -> None:
+    async def record_warnings_and_delays(self) -> None:
         """Record the merger's warnings, and the reason why each accepted task is waiting.
 
         If mergers disagree about a reason, each merger records its own reason only once, so that they do not keep
@@ -280,35 +290,37 @@ class MergerLog:
         """
         if (latest := self._latest) is None:
             return
-        self._notes.warn_if_blocked()
-        await self._notes.warnings.record(latest.queue)
+        self._notes.update_blocking_warnings()
+        await self._notes.warnings.record_warning_changes(latest.queue)
         delays = {}
         for name, task in latest.waiting.items():
             is_at_forge = task.is_delivered and bool(latest.rules.delivery)
-            key, reason = (name, task.commit, is_at_forge), None if is_at_forge else self._notes.find_delay(name)
+            key, reason = (name, task.commit, is_at_forge), None if is_at_forge else self._notes.find_delay_reason(name)
             delays[key] = _format_delay(reason)
             if delays[key] not in (task.delay, self._recorded_delays.get(key)):
-                await self.record_delay(name, task, reason)
+                await self.record_task_delay(name, task, reason)
         self._recorded_delays = delays
 
-    async def record_delay(self, name: str, task: BoardTask, reason: MergeWarning | None) -> None:
+    async def record_task_delay(self, name: str, task: BoardTask, reason: MergeWarning | None) -> None:
         """Record why one task is waiting. If ``reason`` is None, record that nothing delays it any more."""
         step = partial(self._board.delay, name, task.commit, cause=reason.code if reason else None)
-        _raise_unless_recorded(await propose_with_text(step, _format_delay(reason)))
+        _raise_unless_recorded(await propose_with_text_or_placeholder(step, _format_delay(reason)))
 
 
 def _format_delay(reason: MergeWarning | None) -> str:
-    return sanitize_tail(format_full_warning(reason), limits.TEXT_CHARS_MAX, limits.TEXT_CHARS_MAX) if reason else ""
+    return (
+        sanitize_last_lines(format_full_warning(reason), limits.TEXT_CHARS_MAX, limits.TEXT_CHARS_MAX) if reason else ""
+    )
 
 
-def _to_record_outcome(outcome: Outcome) -> RecordOutcome:
-    if is_chart_too_old(outcome):
-        return RecordOutcome.UNSUPPORTED
+def _to_record_outcome(outcome: Outcome) -> StepRecordingOutcome:
+    if is_refused_by_old_statechart(outcome):
+        return StepRecordingOutcome.UNSUPPORTED
     _raise_unless_recorded(outcome)
-    return RecordOutcome.YES if isinstance(outcome, Accepted) else RecordOutcome.OVERTAKEN
+    return StepRecordingOutcome.YES if isinstance(outcome, Accepted) else StepRecordingOutcome.OVERTAKEN
 
 
 def _raise_unless_recorded(outcome: Outcome) -> None:
     if not isinstance(outcome, Accepted) and not is_refused_by_guard(outcome, *RACE_GUARDS):
         reason = outcome if isinstance(outcome, Refused) else outcome.reason
-        raise NotRecorded(f"nothing is merged now, because the cluster has not accepted a step: {reason}")
+        raise MergerStepNotRecorded(f"nothing is merged now, because the cluster has not accepted a step: {reason}")

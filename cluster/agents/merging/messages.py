@@ -9,10 +9,10 @@ from cluster.agents.merging.warnings import MergerWarnings
 from cluster.agents.policy.inert_text import sanitize_for_forge
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.submissions.approvals import get_real_review_verdicts
-from cluster.agents.policy.tasks.source_issue import ISSUE_URL_PATTERN, match_source_issue
+from cluster.agents.policy.tasks.source_issue import ISSUE_URL_PATTERN, parse_source_issue_url
 from cluster.agents.policy.text import format_name_list, to_one_line
 from cluster.agents.receipts.evidence import append_evidence_trailer
-from cluster.agents.receipts.format import BatchCheck, ReceiptIdentity, append_receipt
+from cluster.agents.receipts.format import BatchCheck, ReceiptIdentity, sign_and_append_receipt
 from cluster.agents.receipts.registry import IdentityCache
 from cluster.agents.receipts.text import format_command_on_one_line
 from cluster.agents.receipts.writing import (
@@ -38,7 +38,7 @@ class BatchItem(NamedTuple):
     rebased_commit: str | None = None
 
     @property
-    def parent(self) -> str:
+    def merge_parent_commit(self) -> str:
         """Return the commit that becomes the last parent of the task's merge commit: the rebased copy if there is
         one, or else the submission.
         """
@@ -57,18 +57,19 @@ class MergeMessageWriter:
         self.sign = board.client.sign_statement
         self._uncertified: set[str] = set()
 
-    def principal_name(self, principal: str) -> str:
-        """Return the registered name of the key ``principal``, from the identities that were cached when the latest
-        merge message was written.
+    def get_cached_principal_name(self, principal: str) -> str:
+        """Return the registered name of the key ``principal``.
+
+        The name comes from a cache that was filled when the latest merge message was written.
         """
         return self._registry.name(principal)
 
     async def read_signer_chain(self) -> tuple[ReceiptIdentity, ...]:
         """Return the certificate chain of this merger's key. Raise ``Unavailable`` if no node responds."""
-        await self._registry.refresh()
+        await self._registry.refresh_if_changed()
         return build_certificate_chain(self._board.client.principal, self._registry)
 
-    async def write_message(
+    async def build_merge_commit_message(
         self, batch: Sequence[BatchItem], index: int, parent: str, check: Check, rules: TaskRules, unsigned: int = 0
     ) -> str:
         """Return the message for the merge commit of ``batch[index]``, whose first parent is ``parent``.
@@ -80,7 +81,7 @@ class MergeMessageWriter:
             Unavailable: no node responded in time.
         """
         if index == 0:
-            await self._registry.refresh()
+            await self._registry.refresh_if_changed()
         (name, task, tree, rebased_commit), client = batch[index], self._board.client
         checked = build_batch_check(check, rules, len(batch) + unsigned)
         receipt = build_receipt(
@@ -97,7 +98,7 @@ class MergeMessageWriter:
             self._uncertified.update(new)
             reason = f"no admin has certified the keys of {format_name_list(new)}, so `swoosh audit` will not know them"
             advice = "For later merges, an admin fixes that with `swoosh identity certify`"
-            self._warnings.warn_of_event(MergeWarning(MergerProblem.KEYS_UNCERTIFIED, reason, advice))
+            self._warnings.raise_warning_for_event(MergeWarning(MergerProblem.KEYS_UNCERTIFIED, reason, advice))
         text = (
             f"{self._format_subject_and_trailers(name, task, rules)}\nChecked: "
             f"{_format_checked_trailer(checked, index + 1)}"
@@ -105,8 +106,8 @@ class MergeMessageWriter:
         if rebased_commit:
             text += f"\nSubmission: {task.commit}"
         text = append_evidence_trailer(text, build_receipt_evidence(task))
-        parents = list(dict.fromkeys([parent, batch[index].parent]))
-        return append_receipt(text, receipt, tree, parents, self.sign, submission=task.commit)
+        parents = list(dict.fromkeys([parent, batch[index].merge_parent_commit]))
+        return sign_and_append_receipt(text, receipt, tree, parents, self.sign, submission=task.commit)
 
     def _format_subject_and_trailers(self, name: str, task: BoardTask, rules: TaskRules) -> str:
         """Return the subject and the trailers of a merge commit.
@@ -131,7 +132,7 @@ class MergeMessageWriter:
             trailers.append(("Approved-by", to_one_line(self._registry.name(principal))))
             if role := task.verdicts[principal].role:
                 trailers.append(("Approved-as", role))
-        if issue := match_source_issue(task) if rules.delivery else ISSUE_URL_PATTERN.fullmatch(task.source):
+        if issue := parse_source_issue_url(task) if rules.delivery else ISSUE_URL_PATTERN.fullmatch(task.source):
             # the forge then closes the issue
             trailers.append(("Closes", f"{issue['repository']}#{issue['number']}"))
         lines = "\n".join(f"{key}: {value}" for key, value in trailers)

@@ -41,29 +41,31 @@ class MergerReporter:
             self._printed[reason.task] = reason
             self.notify(format_full_warning(reason))
 
-    def find_delay(self, task: str) -> MergeWarning | None:
+    def find_delay_reason(self, task: str) -> MergeWarning | None:
         """Return why a task is waiting, or None if nothing delays it."""
-        return self._delays.get(task) or self.global_delay
+        return self._delays.get(task) or self.global_delay_reason
 
     @property
-    def global_delay(self) -> MergeWarning | None:
+    def global_delay_reason(self) -> MergeWarning | None:
         """Return the reason why no task at all can be merged, or None if there is no such reason."""
         return self._delays.get("")
 
-    def warn_if_blocked(self) -> None:
-        """Raise a warning for each of the ``BLOCKING_PROBLEMS`` that has occurred in the merger's current pass, and
-        clear the warnings for the other blocking problems.
+    def update_blocking_warnings(self) -> None:
+        """Raise a warning for each of the ``BLOCKING_PROBLEMS`` that has occurred in the current pass.
+
+        Clear the warnings for the other blocking problems.
         """
         by_code = {each.code: each for each in self._delays.values()}
         for code in BLOCKING_PROBLEMS:
             if code in by_code:
-                self.warnings.warn(by_code[code], quietly=True)
+                self.warnings.raise_warning_once(by_code[code], quietly=True)
             else:
                 self.warnings.clear(code)
 
     def report_event(self, text: str) -> None:
-        """Print an event that the board also shows, unless this merger was told not to report events because the
-        user already sees the board's changes.
+        """Print an event that the board also shows.
+
+        Print nothing if ``reports_events`` is off, because the user then already sees the board's changes.
         """
         if self._reports_events:
             self.notify(text)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Enum, auto
 
 
-class PassOutcome(Enum):
+class MergerPassOutcome(Enum):
     """Holds the outcome of one part of a merger's pass, which tells the merger's loop whether to continue, restart
     or wait.
     """

@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from cluster.agents.git.branches import Branches, task_branch
-from cluster.agents.git.change_id import compute_fingerprints
+from cluster.agents.git.branches import SharedBranches, format_task_branch_name
+from cluster.agents.git.change_id import compute_change_fingerprints
 from cluster.agents.git.command import MERGER_NAME, Git, GitError, build_author_variables
 from cluster.agents.git.user_commits import SigningFailed, UserCommitWriter
-from cluster.agents.policy.commits.model import CommitChange, SigningSettings
+from cluster.agents.policy.commits.model import CommitChange, CommitSigningSettings
 from cluster.agents.receipts.change_format import Sign, sign_change_receipt
 from cluster.agents.receipts.format import RawCommit, ReceiptIdentity, parse_receipt
 from cluster.agents.receipts.history import read_raw_commits
@@ -19,8 +19,8 @@ from cluster.agents.receipts.store import ReceiptStore
 from cluster.agents.receipts.verify import verify_merge_receipt
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.gate_hooks import HookRefused
-from cluster.agents.workspace.message_hooks import choose_accepted_messages
-from cluster.runtime.clock import wait_until_deadline
+from cluster.agents.workspace.message_hooks import choose_messages_accepted_by_hooks
+from cluster.runtime.clock import wait_for_future_or_deadline
 from cluster.runtime.together import cancel_and_wait
 from swoosh.state import TaskRules
 
@@ -36,25 +36,25 @@ class GitPullRequestCommits:
 
     def __init__(self, workspaces: WorkspaceFactory) -> None:
         self._workspaces, self._home = workspaces, workspaces.home
-        self._branches = Branches(self._home.git_folder, self._home.remote)
+        self._branches = SharedBranches(self._home.git_folder, self._home.remote)
         self._git, self._receipts = self._branches.git, ReceiptStore(self._home.git_folder)
 
-    async def read_signing_settings(self) -> SigningSettings:
+    async def read_signing_settings(self) -> CommitSigningSettings:
         """Read the git settings ``swoosh.sign`` and ``commit.gpgSign``."""
         swoosh_sign, gpg_sign = [
             (await self._git.run_yes_no_command("config", "--type=bool", "--get", name))[1]
             for name in ("swoosh.sign", "commit.gpgSign")
         ]
-        return SigningSettings(swoosh_sign == "true" if swoosh_sign else None, gpg_sign == "true")
+        return CommitSigningSettings(swoosh_sign == "true" if swoosh_sign else None, gpg_sign == "true")
 
-    async def choose_accepted_message(
+    async def choose_message_accepted_by_hooks(
         self, task: str, base: str, rules: TaskRules, messages: Sequence[str]
     ) -> str | None:
         """Return the first of these messages that the git hooks of ``base`` accept, or None if they accept none."""
         identity = (await self._open_commit_writer(sign=False)).identity
         try:
-            accepted = await choose_accepted_messages(
-                self._workspaces, rules, base, task_branch(task), identity, [(task, messages)]
+            accepted = await choose_messages_accepted_by_hooks(
+                self._workspaces, rules, base, format_task_branch_name(task), identity, [(task, messages)]
             )
         except HookRefused:
             return None
@@ -66,15 +66,17 @@ class GitPullRequestCommits:
         if author_of:
             layout = "--format=" + "".join(f"{each}%x00" for each in _AUTHOR_FORMATS_BY_VARIABLE.values())
             arguments = ("rev-list", "--no-walk", "--no-commit-header", "--encoding=UTF-8", layout, author_of)
-            author = dict(zip(_AUTHOR_FORMATS_BY_VARIABLE, await self._git.read_entries(*arguments), strict=True))
+            author = dict(
+                zip(_AUTHOR_FORMATS_BY_VARIABLE, await self._git.read_nul_terminated_entries(*arguments), strict=True)
+            )
             user = replace(
                 user, git=user.git.with_variables(**{name: value for name, value in author.items() if value})
             )
         if not sign:
-            return await user.commit(tree, parent, message)
-        writing = asyncio.ensure_future(user.commit(tree, parent, message))
+            return await user.write_commit(tree, parent, message)
+        writing = asyncio.ensure_future(user.write_commit(tree, parent, message))
         try:
-            if not await wait_until_deadline(clock, clock.monotonic() + SIGNING_TIMEOUT_SECONDS, writing):
+            if not await wait_for_future_or_deadline(clock, clock.monotonic() + SIGNING_TIMEOUT_SECONDS, writing):
                 raise SigningFailed(f"git's signing program has not answered for {SIGNING_TIMEOUT_SECONDS:g} s")
             return writing.result()
         finally:
@@ -94,21 +96,21 @@ class GitPullRequestCommits:
         identity = {name: value for name, value in variables.items() if not name.startswith("GIT_CONFIG")}
         return UserCommitWriter(Git(self._home.top, variables=variables), identity, signs=False)
 
-    async def keep_submission(self, task: str, commit: str) -> None:
+    async def back_up_submission_on_remote(self, task: str, commit: str) -> None:
         """Push a submission to a separate ref, so that other machines can fetch it after the task's branch moves."""
-        await self._branches.keep_submission(task, commit)
+        await self._branches.back_up_submission_on_remote(task, commit)
 
-    async def store_receipt(self, merge: str, changes: Sequence[CommitChange], sign: Sign) -> None:
+    async def store_receipt_for_changes(self, merge: str, changes: Sequence[CommitChange], sign: Sign) -> None:
         """Store and share a signed statement that the receipt of ``merge`` also covers these changes."""
         (commit,) = (await read_raw_commits(self._git, [merge])).values()
         await self._sign_and_store_receipt(commit, changes, parse_receipt(commit).receipt.identities, sign)
 
-    async def extend_receipt(
+    async def extend_submission_receipt(
         self, task: str, submission: str, change: CommitChange, signer: tuple[ReceiptIdentity, ...], sign: Sign
     ) -> None:
         """Store and share a signed statement that a submission's receipt also covers one more change."""
         with suppress(GitError):
-            await self._receipts.fetch(self._home.remote)
+            await self._receipts.fetch_from_remote(self._home.remote)
         for stored in await self._receipts.read():
             merge = verify_merge_receipt(stored.content.merge, {})[0] if stored.name.task == task else None
             if merge and merge.submission == submission:
@@ -118,9 +120,9 @@ class GitPullRequestCommits:
     async def _sign_and_store_receipt(
         self, merge: RawCommit, changes: Sequence[CommitChange], signer: tuple[ReceiptIdentity, ...], sign: Sign
     ) -> None:
-        fingerprints = await compute_fingerprints(
+        fingerprints = await compute_change_fingerprints(
             self._git, [(each.before, each.after) for each in changes if each.before]
         )
-        await self._receipts.add([sign_change_receipt(merge, fingerprints, signer, sign)])
+        await self._receipts.add_receipts([sign_change_receipt(merge, fingerprints, signer, sign)])
         with suppress(GitError):  # a remote may accept only branches; the next push includes this receipt
-            await self._receipts.push(self._home.remote)
+            await self._receipts.push_to_remote(self._home.remote)

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import QueueSnapshot
 from cluster.agents.policy.commits.model import CommitChange, HistoryCommit
-from cluster.agents.policy.merging.target import TargetBranchState, find_latest_attempt_base
+from cluster.agents.policy.merging.target import TargetBranchState, find_latest_attempt_base_commit
 from swoosh.state import BoardTask
 
 _CARRIED_FROM_TRAILER = "Swoosh-Carried-From"
@@ -16,33 +16,36 @@ _TRAILER_BLOCK_PATTERN = re.compile(r"\n\n(?:[\w-]+: .*\n?)+\Z")
 
 
 class InseparableChange(NamedTuple):
-    """Reports that a submission contains a ``commit`` which the target branch has lost, and that the submission's
-    own change cannot be separated from that commit.
+    """Reports that a submission builds on a ``commit`` that the target branch has lost.
+
+    The submission's own change cannot be separated from that commit.
     """
 
     commit: str
 
 
-async def find_own_change(
+async def find_change_to_rebase(
     repository: MergeRepository, snapshot: QueueSnapshot, target: TargetBranchState, task: BoardTask
 ) -> CommitChange | InseparableChange | None:
-    """Return the submission's own change if the submission builds on commits that the target branch has lost.
+    """Return the submission's own change if it builds on commits that the target branch has lost.
 
-    That change must be applied instead of merging the submission.
+    That change must be applied instead of merging the submission. Return None if a plain merge brings in only the
+    submission's own work. Return an ``InseparableChange`` if its own change cannot be separated.
 
-    Return None if a plain merge brings in only the submission's own work, and an ``InseparableChange`` if the own
-    change cannot be separated. An agent can name any base commit, but that base is trusted only if it was once on the
-    target branch, since the reviewer has seen no diff against any other commit.
+    An agent can name any base commit. That base is trusted only if it was once on the target branch, since the reviewer
+    has seen no diff against any other commit.
     """
-    following, base = snapshot.following, task.base or find_latest_attempt_base(task)
+    following, base = snapshot.following_state, task.base or find_latest_attempt_base_commit(task)
     tips, lost = [target.tip, *filter(None, [target.base_tip])], list[str]()
-    if not (base and await repository.contains(target.tip, base)):
+    if not (base and await repository.has_ancestor(target.tip, base)):
         replaced = [each.id for each in await repository.read_commits(following.replaced)]
-        others = [base] if base and await repository.fetch_if_missing(base) else replaced
+        others = [base] if base and await repository.fetch_commit_if_missing(base) else replaced
         lost = [
-            each for each in await repository.find_merge_bases_outside(task.commit, others, tips) if each != task.commit
+            each
+            for each in await repository.find_merge_bases_not_in_tips(task.commit, others, tips)
+            if each != task.commit
         ]
-        if lost and (lost[1:] or await repository.find_merge_bases_outside(lost[0], lost, replaced)):
+        if lost and (lost[1:] or await repository.find_merge_bases_not_in_tips(lost[0], lost, replaced)):
             return InseparableChange(lost[0])
     if following.removed:
         commits = await repository.history(task.commit, without=[*tips, *lost], first_parent=False)
@@ -60,6 +63,6 @@ async def write_rebased_commit(repository: MergeRepository, original: HistoryCom
     """
     message = re.sub(rf"(?m)^{_CARRIED_FROM_TRAILER}: .*\n?", "", original.message).rstrip()
     separator = "\n" if _TRAILER_BLOCK_PATTERN.search(message) else "\n\n"
-    return await repository.copy_commit(
+    return await repository.write_commit_with_same_author(
         original.id, tree, parent, f"{message}{separator}{_CARRIED_FROM_TRAILER}: {original.id}\n"
     )

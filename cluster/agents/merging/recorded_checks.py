@@ -33,7 +33,7 @@ class CheckRecorder:
     ) -> None:
         self._repository, self._log, self._notes, self._clock, self._seconds = repository, log, notes, clock, seconds
 
-    async def run(
+    async def run_and_record_check(
         self,
         snapshot: QueueSnapshot,
         purpose: CheckPurpose,
@@ -42,18 +42,21 @@ class CheckRecorder:
         *,
         retest: bool = False,
     ) -> CheckResult:
-        """Run the project's check on the trial merge ``merged``, which contains the submissions of ``tasks``, and
-        record the check in the log.
+        """Run the project's check on the trial merge ``merged``, and record it in the log.
 
-        When the check starts, the current reasons for delays are recorded, because during a long check an outdated
-        reason could suggest that a person must act. A ``retest`` of files that are known to fail leaves the reasons
-        unchanged. Nothing is recorded if no workspace can be created, since that is retried every few seconds.
+        The merge contains the submissions of ``tasks``.
+
+        When the check starts, also record the current reasons for delays. Otherwise an outdated reason could suggest,
+        during a long check, that a person must act. A ``retest`` of files that are known to fail leaves the reasons
+        unchanged.
+
+        Nothing is recorded if no workspace can be created, since that is retried every few seconds.
         """
 
         async def announce() -> None:
             if not retest:
-                await self._log.record_delays()
-            await self._log.start_check(purpose, tasks, self._seconds)
+                await self._log.record_warnings_and_delays()
+            await self._log.record_check_start(purpose, tasks, self._seconds)
 
         rules, result, began = snapshot.rules, CheckResult(), self._clock.monotonic()
         if rules.check or rules.setup:
@@ -72,13 +75,19 @@ class CheckRecorder:
             failure=result.text,
             machine=snapshot.machine,
         )
-        await self._log.finish_check(check)
+        await self._log.record_check_result(check)
         if result.rewritten:
-            self._notes.warnings.warn(build_rewritten_files_warning(result.rewritten), about=result.rewritten)
-            await self._notes.warnings.record(snapshot.queue)  # record the warning before anybody can see the merge
+            self._notes.warnings.raise_warning_once(
+                build_rewritten_files_warning(result.rewritten), about=result.rewritten
+            )
+            await self._notes.warnings.record_warning_changes(
+                snapshot.queue
+            )  # record the warning before anybody can see the merge
         elif result.passed:
             self._notes.warnings.clear(MergerProblem.FILES_REWRITTEN)
-        if result.passed and snapshot.check_results(merged.tree).list_recent_failures(merged.tree):
+        if result.passed and snapshot.get_recorded_check_results(merged.tree).list_failures_since_last_pass(
+            merged.tree
+        ):
             blameless = f", so {format_name_list(tasks, _TASKS_NAMED_MAX)} is not to blame" if len(tasks) == 1 else ""
             self._notes.notify(f"the check is flaky: it failed and then passed on the same files{blameless}")
         return result

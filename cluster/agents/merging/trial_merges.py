@@ -15,25 +15,25 @@ from itertools import islice, takewhile
 from pathlib import Path
 from typing import Self
 
-from cluster.agents.git.command import MERGER_NAME, Git, GitError, build_author_variables, temporary_folder
+from cluster.agents.git.command import MERGER_NAME, Git, GitError, build_author_variables, create_temporary_git_folder
 from cluster.agents.git.merge import (
     PLAIN_MERGE_OPTIONS,
     ChangelogResolution,
     FileVersion,
     find_paths_with_attributes,
-    merge_changelogs,
     merge_into_checkout,
     parse_unmerged_files,
+    resolve_changelog_conflicts,
     stage_files,
 )
 from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
 from cluster.agents.merging.lock_conflicts import (
     LOCK_FILE_MODE,
-    are_lock_files,
+    are_all_lock_files,
     prepare_lock_conflicts,
     regenerate_lock_files,
 )
-from cluster.agents.policy.changelogs.merge import is_changelog
+from cluster.agents.policy.changelogs.merge import is_changelog_path
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.snapshot import GITLINK_MODE
 from cluster.agents.workspace.workspace import GitWorkspace
@@ -84,10 +84,10 @@ class TrialMerger:
         Raises:
             RepositoryError, OSError: git failed for another reason than a conflict.
         """
-        merged = await self._merge(onto, commit, rules, ChangelogResolution.MERGE)
+        merged = await self._merge_with_or_without_checkout(onto, commit, rules, ChangelogResolution.MERGE)
         return await self._resolve_lock_conflicts(merged, onto, commit, rules, ChangelogResolution.MERGE)
 
-    async def apply(
+    async def cherry_pick_change(
         self,
         onto: str,
         base: str,
@@ -111,18 +111,18 @@ class TrialMerger:
             return await _write_trial_commit(git, after, onto)
         # Before git 2.40, the only way to choose the merge base is to make it the parent of both sides.
         one, other = [(await _write_trial_commit(git, tree, base)).commit for tree in (ours, after)]
-        merged = await self._merge(one, other, rules, changelogs)
+        merged = await self._merge_with_or_without_checkout(one, other, rules, changelogs)
         if runs_tools:
             merged = await self._resolve_lock_conflicts(merged, one, other, rules, changelogs)
         if isinstance(merged, MergeConflict):
             return merged
         return merged._replace(commit=(await _write_trial_commit(git, merged.tree, onto)).commit)
 
-    async def _merge(
+    async def _merge_with_or_without_checkout(
         self, onto: str, commit: str, rules: TaskRules, how: ChangelogResolution
     ) -> TrialMerge | MergeConflict:
         try:
-            with temporary_folder(self._git_folder) as empty:
+            with create_temporary_git_folder(self._git_folder) as empty:
                 merged = await self._merge_without_checkout(empty, onto, commit, how)
             return await self._merge_in_workspace(onto, commit, rules, how) if merged is None else merged
         except GitError as error:
@@ -158,7 +158,7 @@ class TrialMerger:
         merged_by_line = {path for kind, paths in messages if kind == "Auto-merging" for path in paths}
         if how is not ChangelogResolution.MERGE:
             # The merge driver `union` would bring in the neighbouring entries of other changes.
-            merged_by_line = {path for path in merged_by_line if not is_changelog(path)}
+            merged_by_line = {path for path in merged_by_line if not is_changelog_path(path)}
         if merged_by_line:
             await git("read-tree", onto)
             if await find_paths_with_attributes(
@@ -166,12 +166,12 @@ class TrialMerger:
             ):
                 return None
         if not is_clean:
-            resolved = await merge_changelogs(git, unmerged, how)
+            resolved = await resolve_changelog_conflicts(git, unmerged, how)
             folders = [
                 paths[0] for kind, paths in messages if "directory rename" in kind and kind.startswith("CONFLICT")
             ]
             if conflicts := unmerged.keys() - resolved.keys() or folders:
-                return _make_conflict(conflicts, onto, commit)
+                return _build_merge_conflict(conflicts, onto, commit)
             if not resolved:
                 return None
             await git("read-tree", tree)
@@ -187,28 +187,28 @@ class TrialMerger:
         is_reusable = False
         try:
             if self._workspace is None:
-                self._workspace = await self._workspaces.create_clean_workspace("merge", onto, rules, setup=False)
+                self._workspace = await self._workspaces.create_agentless_workspace("merge", onto, rules, setup=False)
             else:
-                await self._workspace.checkout(onto)
-            merged = await self._merge_files(self._workspace, onto, commit, how)
-            is_reusable = not any(_PROGRAM_SETTING_PATTERN.fullmatch(each.key) for each in self._workspace.settings)
+                await self._workspace.check_out_commit(onto)
+            merged = await self._merge_into_workspace_checkout(self._workspace, onto, commit, how)
+            is_reusable = not any(_PROGRAM_SETTING_PATTERN.fullmatch(each.key) for each in self._workspace.git_settings)
             return merged
         finally:
             if not is_reusable:
                 await self._discard_workspace()
 
-    async def _merge_files(
+    async def _merge_into_workspace_checkout(
         self, workspace: GitWorkspace, onto: str, commit: str, how: ChangelogResolution
     ) -> TrialMerge | MergeConflict:
-        git = workspace.sandboxed_git().with_variables(**self._variables)
+        git = workspace.create_git_for_downloads().with_variables(**self._variables)
         if unmerged := await merge_into_checkout(git, commit, "--no-ff", changelogs=how):
-            return _make_conflict(unmerged, "HEAD", commit)
+            return _build_merge_conflict(unmerged, "HEAD", commit)
         return await self._commit_and_export_index(workspace, git, onto, commit)
 
     async def _commit_and_export_index(self, workspace: GitWorkspace, git: Git, onto: str, commit: str) -> TrialMerge:
         merged = await _write_trial_commit(git, await git("write-tree"), onto, commit)
         ref = f"refs/swoosh/merging/{workspace.folder.name}"
-        await workspace.export_commit(merged.commit, ref)
+        await workspace.export_commit_to_user_repository(merged.commit, ref)
         await Git(self._git_folder)("update-ref", "-d", ref)
         return merged
 
@@ -216,13 +216,13 @@ class TrialMerger:
         self, merged: TrialMerge | MergeConflict, onto: str, commit: str, rules: TaskRules, how: ChangelogResolution
     ) -> TrialMerge | MergeConflict:
         """If only lock files conflict, regenerate them and return the new merge. Otherwise return ``merged``."""
-        if isinstance(merged, TrialMerge) or not are_lock_files(merged.files):
+        if isinstance(merged, TrialMerge) or not are_all_lock_files(merged.files):
             return merged
         git = Git(self._git_folder).with_variables(**self._variables)
         sides = (onto, commit, await git("merge-base", onto, commit))
         trees = await git("rev-parse", *(f"{each}^{{tree}}" for each in sides))
         tree = self._regenerated.get(trees)
-        if tree is None or not await git.succeeds("cat-file", "-e", tree):
+        if tree is None or not await git.does_command_succeed("cat-file", "-e", tree):
             tree = await self._regenerate_lock_files(onto, commit, rules, how)
         if tree is None:
             return merged
@@ -232,9 +232,9 @@ class TrialMerger:
     async def _regenerate_lock_files(
         self, onto: str, commit: str, rules: TaskRules, how: ChangelogResolution
     ) -> str | None:
-        workspace = await self._workspaces.create_clean_workspace("lock", onto, rules, setup=False)
+        workspace = await self._workspaces.create_agentless_workspace("lock", onto, rules, setup=False)
         try:
-            git = workspace.sandboxed_git().with_variables(**self._variables)
+            git = workspace.create_git_for_downloads().with_variables(**self._variables)
             unmerged = await merge_into_checkout(git, commit, "--no-ff", changelogs=how)
             if (
                 locks := await prepare_lock_conflicts(
@@ -246,8 +246,8 @@ class TrialMerger:
             if (files := await regenerate_lock_files(workspace, git, locks)) is None:
                 return None
         finally:
-            await workspace.discard()
-        with temporary_folder(self._git_folder) as folder:
+            await workspace.remove_ignoring_errors()
+        with create_temporary_git_folder(self._git_folder) as folder:
             git = Git(self._git_folder).with_variables(**self._variables, GIT_INDEX_FILE=str(folder / "index"))
             await git("read-tree", merged.tree)
             for path, text in files.items():
@@ -259,7 +259,7 @@ class TrialMerger:
     async def _discard_workspace(self) -> None:
         workspace, self._workspace = self._workspace, None
         if workspace is not None:
-            await workspace.discard()
+            await workspace.remove_ignoring_errors()
 
 
 async def _write_trial_commit(git: Git, tree: str, *parents: str) -> TrialMerge:
@@ -276,7 +276,7 @@ def _parse_merge_messages(fields: Iterable[str]) -> list[tuple[str, list[str]]]:
     return messages
 
 
-def _make_conflict(paths: Iterable[str], *sides: str) -> MergeConflict:
+def _build_merge_conflict(paths: Iterable[str], *sides: str) -> MergeConflict:
     """Build a ``MergeConflict`` for ``paths``, without the suffixes that git may have added to them.
 
     Git names a conflicted file ``FILE~SIDE`` if the other side has a folder or a link at that path.

@@ -12,7 +12,7 @@ from collections.abc import Callable, Hashable
 from msgspec.structs import replace
 
 from cluster.agents.policy.merging.problems import MergerProblem, format_full_warning
-from cluster.agents.policy.text import sanitize_head
+from cluster.agents.policy.text import sanitize_text_beginning
 from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER
 from swoosh import limits
 from swoosh.client import Accepted, Board, Outcome, Refused
@@ -34,7 +34,7 @@ class MergerWarnings:
         """The warnings that were proposed. The log may have them, even if it lacked them when it was last read."""
         self._is_recording = False
 
-    def warn(self, warning: MergeWarning, *, about: Hashable = None, quietly: bool = False) -> None:
+    def raise_warning_once(self, warning: MergeWarning, *, about: Hashable = None, quietly: bool = False) -> None:
         """Raise ``warning``, unless a warning with the same code, task, commit and ``about`` value is already active.
 
         The texts of the warnings are not compared.
@@ -46,12 +46,12 @@ class MergerWarnings:
             if not quietly:
                 self._notify(format_full_warning(warning))
 
-    def warn_of_event(self, warning: MergeWarning) -> None:
+    def raise_warning_for_event(self, warning: MergeWarning) -> None:
         """Raise a warning about an event that has just happened, even if an identical warning is still active from
         an earlier event.
         """
         self._active.pop(warning.key, None)
-        self.warn(warning)
+        self.raise_warning_once(warning)
 
     def clear(self, code: MergerProblem, task: str = "") -> bool:
         """Clear a warning because its cause is gone. Return whether this merger had raised it."""
@@ -64,11 +64,11 @@ class MergerWarnings:
         return any(each == code for each, _ in self._active)
 
     @property
-    def are_recorded(self) -> bool:
+    def are_all_changes_recorded(self) -> bool:
         """Return whether all raised and cleared warnings have been recorded in the log."""
         return not (self._to_raise or self._to_clear)
 
-    async def record(self, queue: MergeQueue) -> None:
+    async def record_warning_changes(self, queue: MergeQueue) -> None:
         """Record the raised and cleared warnings in the cluster's log.
 
         ``queue`` is the merge queue as it was last read, with the warnings that the log already has.
@@ -96,7 +96,7 @@ class MergerWarnings:
 
     async def _propose_warning(self, warning: MergeWarning) -> Outcome:
         text, advice, detail = (
-            sanitize_head(x, limits.TEXT_CHARS_MAX) for x in (warning.text, warning.advice, warning.detail)
+            sanitize_text_beginning(x, limits.TEXT_CHARS_MAX) for x in (warning.text, warning.advice, warning.detail)
         )
         outcome = await self._board.warn(replace(warning, text=text or warning.code, advice=advice, detail=detail))
         if isinstance(outcome, Refused) and outcome.findings:

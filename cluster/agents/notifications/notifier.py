@@ -13,9 +13,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.notifications import sending
-from cluster.agents.notifications.sent import SentEvents
+from cluster.agents.notifications.sent import SentEventStore
 from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.reports.notifications import (
     NotificationEvent,
@@ -23,10 +23,10 @@ from cluster.agents.policy.reports.notifications import (
     build_notification_message,
     collect_notification_events,
 )
-from cluster.agents.policy.views.slices import run_in_slices
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.slices import run_with_event_loop_pauses
+from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.agents.transcripts.scrubbing import build_transcript_scrubber
-from cluster.runtime.backoff import Backoff
+from cluster.runtime.backoff import ExponentialBackoff
 from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.together import cancel_and_wait
 from swoosh.client import ClientError
@@ -41,7 +41,7 @@ SendFunction = Callable[[str, NotificationMessage, Clock], Awaitable[None]]
 
 
 @dataclass(slots=True)
-class _Destination:
+class _NotificationDestination:
     """Tracks the notifications to one URL.
 
     ``name`` identifies the URL in messages without revealing it, and ``delivery`` is the task that is currently sending
@@ -50,9 +50,9 @@ class _Destination:
 
     url: str = field(repr=False)
     name: str
-    sent: SentEvents
+    sent: SentEventStore
     delivery: asyncio.Task[None] | None = None
-    backoff: Backoff = field(default_factory=partial(Backoff, RETRY_SECONDS, RETRY_SECONDS_MAX))
+    backoff: ExponentialBackoff = field(default_factory=partial(ExponentialBackoff, RETRY_SECONDS, RETRY_SECONDS_MAX))
     retry_at: float = -math.inf
     failure: UserNotice | None = None
 
@@ -70,17 +70,17 @@ class Notifier:
     def __init__(
         self,
         urls: Sequence[str],
-        home: Home,
-        read: Callable[[], Awaitable[BoardViewSource]],
+        home: RepositoryHome,
+        read: Callable[[], Awaitable[BoardViewInputs]],
         page: str,
         clock: Clock,
         say: Callable[[str], None],
         send: SendFunction = sending.send_notification,
     ) -> None:
         self._read, self._page, self._clock, self._say, self._send = read, page, clock, say, send
-        self._project, self._logs = home.membership().project, home.folder / "logs"
+        self._project, self._logs = home.read_membership().project, home.folder / "logs"
         self._destinations = [
-            _Destination(url, f"URL number {number}", SentEvents(home.folder / "notified", url))
+            _NotificationDestination(url, f"URL number {number}", SentEventStore(home.folder / "notified", url))
             for number, url in enumerate(urls, start=1)
             if url not in urls[: number - 1]
         ]
@@ -98,7 +98,7 @@ class Notifier:
             await self._clock.sleep(BOARD_POLL_SECONDS)
             now = self._clock.monotonic()
             if due := [each for each in self._destinations if each.delivery is None and each.retry_at <= now]:
-                events = await self._read_events()
+                events = await self._read_notification_events()
                 for each in due:
                     each.delivery = asyncio.ensure_future(self._deliver_new_events(each, events, self._page))
 
@@ -107,9 +107,9 @@ class Notifier:
     ) -> None:
         """Send the last notification of the run.
 
-        ``ending`` is a function that derives that notification's events from the board's current events.
+        The function ``ending`` gets the board's current events, and returns the events for that notification.
         """
-        events = ending(await self._read_events()) if self._destinations else ()
+        events = ending(await self._read_notification_events()) if self._destinations else ()
         await self._wait_for_deliveries(
             [asyncio.ensure_future(self._deliver_with_retries(to, events)) for to in self._destinations], END_SECONDS
         )
@@ -129,13 +129,13 @@ class Notifier:
         finally:
             await cancel_and_wait(deliveries)
 
-    async def _read_events(self) -> list[NotificationEvent]:
+    async def _read_notification_events(self) -> list[NotificationEvent]:
         try:
-            return await run_in_slices(collect_notification_events(await self._read()), self._clock.sleep)
+            return await run_with_event_loop_pauses(collect_notification_events(await self._read()), self._clock.sleep)
         except ClientError:  # the next look makes up for it
             return []
 
-    async def _deliver_with_retries(self, to: _Destination, events: Sequence[NotificationEvent]) -> None:
+    async def _deliver_with_retries(self, to: _NotificationDestination, events: Sequence[NotificationEvent]) -> None:
         if to.delivery:
             await to.delivery
         to.backoff.reset()
@@ -145,24 +145,24 @@ class Notifier:
             await self._deliver_new_events(to, events, None)
 
     async def _deliver_new_events(
-        self, to: _Destination, events: Sequence[NotificationEvent], page: str | None
+        self, to: _NotificationDestination, events: Sequence[NotificationEvent], page: str | None
     ) -> None:
         """Send one message with the events that the destination has not received yet, if there are any."""
         try:
             if new := [each for each in events if each.key not in to.sent]:
                 message = build_notification_message(
-                    self._project, new, page, build_transcript_scrubber(self._logs).scrub
+                    self._project, new, page, build_transcript_scrubber(self._logs).redact_secrets
                 )
                 await self._send(to.url, message, self._clock)
                 to.failure = None
                 to.backoff.reset()
-                to.sent.mark_sent([each.key for each in events])
-        except sending.SendFailed as error:
+                to.sent.mark_events_sent([each.key for each in events])
+        except sending.NotificationSendFailed as error:
             if not to.failure:
                 self._say(f"A notification to {to.name} has failed, and is tried again: {error}")
             text = f"The latest notification to {to.name} has failed: {error}"
             to.failure = UserNotice(NoticeKind.NOTIFICATIONS, text, about=to.name)
-            to.retry_at = self._clock.monotonic() + to.backoff.next_pause_seconds()
+            to.retry_at = self._clock.monotonic() + to.backoff.advance_and_get_pause_seconds()
         except OSError as error:
             self._say(f"A notification could not be recorded, so the next start sends it again: {error}")
         finally:

@@ -17,7 +17,7 @@ from cluster.runtime.clock import Clock, run_with_timeout
 SEND_TIMEOUT_SECONDS = 60.0
 
 
-class SendFailed(Exception):
+class NotificationSendFailed(Exception):
     """The message was not delivered, or its outcome is unknown. The error message gives the reason."""
 
 
@@ -31,7 +31,7 @@ async def check_notification_urls(urls: Sequence[str], clock: Clock) -> None:
         raise ValueError("--notify needs the extra swoosh[notify]; in a clone, run: uv tool install '.[notify]'")
     try:
         await _run_apprise_process({"check": urls}, clock)
-    except SendFailed as error:
+    except NotificationSendFailed as error:
         raise ValueError(
             f"--notify: {error}. Write one such as ntfys://ntfy.sh/TOPIC; docs/notifications.md has more forms"
         ) from None
@@ -41,15 +41,17 @@ async def send_notification(url: str, message: NotificationMessage, clock: Clock
     """Send one message to the URL.
 
     Raises:
-        SendFailed: The message was not delivered.
+        NotificationSendFailed: The message was not delivered.
     """
     try:
         await _run_apprise_process(
             {"url": url, "title": message.title, "body": message.body, "kind": message.tone}, clock
         )
-    except SendFailed as error:
+    except NotificationSendFailed as error:
         parts = re.split(r"[/:@?&=]", url)
-        raise SendFailed(to_short_line(SecretScrubber([url, *parts, *map(unquote, parts)]).scrub(str(error)))) from None
+        raise NotificationSendFailed(
+            to_short_line(SecretScrubber([url, *parts, *map(unquote, parts)]).redact_secrets(str(error)))
+        ) from None
 
 
 async def _run_apprise_process(request: Mapping[str, object], clock: Clock) -> None:
@@ -62,6 +64,8 @@ async def _run_apprise_process(request: Mapping[str, object], clock: Clock) -> N
                 clock, SEND_TIMEOUT_SECONDS, process.communicate(json.dumps(request).encode())
             )
     except OSError as error:  # a TimeoutError is one too
-        raise SendFailed(str(error)) from None
+        raise NotificationSendFailed(str(error)) from None
     if process.returncode:
-        raise SendFailed(output.decode(errors="replace").strip() or f"apprise ended with code {process.returncode}")
+        raise NotificationSendFailed(
+            output.decode(errors="replace").strip() or f"apprise ended with code {process.returncode}"
+        )

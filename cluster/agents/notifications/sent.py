@@ -16,14 +16,14 @@ from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.hashing import compute_hex_digest
 
 PAST_EVENTS_KEPT = 1_000
-"""Sets how many sent events that are no longer on the board are remembered, so that an event which vanishes and returns
-is not sent again.
+"""Sets how many sent events are remembered after they have left the board.
 
-For example, a submission needs a person only while no reviewer runs.
+This keeps an event that vanishes and returns from being sent again. For example, a submission needs a person only while
+no reviewer runs.
 """
 
 
-class SentEvents:
+class SentEventStore:
     """Stores the keys of the events that were sent to one notification URL.
 
     The file is named by a hash of the URL, which is too short to reveal the URL's secrets.
@@ -38,7 +38,7 @@ class SentEvents:
     def __contains__(self, key: str) -> bool:
         return key in self._keys
 
-    def mark_sent(self, present: Collection[str]) -> None:
+    def mark_events_sent(self, present: Collection[str]) -> None:
         """Record that all ``present`` events have been sent.
 
         This process remembers that even if the file cannot be written.

@@ -37,17 +37,17 @@ def create_access_middleware(token: Callable[[], str]) -> Middleware:
     @web.middleware
     async def check(request: web.Request, handler: Handler) -> web.StreamResponse:
         if request.task not in admitted:
-            _check_connection_owner(request)
+            _require_connection_from_same_user(request)
             admitted.add(request.task)
         _check_host_and_origin(request)
         if request.match_info.handler is not files.get_static_file:
-            _check_token(request, token())
+            _require_page_token(request, token())
         return await handler(request)
 
     return check
 
 
-def _check_connection_owner(request: web.Request) -> None:
+def _require_connection_from_same_user(request: web.Request) -> None:
     ends = request.get_extra_info("sockname"), request.get_extra_info("peername")
     if None in ends or system.is_connection_from_other_user(*ends):
         raise PageError(HTTPStatus.FORBIDDEN, "Only the user who started this page's server can use it.")
@@ -64,7 +64,7 @@ def _check_host_and_origin(request: web.Request) -> None:
         raise PageError(HTTPStatus.FORBIDDEN, "This request comes from another web page, so it is refused.")
 
 
-def _check_token(request: web.Request, token: str) -> None:
+def _require_page_token(request: web.Request, token: str) -> None:
     shown = request.headers.get("Authorization", "").encode(errors="replace")
     if not hmac.compare_digest(shown, f"Bearer {token}".encode()):
         raise PageError(

@@ -21,7 +21,7 @@ from cluster.agents.actions.base import (
     BoardAction,
     InvalidActionInput,
 )
-from cluster.agents.page.responses import PageError, format_as_sentence, json_response
+from cluster.agents.page.responses import PageError, build_json_response, format_as_sentence
 from swoosh.client import Board, Unknown
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.outcome import Code
@@ -29,7 +29,7 @@ from swoosh.outcome import Code
 routes = web.RouteTableDef()
 
 BOARD_APP_KEY = web.AppKey("board", Board)
-"""Is the application key of the board on which the page's actions are performed.
+"""Identifies, in the web application, the board on which the page's actions are performed.
 
 That board's client signs with the user's key.
 """
@@ -45,7 +45,7 @@ ACTIONS_BY_NAME: dict[str, type[BoardAction]] = {
     JUDGE_COUNCIL_ACTION: council.RecordCouncilVerdicts,
     "answer": messages.AnswerQuestion,
     "answer-request": messages.AnswerAgentRequest,
-    "message": messages.MessageAgent,
+    "message": messages.SendMessageToAgent,
     "stop": tasks.StopTaskAction,
     "retry": tasks.RetryTaskAction,
     "drop": tasks.DropTaskAction,
@@ -76,22 +76,22 @@ async def post_action(request: web.Request) -> web.Response:
     except DECODE_OR_DEPTH_ERRORS as error:
         raise PageError(HTTPStatus.BAD_REQUEST, f"The request is not valid: {error}.") from None
     try:
-        result = await action.perform(sender)
+        result = await action.redact_and_perform(sender)
     except ActionNotAccepted as error:
-        status, sentence, code = _describe_not_accepted(error)
+        status, sentence, code = _describe_unaccepted_action(error)
         raise PageError(status, f"{sentence} {error.progress}".strip(), code) from None
     except council.ReviewWindowClosed as error:
         closed = {"error": format_as_sentence(str(error)), "code": "WINDOW_CLOSED", "wait_ms": error.wait_ms}
-        return json_response(closed, HTTPStatus.CONFLICT)
+        return build_json_response(closed, HTTPStatus.CONFLICT)
     except ActionError as error:
         status = HTTPStatus.BAD_REQUEST if isinstance(error, InvalidActionInput) else HTTPStatus.CONFLICT
         raise PageError(status, format_as_sentence(str(error))) from None
-    return json_response(
+    return build_json_response(
         {"message": result.message + f" {SECRET_REDACTED_NOTICE}" * result.is_redacted, "task": result.task}
     )
 
 
-def _describe_not_accepted(error: ActionNotAccepted) -> tuple[HTTPStatus, str, str]:
+def _describe_unaccepted_action(error: ActionNotAccepted) -> tuple[HTTPStatus, str, str]:
     outcome = error.outcome
     if isinstance(outcome, Unknown):
         return (

@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import quote
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.runtime.randomness import SystemEntropy
 from cluster.security.secret_files import write_private_file
 from swoosh.hashing import compute_hex_digest
@@ -24,40 +24,40 @@ It avoids the ports of nodes and workspaces, and the ports that the system gives
 TOKEN_BYTES = 24
 
 
-def page_token_path(home: Home) -> Path:
+def get_page_token_path(home: RepositoryHome) -> Path:
     """Return the path of the token's file. Deleting that file invalidates the token at once."""
     return home.folder / "page-token"
 
 
-def load_or_create_token(home: Home) -> str:
+def load_or_create_token(home: RepositoryHome) -> str:
     """Return the stored token, and create one if there is none.
 
     Raises:
         OSError: the token cannot be read or stored.
     """
-    path = page_token_path(home)
+    path = get_page_token_path(home)
     with suppress(FileNotFoundError):
         if len(token := path.read_text("ascii", "ignore").strip()) >= 2 * TOKEN_BYTES:
             return token
         path.unlink()  # a power failure has cut it short
-    write_private_file(path, (token := SystemEntropy().token(TOKEN_BYTES).hex()).encode())
+    write_private_file(path, (token := SystemEntropy().generate_token_bytes(TOKEN_BYTES).hex()).encode())
     return token
 
 
-def read_stored_port(home: Home) -> int | None:
+def read_stored_port(home: RepositoryHome) -> int | None:
     """Return the port on which the page server listens or last listened, or None before its first start."""
     with suppress(OSError, ValueError):
-        if 0 < (port := int(_port_file_path(home).read_text())) < 1 << 16:
+        if 0 < (port := int(_get_port_file_path(home).read_text())) < 1 << 16:
             return port
     return None
 
 
-def store_port(home: Home, port: int) -> None:
+def store_port(home: RepositoryHome, port: int) -> None:
     """Record the port for the next start and for `swoosh open`."""
-    _port_file_path(home).write_text(f"{port}\n")
+    _get_port_file_path(home).write_text(f"{port}\n")
 
 
-def list_candidate_ports(home: Home) -> list[int]:
+def list_candidate_ports(home: RepositoryHome) -> list[int]:
     """Return all ports of ``PAGE_PORT_RANGE``, in the order in which to try them.
 
     The first port depends on the repository's path, so that two repositories rarely want the same port.
@@ -79,5 +79,5 @@ def build_page_url(port: int, token: str | None = None, route: str | None = None
     return f"{url}#token={token}" + (f"&to={quote(route)}" if route else "")
 
 
-def _port_file_path(home: Home) -> Path:
+def _get_port_file_path(home: RepositoryHome) -> Path:
     return home.folder / "page-port"

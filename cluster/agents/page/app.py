@@ -50,22 +50,25 @@ _DEFAULT_RESPONSE_HEADERS = {
 
 def create_page_app(page: PageContext) -> web.Application:
     """Create the page server's application, without listening yet."""
-    membership = page.home.membership
-    app = create_guarded_app(
+    membership = page.home.read_membership
+    app = create_access_controlled_app(
         lambda: load_or_create_token(page.home),
         lambda: node_reads.NodeProxy(membership().endpoints, membership().read_token()),
     )
     app[PAGE_APP_KEY], app[actions.BOARD_APP_KEY] = page, page.board
     app[diffs.LISTING_CACHE_APP_KEY] = {}
-    app[result.OUTSTANDING_CACHE_APP_KEY] = result.OutstandingWorkCache()
+    app[result.OUTSTANDING_CACHE_APP_KEY] = result.UntakenWorkCache()
     for routes in ROUTE_TABLES:
         app.add_routes(routes)
     return app
 
 
-def create_guarded_app(token: Callable[[], str], connect: Callable[[], node_reads.NodeProxy]) -> web.Application:
-    """Create a web application without routes, whose middlewares admit only the user who started the server, and
-    turn exceptions into error responses.
+def create_access_controlled_app(
+    token: Callable[[], str], connect: Callable[[], node_reads.NodeProxy]
+) -> web.Application:
+    """Create a web application that has middlewares but no routes.
+
+    The middlewares admit only the user who started the server, and turn exceptions into error responses.
     """
 
     async def connected(app: web.Application) -> AsyncIterator[None]:

@@ -12,7 +12,7 @@ from aiohttp import web
 
 from cluster.agents.checks.output import get_check_output_path
 from cluster.agents.page.context import PAGE_APP_KEY
-from cluster.agents.page.responses import PageError, json_response, require_query_parameter
+from cluster.agents.page.responses import PageError, build_json_response, require_query_parameter
 from cluster.agents.transcripts.scrubbing import build_transcript_scrubber
 
 routes = web.RouteTableDef()
@@ -48,9 +48,9 @@ async def get_check_output(request: web.Request) -> web.Response:
         sentence = "This machine does not have the output. The check ran elsewhere, or its output has been deleted."
         raise PageError(HTTPStatus.NOT_FOUND, sentence) from None
     gap = f"[{left_out:,} bytes are left out here. The whole output is in {path}]\n" if left_out else ""
-    scrub = build_transcript_scrubber(page.transcripts_folder).scrub
+    scrub = build_transcript_scrubber(page.transcripts_folder).redact_secrets
     text = scrub(start.decode(errors="replace")) + gap + scrub(end.decode(errors="replace"))
-    return json_response(CheckOutput(text, left_out, str(path)))
+    return build_json_response(CheckOutput(text, left_out, str(path)))
 
 
 def _read_head_and_tail(file: BinaryIO) -> tuple[bytes, int, bytes]:

@@ -10,9 +10,9 @@ from pathlib import Path
 
 from aiohttp import web
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.policy.notices import UserNotice
-from cluster.agents.policy.views.source import BoardViewSource, LocalAgent
+from cluster.agents.policy.views.source import BoardViewInputs, LocalAgent
 from cluster.agents.runner.status import AgentStatus
 from cluster.runtime.clock import Clock
 from swoosh.client import Board
@@ -34,7 +34,7 @@ class PageContext:
         notices: collects the notices of the drivers of this process.
     """
 
-    home: Home
+    home: RepositoryHome
     board: Board
     clock: Clock
     log: Callable[[str], None]
@@ -69,16 +69,17 @@ class PageContext:
             self._names, self._names_until = await self.board.names(), self.clock.monotonic() + NAME_CACHE_SECONDS
         return self._names
 
-    async def build_view_source(self, other: Board | None = None) -> BoardViewSource:
-        """Collect the data from which the page's views are built, for this repository's board, or for the board
-        ``other`` of another project.
+    async def build_view_source(self, other: Board | None = None) -> BoardViewInputs:
+        """Collect the data from which the page's views are built.
+
+        Use this repository's board, unless ``other`` gives the board of another project.
         """
         board, names = other or self.board, await self.read_key_names()
         snapshot = await board.snapshot()
         if other:
-            return BoardViewSource(board.project, snapshot, self.now_ms, names=names)
+            return BoardViewInputs(board.project, snapshot, self.now_ms, names=names)
         agents = tuple(self.agents.values())
-        return BoardViewSource(board.project, snapshot, self.now_ms, agents, names, self.notices())
+        return BoardViewInputs(board.project, snapshot, self.now_ms, agents, names, self.notices())
 
     def record_agent_status(self, status: AgentStatus) -> None:
         """Record an agent's status, and notify the open tabs if it has changed. Each tab then reloads its view."""

@@ -15,21 +15,21 @@ from typing import NamedTuple
 import msgspec
 from aiohttp import web
 
-from cluster.agents.changes.comments import PlacedComment, place_past_comments
+from cluster.agents.changes.comments import PlacedComment, locate_past_comments_in_diff
 from cluster.agents.changes.comparison import (
     NoWorkToShow,
     ShownWorkKind,
     TaskCommitReader,
     WorkComparison,
-    list_earlier_reviews,
+    list_verdicts_on_earlier_submissions,
 )
 from cluster.agents.changes.edits import load_file_diffs
-from cluster.agents.changes.files import PAGE_FILE_BYTES_MAX, ChangedFile, FoldReason, read_changed_files
+from cluster.agents.changes.files import PAGE_FILE_BYTES_MAX, ChangedFile, DiffCollapseReason, read_changed_files
 from cluster.agents.changes.isolated import open_isolated_repository
 from cluster.agents.changes.listing import ChangedFileJson, build_file_json
 from cluster.agents.changes.rendering import DiffRenderJob, render_diff_json
 from cluster.agents.page.context import PAGE_APP_KEY
-from cluster.agents.page.responses import PageError, format_as_sentence, json_response, require_query_parameter
+from cluster.agents.page.responses import PageError, build_json_response, format_as_sentence, require_query_parameter
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
 from cluster.agents.take.outstanding import compare_with_merged_work
 from swoosh import limits
@@ -104,59 +104,62 @@ class _DiffListing(NamedTuple):
 
 
 LISTING_CACHE_APP_KEY = web.AppKey("diff listings", dict[str, _DiffListing])
-"""Is the application key of the cache of recent lists of changed files, by version and oldest first.
+"""Identifies, in the web application, the cache of recent lists of changed files.
 
-The lists are cached because building a list may need a request to the remote.
+The cache is keyed by version, oldest first.
+
+The lists are cached because building one may need a request to the remote.
 """
 
 
 @routes.get("/local/diff")
 async def get_diff(request: web.Request) -> web.Response:
     """Respond with the list of changed files, or with ``{"nothing": SENTENCE}`` if the task has no work yet."""
-    page, work = request.app[PAGE_APP_KEY], await _load_requested_work(request)
+    page, work = request.app[PAGE_APP_KEY], await _create_requested_task_reader(request)
     try:
-        listing = await _build_and_cache_listing(request, work)
+        listing = await _build_and_cache_diff_listing(request, work)
     except NoWorkToShow as why:
         if request.query.get("commit") or request.query.get("since"):
             raise PageError(HTTPStatus.NOT_FOUND, f"There is nothing to show: {why}.") from None
-        return json_response({"nothing": f"Task {why}." if work else format_as_sentence(str(why))})
+        return build_json_response({"nothing": f"Task {why}." if work else format_as_sentence(str(why))})
     comparison, files = listing.comparison, [build_file_json(each) for each in listing.files]
     plain = DiffResponse(
         comparison.work, comparison.commit, comparison.since, comparison.notices, listing.version, files, [], []
     )
     if work is None:
-        return json_response(plain)
+        return build_json_response(plain)
     with open_isolated_repository(page.home, comparison.commit) as git:
-        comments = await place_past_comments(git, work, comparison, listing.files)
+        comments = await locate_past_comments_in_diff(git, work, comparison, listing.files)
     user = page.board.client.principal
     names = await page.board.names() if work.task.past_verdicts else {}
     names = {principal: "you" if principal == user else replace_unprintable(name) for principal, name in names.items()}
     reviews = [
         EarlierReview(each.commit, names.get(each.by, each.by[-SHORT_COMMIT_DIGITS:]), each.given_ms)
-        for each in list_earlier_reviews(work.task, comparison.commit, user)
+        for each in list_verdicts_on_earlier_submissions(work.task, comparison.commit, user)
     ]
     earlier = [
         _build_earlier_comment(each, names.get(each.verdict.by, each.verdict.by[-SHORT_COMMIT_DIGITS:]))
         for each in comments
     ]
-    return json_response(msgspec.structs.replace(plain, reviews=reviews, comments=earlier))
+    return build_json_response(msgspec.structs.replace(plain, reviews=reviews, comments=earlier))
 
 
 @routes.get("/local/diff/lines")
 async def get_diff_lines(request: web.Request) -> web.Response:
-    """Respond with the diff rows of the files that the query parameter ``files`` selects from the list of changed
-    files that ``version`` identifies.
+    """Respond with the diff rows of some changed files.
+
+    The query parameter ``version`` identifies a list of changed files, and ``files`` selects files from that list.
     """
     version = require_query_parameter(request, "version")
     listing = request.app[LISTING_CACHE_APP_KEY].get(version)
     if listing is None:
         try:
-            listing = await _build_and_cache_listing(request, await _load_requested_work(request))
+            listing = await _build_and_cache_diff_listing(request, await _create_requested_task_reader(request))
         except NoWorkToShow:
             listing = None
     if listing is None or listing.version != version:
         raise PageError(HTTPStatus.CONFLICT, "The work has changed since this list was made. Load the page again.")
-    by_position = {str(position): each for position, each in enumerate(listing.files) if each.has_lines}
+    by_position = {str(position): each for position, each in enumerate(listing.files) if each.has_loadable_lines}
     asked = require_query_parameter(request, "files").split(",")
     files = [by_position[each] for each in asked if each in by_position]
     if len(files) != len(asked) or sum(each.size for each in files) > PAGE_FILE_BYTES_MAX:
@@ -166,11 +169,11 @@ async def get_diff_lines(request: web.Request) -> web.Response:
     with open_isolated_repository(request.app[PAGE_APP_KEY].home, listing.comparison.commit) as git:
         job = DiffRenderJob(await load_file_diffs(git, files), colours=request.query.get("colours") == "1")
     if any(max(each.old.count(b"\n"), each.new.count(b"\n")) > _FILE_LINES_MAX for each in job.files):
-        raise PageError(HTTPStatus.UNPROCESSABLE_ENTITY, FoldReason.TOO_LARGE)
+        raise PageError(HTTPStatus.UNPROCESSABLE_ENTITY, DiffCollapseReason.TOO_LARGE)
     return web.Response(body=await render_diff_json(job), content_type="application/json")
 
 
-async def _load_requested_work(request: web.Request) -> TaskCommitReader | None:
+async def _create_requested_task_reader(request: web.Request) -> TaskCommitReader | None:
     if "task" not in request.query:
         return None
     page, name = request.app[PAGE_APP_KEY], require_query_parameter(request, "task")
@@ -180,7 +183,7 @@ async def _load_requested_work(request: web.Request) -> TaskCommitReader | None:
     return TaskCommitReader(page.home, board.rules, name, board.tasks[name])
 
 
-async def _build_and_cache_listing(request: web.Request, work: TaskCommitReader | None) -> _DiffListing:
+async def _build_and_cache_diff_listing(request: web.Request, work: TaskCommitReader | None) -> _DiffListing:
     page = request.app[PAGE_APP_KEY]
     if work is None:
         comparison = await compare_with_merged_work(page.home, (await page.read_snapshot()).board.rules)

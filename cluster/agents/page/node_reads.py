@@ -94,7 +94,7 @@ NODE_PROXY_APP_KEY = web.AppKey("nodes", NodeProxy)
 
 
 @routes.get(f"/{{route:{'|'.join(FORWARDED_ROUTES)}}}", allow_head=False)
-async def get_from_node(request: web.Request) -> web.Response:
+async def forward_get_to_node(request: web.Request) -> web.Response:
     """Forward the request to a node, and return its response."""
     async with request.app[NODE_PROXY_APP_KEY].forward_request(request) as answer:
         return await _copy_node_response(answer)

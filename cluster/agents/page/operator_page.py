@@ -15,10 +15,10 @@ from aiohttp import web
 
 from cluster.agents.page import actions, files, node_reads
 from cluster.agents.page.address import TOKEN_BYTES, build_page_url
-from cluster.agents.page.app import create_guarded_app
-from cluster.agents.page.responses import json_response
+from cluster.agents.page.app import create_access_controlled_app
+from cluster.agents.page.responses import build_json_response
 from cluster.agents.page.server import serve_on_free_port
-from cluster.agents.policy.views.routes import VIEW_NAMES, PageSession
+from cluster.agents.policy.views.routes import VIEW_NAMES, PageServerCapabilities
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Board, Client
 from swoosh.proposal import DEFAULT_PROJECT
@@ -35,11 +35,11 @@ async def serve_operator_page(
     Raises:
         OSError: none of the ports is free.
     """
-    token = SystemEntropy().token(TOKEN_BYTES).hex()
-    app = create_guarded_app(lambda: token, lambda: node_reads.NodeProxy(endpoints, read_token))
+    token = SystemEntropy().generate_token_bytes(TOKEN_BYTES).hex()
+    app = create_access_controlled_app(lambda: token, lambda: node_reads.NodeProxy(endpoints, read_token))
     app[actions.BOARD_APP_KEY] = Board(client, DEFAULT_PROJECT)
     app.router.add_get("/view/session", _get_session)
-    app.router.add_get(f"/view/{{name:{'|'.join(VIEW_NAMES)}}}", node_reads.get_from_node)
+    app.router.add_get(f"/view/{{name:{'|'.join(VIEW_NAMES)}}}", node_reads.forward_get_to_node)
     app.router.add_post(f"/local/actions/{{name:{actions.JUDGE_COUNCIL_ACTION}}}", actions.post_action)
     app.add_routes([*files.routes, *node_reads.routes])
     async with serve_on_free_port(app, ports) as port:
@@ -47,4 +47,4 @@ async def serve_operator_page(
 
 
 async def _get_session(_: web.Request) -> web.Response:
-    return json_response(PageSession(can_judge=True))
+    return build_json_response(PageServerCapabilities(can_judge=True))

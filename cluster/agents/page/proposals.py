@@ -17,9 +17,9 @@ import msgspec
 from aiohttp import web
 
 from cluster.agents.page.context import PAGE_APP_KEY
-from cluster.agents.page.responses import PageError, json_response
+from cluster.agents.page.responses import PageError, build_json_response
 from cluster.agents.policy.views.goal import ProposedTaskDraft, build_proposal_view
-from cluster.agents.policy.views.slices import run_in_slices
+from cluster.agents.policy.views.slices import run_with_event_loop_pauses
 from swoosh import limits
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
@@ -40,7 +40,7 @@ class EditedProposal(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 @routes.post("/local/proposal")
-async def post_proposal(request: web.Request) -> web.Response:
+async def post_proposal_preview(request: web.Request) -> web.Response:
     """Respond with the tasks as they would be added, with their dependency graph and their validation errors."""
     page = request.app[PAGE_APP_KEY]
     try:
@@ -49,7 +49,7 @@ async def post_proposal(request: web.Request) -> web.Response:
         raise PageError(HTTPStatus.BAD_REQUEST, f"The request is not valid: {error}.") from None
     board = (await page.read_snapshot()).board
     tasks = list(_assign_missing_ids([each.proposed_task for each in edited.tasks], board))
-    return json_response(await run_in_slices(build_proposal_view(tasks, board), page.clock.sleep))
+    return build_json_response(await run_with_event_loop_pauses(build_proposal_view(tasks, board), page.clock.sleep))
 
 
 def _assign_missing_ids(tasks: Sequence[ProposedTask], board: BoardSnapshot) -> Iterator[ProposedTask]:

@@ -8,10 +8,10 @@ from http import HTTPStatus
 import msgspec
 from aiohttp import web
 
-from cluster.agents.git.branches import Branches
-from cluster.agents.home import Home, read_trusted_keys
+from cluster.agents.git.branches import SharedBranches
+from cluster.agents.home import RepositoryHome, read_trusted_keys
 from cluster.agents.page.context import PAGE_APP_KEY
-from cluster.agents.page.responses import PageError, format_as_sentence, json_response, require_query_parameter
+from cluster.agents.page.responses import PageError, build_json_response, format_as_sentence, require_query_parameter
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line
 from cluster.agents.receipts.audit import AuditRequirements, AuditResult, audit_history
 from cluster.agents.receipts.history import read_audited_history
@@ -55,16 +55,18 @@ async def get_receipt(request: web.Request) -> web.Response:
     rules, tasks = (await page.read_snapshot()).board
     if name not in tasks or not tasks[name].merged:
         raise PageError(HTTPStatus.NOT_FOUND, f"There is no merged task {to_one_line(name)}, and so no receipt.")
-    commit, branches = tasks[name].merged, Branches(page.home.git_folder, page.home.remote)
-    if not await branches.fetch_if_missing(commit):
-        return json_response(ReceiptView(ReceiptStatus.MISSING, "This repository lacks the merge commit.", commit))
-    audit, revision = await _audit_batch(page.home, branches, commit, rules.target)
+    commit, branches = tasks[name].merged, SharedBranches(page.home.git_folder, page.home.remote)
+    if not await branches.fetch_commit_if_missing(commit):
+        return build_json_response(
+            ReceiptView(ReceiptStatus.MISSING, "This repository lacks the merge commit.", commit)
+        )
+    audit, revision = await _audit_merge_with_its_batch(page.home, branches, commit, rules.target)
     merge = _find_audited_merge(audit, commit)
     faults = tuple(format_as_sentence(to_one_line(each.reason)) for each in audit.faults if each.commit == commit)
     is_ours = merge and (merge.project, merge.task, merge.submission) == (page.board.project, name, tasks[name].commit)
     if not faults and not is_ours:
         summary = "The merge commit has no receipt for this work. A forge, a person or an older version merged it."
-        return json_response(ReceiptView(ReceiptStatus.MISSING, summary, commit))
+        return build_json_response(ReceiptView(ReceiptStatus.MISSING, summary, commit))
     status, summary = ReceiptStatus.VERIFIED, "The receipt is signed by trusted keys, and fits the merge commit."
     if faults:
         status, summary = ReceiptStatus.FAILED, "The receipt fails the audit."
@@ -73,10 +75,12 @@ async def get_receipt(request: web.Request) -> web.Response:
         if merge
         else ()
     )
-    return json_response(ReceiptView(status, summary, commit, facts, faults, f"swoosh audit {revision}"))
+    return build_json_response(ReceiptView(status, summary, commit, facts, faults, f"swoosh audit {revision}"))
 
 
-async def _audit_batch(home: Home, branches: Branches, commit: str, target: str) -> tuple[AuditResult, str]:
+async def _audit_merge_with_its_batch(
+    home: RepositoryHome, branches: SharedBranches, commit: str, target: str
+) -> tuple[AuditResult, str]:
     """Audit the merge ``commit`` together with the later merges of its batch, because only the batch's last commit has
     the tree that was checked.
 
@@ -93,7 +97,7 @@ async def _audit_batch(home: Home, branches: Branches, commit: str, target: str)
 
     alone = await until(commit)
     merge = _find_audited_merge(alone[0], commit)
-    if merge is None or merge.checked_at or not (tip := await branches.tip(target)):
+    if merge is None or merge.checked_at or not (tip := await branches.read_branch_tip(target)):
         return alone
     later = await branches.git("rev-list", "--first-parent", "--ancestry-path", "--reverse", f"{commit}..{tip}", "--")
     rest = later.split()[: merge.check.batch_size - merge.batch_position]

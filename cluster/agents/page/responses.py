@@ -20,10 +20,10 @@ class PageError(Exception):
 
     def to_response(self) -> web.Response:
         """Convert the error to a JSON response."""
-        return json_response({"error": str(self), "code": self.code}, self.status)
+        return build_json_response({"error": str(self), "code": self.code}, self.status)
 
 
-def json_response(value: object, status: HTTPStatus = HTTPStatus.OK) -> web.Response:
+def build_json_response(value: object, status: HTTPStatus = HTTPStatus.OK) -> web.Response:
     """Build a JSON response from any value that msgspec can encode."""
     return web.Response(body=msgspec.json.encode(value), status=status, content_type="application/json")
 

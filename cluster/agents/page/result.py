@@ -11,10 +11,10 @@ from aiohttp import web
 
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.page.context import PAGE_APP_KEY, PageContext
-from cluster.agents.page.responses import PageError, format_as_sentence, json_response
-from cluster.agents.policy.status.result import OutstandingWork, summarize_untaken_work
+from cluster.agents.page.responses import PageError, build_json_response, format_as_sentence
+from cluster.agents.policy.status.result import WorkMissingFromUserBranch, summarize_untaken_work
 from cluster.agents.revert.request import revert_task
-from cluster.agents.take.outstanding import read_outstanding_work, read_user_tip
+from cluster.agents.take.outstanding import read_user_branch_tip, read_work_missing_from_user_branch
 from swoosh.client.tasks import FullBoardSnapshot
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.state import TaskState
@@ -22,28 +22,32 @@ from swoosh.state import TaskState
 routes = web.RouteTableDef()
 
 
-class OutstandingWorkCache:
+class UntakenWorkCache:
     """Caches the merged work that the user has not taken into their branch yet.
 
     Every open tab asks for that work often, but it changes only when the user's branch moves or a task is merged.
     """
 
     def __init__(self) -> None:
-        self._last: dict[object, OutstandingWork] = {}
+        self._last: dict[object, WorkMissingFromUserBranch] = {}
 
-    async def get(self, page: PageContext, snapshot: FullBoardSnapshot) -> OutstandingWork | None:
+    async def get(self, page: PageContext, snapshot: FullBoardSnapshot) -> WorkMissingFromUserBranch | None:
         """Return the work that the user has not taken yet, or None if git cannot be read now."""
         board, queue = snapshot.board, snapshot.queue
         try:
-            key = await read_user_tip(page.home, board.rules), queue.commit, board.count_in_states(TaskState.MERGED)
+            key = (
+                await read_user_branch_tip(page.home, board.rules),
+                queue.commit,
+                board.count_in_states(TaskState.MERGED),
+            )
             if key not in self._last:
-                self._last = {key: await read_outstanding_work(page.home, board, queue)}
+                self._last = {key: await read_work_missing_from_user_branch(page.home, board, queue)}
         except (RepositoryError, OSError):
             return None
         return self._last[key]
 
 
-OUTSTANDING_CACHE_APP_KEY = web.AppKey("outstanding work", OutstandingWorkCache)
+OUTSTANDING_CACHE_APP_KEY = web.AppKey("outstanding work", UntakenWorkCache)
 
 
 class _RevertRequest(msgspec.Struct, frozen=True):
@@ -57,11 +61,11 @@ class _RevertRequest(msgspec.Struct, frozen=True):
 
 
 @routes.get("/local/result")
-async def get_result(request: web.Request) -> web.Response:
+async def get_untaken_work_view(request: web.Request) -> web.Response:
     """Respond with the view of the merged work that the user has not taken yet."""
     page = request.app[PAGE_APP_KEY]
     snapshot = await page.read_snapshot()
-    return json_response(
+    return build_json_response(
         summarize_untaken_work(snapshot.board, await request.app[OUTSTANDING_CACHE_APP_KEY].get(page, snapshot))
     )
 
@@ -78,4 +82,4 @@ async def post_revert(request: web.Request) -> web.Response:
         reverted = await revert_task(page.home, page.board, page.clock, sent.task, sent.reason, warnings.append)
     except ValueError as error:
         raise PageError(HTTPStatus.CONFLICT, format_as_sentence(str(error))) from None
-    return json_response({"message": reverted.message, "task": reverted.task, "warnings": warnings})
+    return build_json_response({"message": reverted.message, "task": reverted.task, "warnings": warnings})

@@ -9,18 +9,18 @@ from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
 
 from aiohttp import web
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.page.address import (
     PAGE_HOST,
+    get_page_token_path,
     list_candidate_ports,
     load_or_create_token,
-    page_token_path,
     read_stored_port,
     store_port,
 )
 from cluster.agents.page.app import create_page_app
 from cluster.agents.page.context import PageContext
-from cluster.network.opening import open_port
+from cluster.network.opening import open_listening_port
 from cluster.network.ports import is_port_in_use
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, Policy
@@ -41,23 +41,23 @@ _SILENT_LOGGER = logging.Logger(__name__, logging.CRITICAL + 1)
 
 @asynccontextmanager
 async def serve_page(
-    home: Home, wanted_port: int | None, clock: Clock, say: Callable[[str], None], log: Callable[[str], None]
+    home: RepositoryHome, wanted_port: int | None, clock: Clock, say: Callable[[str], None], log: Callable[[str], None]
 ) -> AsyncIterator[tuple[PageContext, int]]:
     """Serve the page during the block, and yield the handlers' context and the port.
 
     Raises:
         OSError: ``wanted_port`` is in use, or the token cannot be stored.
     """
-    membership, earlier = home.membership(), read_stored_port(home)
+    membership, earlier = home.read_membership(), read_stored_port(home)
     async with AsyncExitStack() as stack:
         client = await stack.enter_async_context(
-            membership.open_client(home.key(), Policy(budget=CLUSTER_TIMEOUT_SECONDS))
+            membership.open_client(home.load_signing_key(), Policy(budget=CLUSTER_TIMEOUT_SECONDS))
         )
         page = PageContext(home, Board(client, membership.project), clock, log)
         ports = [wanted_port] if wanted_port else list(filter(None, [earlier, *list_candidate_ports(home)]))
         port = await stack.enter_async_context(serve_on_free_port(create_page_app(page), ports))
         if earlier not in (None, port) and wanted_port is None:
-            page_token_path(home).unlink(missing_ok=True)  # an open tab may have sent it to that program
+            get_page_token_path(home).unlink(missing_ok=True)  # an open tab may have sent it to that program
             say(f"Another program uses port {earlier}, so the page has moved to port {port}, with a new token.")
         load_or_create_token(home)
         store_port(home, port)
@@ -88,6 +88,6 @@ async def _bind_first_free_port(server: web.Server, ports: Sequence[int]) -> tup
     for port in ports:
         with suppress(OSError):
             if not is_port_in_use((PAGE_HOST, port)):
-                return await open_port(server, PAGE_HOST, port), port
+                return await open_listening_port(server, PAGE_HOST, port), port
     which = f"port {ports[0]}" if len(ports) == 1 else "any of its usual ports"
     raise OSError(f"the page cannot listen on {which}; choose a free one with --page-port")

@@ -16,9 +16,9 @@ import msgspec
 from aiohttp import web
 
 from cluster.agents.page.context import PAGE_APP_KEY, PageContext
-from cluster.agents.page.responses import PageError, json_response, require_query_parameter
+from cluster.agents.page.responses import PageError, build_json_response, require_query_parameter
 from cluster.agents.policy.views.markdown import MarkdownNode, parse_markdown_tree
-from cluster.agents.policy.views.slices import run_in_slices
+from cluster.agents.policy.views.slices import run_with_event_loop_pauses
 from cluster.agents.transcripts import files, reader
 from cluster.agents.transcripts.entries import TranscriptEntry, TranscriptEntryKind
 from cluster.agents.transcripts.missing import explain_missing_transcript
@@ -41,10 +41,10 @@ class PageTranscriptEntry(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class TranscriptSlice(msgspec.Struct, frozen=True):
-    """Holds the entries from position ``start`` to ``end`` of a transcript file that has ``size`` bytes.
+    """Holds a part of a transcript file: the entries from position ``start`` to ``end``. The file has ``size`` bytes.
 
-    If the file's ``version`` differs from the requested version, the entries are the file's last entries instead.
-    ``missing`` says why there is no transcript file.
+    If the file's ``version`` is not the requested one, this holds the file's last entries instead. ``missing`` says why
+    there is no transcript file.
     """
 
     entries: list[PageTranscriptEntry] = []
@@ -69,14 +69,16 @@ async def get_transcript(request: web.Request) -> web.Response:
     if not files.is_valid_transcript_name(name := files.build_transcript_name(task, attempt, reviewer)):
         raise PageError(HTTPStatus.BAD_REQUEST, "No task or reviewer can have this name.")
     if request.query.get("project", page.board.project) != page.board.project:
-        return json_response(TranscriptSlice(missing="The transcripts of this project are in its own repository."))
+        return build_json_response(
+            TranscriptSlice(missing="The transcripts of this project are in its own repository.")
+        )
     output, version = files.get_raw_output_path(page.transcripts_folder, name), request.query.get("version")
     due = page.clock.monotonic() + (WAIT_SECONDS if "wait" in request.query else 0)
     while (part := await _read_transcript_slice(page, output, version, before, after)) is None or not part.entries:
         if page.clock.monotonic() >= due:
             break
         await page.clock.sleep(LOOK_SECONDS)
-    return json_response(
+    return build_json_response(
         part or TranscriptSlice(missing=await _explain_missing_transcript(page, task, attempt, reviewer))
     )
 
@@ -100,7 +102,7 @@ async def _read_transcript_slice(
         if after is None:
             lines = transcript.read_part_before(transcript.size if before is None else min(before, transcript.size))
         else:
-            lines = transcript.prepend_earlier_pieces(transcript.read_part_after(after))
+            lines = transcript.prepend_start_of_split_message(transcript.read_part_after(after))
     shown = [
         PageTranscriptEntry(start, entry, await _parse_entry_markdown(page, entry))
         for start, _, entry in reader.join_message_pieces(lines)
@@ -111,7 +113,7 @@ async def _read_transcript_slice(
 
 async def _parse_entry_markdown(page: PageContext, entry: TranscriptEntry) -> list[MarkdownNode | str] | None:
     return (
-        await run_in_slices(parse_markdown_tree(entry.text), page.clock.sleep)
+        await run_with_event_loop_pauses(parse_markdown_tree(entry.text), page.clock.sleep)
         if entry.kind in _MARKDOWN_ENTRY_KINDS
         else None
     )

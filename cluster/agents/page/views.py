@@ -7,9 +7,9 @@ from http import HTTPStatus
 from aiohttp import web
 
 from cluster.agents.page.context import PAGE_APP_KEY
-from cluster.agents.page.responses import PageError, format_as_sentence, json_response
-from cluster.agents.policy.views.routes import VIEW_NAMES, PageSession, UnknownTask, select_view_builder
-from cluster.agents.policy.views.slices import run_in_slices
+from cluster.agents.page.responses import PageError, build_json_response, format_as_sentence
+from cluster.agents.policy.views.routes import VIEW_NAMES, PageServerCapabilities, UnknownTaskError, select_view_builder
+from cluster.agents.policy.views.slices import run_with_event_loop_pauses
 from swoosh.client import Board, Rejected
 from swoosh.errors import Malformed
 from swoosh.outcome import Code
@@ -22,7 +22,9 @@ async def get_session(request: web.Request) -> web.Response:
     """Tell the page that this server can perform actions, for which project, and in which user's name."""
     page = request.app[PAGE_APP_KEY]
     user = (await page.read_key_names()).get(page.board.client.principal)
-    return json_response(PageSession(can_act=True, project=page.board.project, user=user, can_judge=True))
+    return build_json_response(
+        PageServerCapabilities(can_act=True, project=page.board.project, user=user, can_judge=True)
+    )
 
 
 @routes.get(f"/view/{{name:{'|'.join(VIEW_NAMES)}}}")
@@ -35,10 +37,10 @@ async def get_view(request: web.Request) -> web.Response:
         source = await page.build_view_source(
             None if project == page.board.project else Board(page.board.client, project)
         )
-        return json_response(await run_in_slices(make_view(source), page.clock.sleep))
+        return build_json_response(await run_with_event_loop_pauses(make_view(source), page.clock.sleep))
     except Malformed as error:
         raise PageError(HTTPStatus.BAD_REQUEST, str(error)) from None
-    except UnknownTask as error:
+    except UnknownTaskError as error:
         raise PageError(HTTPStatus.NOT_FOUND, format_as_sentence(str(error))) from None
     except Rejected as error:
         if error.code != Code.UNKNOWN_PROJECT:

@@ -22,11 +22,10 @@ async def apply_sync_steps(board: Board, steps: Iterable[PlanSyncStep]) -> Refus
 
 
 async def add_missing_plan_items(board: Board, plans: Sequence[Plan]) -> PlanSyncDecision:
-    """Add the plans' open items that the board lacks, as tasks that do not follow later changes of the plan files.
+    """Add the plans' open items that the board lacks. Return the sync decision that was applied.
 
-    Return the sync decision that was applied.
-
-    Raise ``ValueError`` if the plans are not valid, or if the cluster does not accept a step.
+    The new tasks do not follow later changes of the plan files. Raise ``ValueError`` if the plans are not valid, or if
+    the cluster does not accept a step.
     """
     known = (await board.read()).tasks
     sync = decide_add_only_sync(plans, known)

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan
-from cluster.agents.plans.records import PlanRecord, check_unique_item_ids, join_paragraphs, report_unread_fields
-from cluster.agents.policy.plans.model import ItemState, Plan, PlanFormat, PlanItem, PlanNote
+from cluster.agents.plans.records import PlanRecord, build_unread_field_notes, check_unique_item_ids, join_paragraphs
+from cluster.agents.policy.plans.model import Plan, PlanFormat, PlanItem, PlanItemState, PlanParserNote
 from swoosh.task_ids import derive_task_id
 
 _NON_TASK_ISSUE_TYPES = ("message", "event", "gate", "agent", "role", "rig")
@@ -35,47 +35,52 @@ def read_beads_plan(lines: Sequence[PlanRecord], name: str) -> Plan:
 
     Skip lines that are not issues, such as beads' memory records.
     """
-    issues, notes = [line for line in lines if line.read_text_field("_type") in ("", "issue")], list[PlanNote]()
+    issues, notes = [line for line in lines if line.read_text_field("_type") in ("", "issue")], list[PlanParserNote]()
     titles = {
-        derive_task_id(issue.require_text_field("id")): " ".join(issue.read_text_field("title").split())
+        derive_task_id(issue.read_required_text_field("id")): " ".join(issue.read_text_field("title").split())
         for issue in issues
     }
     drafts = [_draft_item_from_issue(issue, titles, notes) for issue in issues]
     check_unique_item_ids([draft.item for draft in drafts])
     are_open = (issue for issue, draft in zip(issues, drafts, strict=True) if draft.item.is_open)
-    return build_ordered_plan(name, PlanFormat.BEADS, drafts, notes + report_unread_fields(are_open, _IGNORED_FIELDS))
+    return build_ordered_plan(
+        name, PlanFormat.BEADS, drafts, notes + build_unread_field_notes(are_open, _IGNORED_FIELDS)
+    )
 
 
-def _draft_item_from_issue(issue: PlanRecord, titles: Mapping[str, str], notes: list[PlanNote]) -> PlanItemDraft:
-    item_id, kind = derive_task_id(issue.require_text_field("id")), issue.read_text_field("issue_type")
+def _draft_item_from_issue(issue: PlanRecord, titles: Mapping[str, str], notes: list[PlanParserNote]) -> PlanItemDraft:
+    item_id, kind = derive_task_id(issue.read_required_text_field("id")), issue.read_text_field("issue_type")
     state, reasons = issue.read_item_state(item_id, notes), _list_deferral_reasons(issue)
     after, links, parent = list[str](), list[str](), None
     for dependency in issue.read_child_records("dependencies"):
-        other, relation = dependency.require_text_field("depends_on_id"), dependency.read_text_field("type") or "blocks"
+        other, relation = (
+            dependency.read_required_text_field("depends_on_id"),
+            dependency.read_text_field("type") or "blocks",
+        )
         if relation == "parent-child":
             parent = derive_task_id(other)
         elif relation == "conditional-blocks":
             reasons.append(f"it is only to be done if {derive_task_id(other)} fails")
         elif relation not in ("blocks", "waits-for"):
             links.append(f"{relation} {other}")
-            if relation not in _LINK_DEPENDENCY_TYPES.split() and state is ItemState.OPEN:
+            if relation not in _LINK_DEPENDENCY_TYPES.split() and state is PlanItemState.OPEN:
                 notes.append(
-                    issue.build_note(f"the dependency {relation[:50]!r} is not known, and is read as a mere link")
+                    issue.build_plan_note(f"the dependency {relation[:50]!r} is not known, and is read as a mere link")
                 )
         elif other.startswith("external:"):
             reasons.append(f"it waits for {other[:80]!r} in another project")
         else:
             after.append(derive_task_id(other))
-    if reasons and state is ItemState.OPEN:
-        state = ItemState.DEFERRED
-        notes.append(issue.build_note(f"{item_id} is left out, because {reasons[0]}"))
+    if reasons and state is PlanItemState.OPEN:
+        state = PlanItemState.DEFERRED
+        notes.append(issue.build_plan_note(f"{item_id} is left out, because {reasons[0]}"))
     comments = [
         f"- {text}" for comment in issue.read_child_records("comments") if (text := comment.read_text_field("text"))
     ]
     text = join_paragraphs(
         f"This is part of: {titles[parent]}" if parent and parent in titles else "",
         issue.read_text_field("description"),
-        *issue.format_sections(design="Design", acceptance_criteria="Acceptance criteria", notes="Notes"),
+        *issue.format_fields_as_sections(design="Design", acceptance_criteria="Acceptance criteria", notes="Notes"),
         "\n".join(["## Comments\n", *comments]) if comments else "",
         f"Type: {kind}" if kind not in ("", "task") else "",
         issue.format_tags_line(),
@@ -92,7 +97,7 @@ def _draft_item_from_issue(issue: PlanRecord, titles: Mapping[str, str], notes: 
 
 
 def _list_deferral_reasons(issue: PlanRecord) -> list[str]:
-    """List the reasons, other than dependencies, for which beads does not offer an open issue as work."""
+    """List the reasons why the tracker beads does not offer an open issue as work. Leave out its dependencies."""
     kind = issue.read_text_field("issue_type")
     reasons = [f"an issue of the type {kind} is not a task"] if kind in _NON_TASK_ISSUE_TYPES else []
     return reasons + [

@@ -36,7 +36,7 @@ def parse_brief_plan(markdown: str) -> Plan:
     for box in filter(first_notation.is_checkbox_open, MarkdownDocument(markdown, "the brief").checkboxes):
         written, title = first_notation.parse_name_and_title(box)
         name = slugify(written)
-        if mark := first_notation.find_broken_mark(box):
+        if mark := first_notation.find_malformed_name_mark(box):
             raise InvalidBriefPlan(
                 f"the item {title[:80]!r} has the mark {mark[:80]}, which cannot be read; write one, such as "
                 "{#name after=first,second}, or put text that is no mark into `backticks`"

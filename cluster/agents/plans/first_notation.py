@@ -33,11 +33,10 @@ def parse_name_and_title(box: Checkbox) -> tuple[str, str]:
     return mark["name"] if mark else lines[0], " ".join(lines)
 
 
-def find_broken_mark(box: Checkbox) -> str | None:
-    """Return text at the end of one of the item's lines that looks like a ``{#name}`` mark, but is malformed or is the
-    item's second mark.
+def find_malformed_name_mark(box: Checkbox) -> str | None:
+    """Return an invalid ``{#name}`` mark at the end of one of the item's lines, or None if there is none.
 
-    Return None if the item has no such text.
+    A mark is invalid if it is malformed, or if it is the item's second mark.
     """
     found = _MALFORMED_MARK_PATTERN.search(_MARK_PATTERN.sub(".", box.paragraph, count=1))
     return found[0].strip() if found else None

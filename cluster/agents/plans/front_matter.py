@@ -21,8 +21,9 @@ _ASSIGNEE_OR_REPORTER_FIELD = re.compile(r"^(?:assignee|reporter):.*(?:\n[ \t]*-
 They are removed before parsing, because Backlog.md accepts ``assignee: @ada``, which is not valid YAML.
 """
 _FRONT_MATTER_CHARS_MAX = 10_000
-"""Limits the length of front matter, and so how deeply its lists can be nested. libyaml crashes the process if
-lists are nested about ten times as deep as this length allows.
+"""Limits the length of front matter, and so how deeply its lists can be nested.
+
+libyaml crashes the process at about ten times the depth that this length allows.
 """
 
 

@@ -21,16 +21,16 @@ from cluster.agents.plans.numbered import (
     find_enclosing_task,
     is_step_within_task,
 )
-from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan, chain_draft_groups
+from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan, order_groups_sequentially
 from cluster.agents.plans.records import PlanRecord, parse_json_records
-from cluster.agents.policy.plans.model import ItemState, Plan, PlanError, PlanFormat, PlanNote
+from cluster.agents.policy.plans.model import Plan, PlanError, PlanFormat, PlanItemState, PlanParserNote
 from swoosh.state import PRIORITY_NORMAL
 
 _ITEM_NUMBER_PREFIX = re.compile(r"\**(?P<number>\d{1,5}(?:\.\d{1,5})*[a-z]?)\\?[.):]?\**\s+")
 _KIRO_INDICATOR_PATTERN = re.compile(
     r"#+ +(?:Implementation Plan|Task Dependency Graph)|[\s*-]*+_Requirements:", re.IGNORECASE
 )
-_KIRO_CHECKBOX_STATES = {**CHECKBOX_STATES, "-": ItemState.OPEN, "~": ItemState.OPEN}
+_KIRO_CHECKBOX_STATES = {**CHECKBOX_STATES, "-": PlanItemState.OPEN, "~": PlanItemState.OPEN}
 _OPTIONAL_ITEMS_NOTE = "optional items, such as this one, are added too; tick them off to leave them out"
 _PARENT_FIRST_NOTE = "an item with steps of its own and only optional parts, such as this one, comes before its parts"
 
@@ -65,15 +65,15 @@ def read_kiro_plan(document: MarkdownDocument) -> Plan:
             box
         )
     order = list(_order_nested_items(None, parts, drafts, document, notes))
-    if waves := _parse_waves(document, {number: drafts[box] for number, box in by_number.items()}):
-        notes += _order_by_waves(waves, order)
+    if waves := _parse_dependency_waves(document, {number: drafts[box] for number, box in by_number.items()}):
+        notes += _add_wave_dependencies(waves, order)
     else:
-        chain_draft_groups([draft] for draft in order)
+        order_groups_sequentially([draft] for draft in order)
     return build_ordered_plan(document.name, PlanFormat.KIRO, list(drafts.values()), notes)
 
 
 def _draft_item_from_checkbox(
-    document: MarkdownDocument, box: Checkbox, numbers: Mapping[Checkbox, str | None], notes: list[PlanNote]
+    document: MarkdownDocument, box: Checkbox, numbers: Mapping[Checkbox, str | None], notes: list[PlanParserNote]
 ) -> PlanItemDraft:
     parsed = parse_checkbox_item(
         document, box, find_direct_subtasks(box, numbers), notes, _KIRO_CHECKBOX_STATES, may_wrap=True
@@ -89,13 +89,13 @@ def _draft_item_from_checkbox(
     if box.starred and item.priority == PRIORITY_NORMAL:
         item = replace(item, priority=PRIORITY_NORMAL + 1)
     if item.is_open and box.starred:
-        _append_note_once(notes, PlanNote(item.file, item.line, _OPTIONAL_ITEMS_NOTE))
+        _append_note_once(notes, PlanParserNote(item.file, item.line, _OPTIONAL_ITEMS_NOTE))
     if box.symbol == "-":
-        notes.append(PlanNote(item.file, item.line, f"{item.id} was begun in Kiro, and is added as an open task"))
+        notes.append(PlanParserNote(item.file, item.line, f"{item.id} was begun in Kiro, and is added as an open task"))
     return PlanItemDraft(item)
 
 
-def _append_note_once(notes: list[PlanNote], note: PlanNote) -> None:
+def _append_note_once(notes: list[PlanParserNote], note: PlanParserNote) -> None:
     """Append ``note`` to ``notes`` unless a note with the same text is already there.
 
     The same remark often applies to dozens of plan items, so it is reported only for the first of them.
@@ -109,13 +109,12 @@ def _order_nested_items(
     parts: Mapping[Checkbox | None, Sequence[Checkbox]],
     drafts: Mapping[Checkbox, PlanItemDraft],
     document: MarkdownDocument,
-    notes: list[PlanNote],
+    notes: list[PlanParserNote],
 ) -> Iterator[PlanItemDraft]:
-    """Yield the items nested below ``parent`` in the order in which they are worked on, and set the parent of each
-    subtask.
+    """Yield the items nested below ``parent``, in the order of work. Also set the parent of each subtask.
 
-    An item usually comes after its subtasks. An item that has its own steps and only optional subtasks comes before
-    them, because that is how Kiro writes a task and its tests.
+    An item usually comes after its subtasks. It comes first if it has its own steps and only optional subtasks, because
+    that is how Kiro writes a task and its tests.
     """
     for box in parts.get(parent, ()):
         draft, own = drafts[box], parts.get(box, ())
@@ -131,11 +130,13 @@ def _order_nested_items(
             else:
                 part.parent = draft.item.id
         if is_first and draft.item.is_open:
-            _append_note_once(notes, PlanNote(document.name, box.line, _PARENT_FIRST_NOTE))
+            _append_note_once(notes, PlanParserNote(document.name, box.line, _PARENT_FIRST_NOTE))
         yield from [draft, *below] if is_first else [*below, draft]
 
 
-def _parse_waves(document: MarkdownDocument, drafts: Mapping[str, PlanItemDraft]) -> list[list[PlanItemDraft]]:
+def _parse_dependency_waves(
+    document: MarkdownDocument, drafts: Mapping[str, PlanItemDraft]
+) -> list[list[PlanItemDraft]]:
     """Parse the dependency graph that newer versions of Kiro append, and return the items of each wave (parallel
     group).
 
@@ -153,13 +154,17 @@ def _parse_waves(document: MarkdownDocument, drafts: Mapping[str, PlanItemDraft]
     return waves
 
 
-def _order_by_waves(waves: Sequence[Sequence[PlanItemDraft]], order: Sequence[PlanItemDraft]) -> Iterator[PlanNote]:
-    """Make the items of each Kiro wave (parallel group) wait for the items of the previous wave.
+def _add_wave_dependencies(
+    waves: Sequence[Sequence[PlanItemDraft]], order: Sequence[PlanItemDraft]
+) -> Iterator[PlanParserNote]:
+    """Make the items of each Kiro wave wait for the items of the previous wave.
 
-    Make an item that is in no wave, such as a checkpoint, wait for all items above it in the file, and yield a note
-    about that item if it is open.
+    A wave is a group that runs in parallel.
+
+    An item in no wave, such as a checkpoint, waits for all items above it in the file. Yield a note for each such item
+    that is open.
     """
-    chain_draft_groups(waves)
+    order_groups_sequentially(waves)
     in_waves = {draft.item.id for wave in waves for draft in wave}
     parents = {draft.parent for draft in order}
     above: list[str] = []
@@ -169,5 +174,7 @@ def _order_by_waves(waves: Sequence[Sequence[PlanItemDraft]], order: Sequence[Pl
             draft.follows += tuple(above)
             above = []
             if item.is_open:
-                yield PlanNote(item.file, item.line, f"{item.id} is in no wave, so it waits for the items above it")
+                yield PlanParserNote(
+                    item.file, item.line, f"{item.id} is in no wave, so it waits for the items above it"
+                )
         above.append(item.id)

@@ -17,7 +17,7 @@ from textwrap import dedent
 from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
-from cluster.agents.policy.plans.model import PlanNote
+from cluster.agents.policy.plans.model import PlanParserNote
 from cluster.agents.policy.text import to_short_line
 
 CODE_SPAN_PATTERN = r"(?P<code>(?<!`)(?P<ticks>`++)[^`]++(?P=ticks))"
@@ -136,7 +136,7 @@ class MarkdownDocument:
             if token.type == "inline" and token.map and token.map[0] not in in_items:
                 yield from enumerate(token.content.split("\n"), token.map[0] + 1)
 
-    def find_malformed_checkboxes(self) -> Iterator[PlanNote]:
+    def find_malformed_checkboxes(self) -> Iterator[PlanParserNote]:
         """Yield a note for each line that looks like a checkbox item but does not parse as a checkbox item.
 
         Ignore lines inside closed code blocks and comments.
@@ -147,7 +147,7 @@ class MarkdownDocument:
                 explained.update(range(*token.map))
         for number, line in enumerate(self.lines):
             if number not in explained and _CHECKBOX_LOOKALIKE_PATTERN.match(line):
-                yield PlanNote(
+                yield PlanParserNote(
                     self.name,
                     number + 1,
                     f"{to_short_line(line, 80)!r} is not read as an item; write `- [ ] Title`, "
@@ -164,8 +164,9 @@ def normalize_plan_text(text: str) -> str:
 
 
 def split_wrapped_title(paragraph: str) -> tuple[str, str]:
-    """Split a paragraph into its first line, joined with the lines that clearly continue that sentence, and the
-    remaining lines.
+    """Split a paragraph into a title and the remaining lines.
+
+    The title is the first line, joined with any lines that clearly continue its sentence.
     """
     first, *rest = map(str.strip, paragraph.split("\n"))
     while rest and len(first) + len(rest[0]) < _JOINED_LINE_CHARS_MAX and not first.endswith((".", "!", "?")):

@@ -62,7 +62,7 @@ class ItemMark(NamedTuple):
     acceptance: str = ""
 
 
-def extract_item_mark(paragraph: str) -> tuple[str, ItemMark, list[str]]:
+def split_off_item_mark(paragraph: str) -> tuple[str, ItemMark, list[str]]:
     """Split the ``{#name ...}`` mark off a plan item's paragraph.
 
     Return the paragraph without the mark, the parsed mark, and warnings about remaining text that looks like a mark.

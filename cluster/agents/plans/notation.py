@@ -26,15 +26,15 @@ from cluster.agents.plans.markdown import (
     normalize_plan_text,
     split_wrapped_title,
 )
-from cluster.agents.plans.marks import extract_item_mark, format_item_mark
-from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan, chain_draft_groups
-from cluster.agents.policy.plans.model import ItemState, Plan, PlanError, PlanFormat, PlanItem, PlanNote
+from cluster.agents.plans.marks import format_item_mark, split_off_item_mark
+from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan, order_groups_sequentially
+from cluster.agents.policy.plans.model import Plan, PlanError, PlanFormat, PlanItem, PlanItemState, PlanParserNote
 from cluster.agents.policy.text import to_short_line
 from swoosh import limits
 from swoosh.state import PRIORITY_NORMAL
 from swoosh.task_ids import derive_task_id
 
-CHECKBOX_STATES = {**dict.fromkeys(" \t", ItemState.OPEN), **dict.fromkeys("xX✓✔✅", ItemState.DONE)}
+CHECKBOX_STATES = {**dict.fromkeys(" \t", PlanItemState.OPEN), **dict.fromkeys("xX✓✔✅", PlanItemState.DONE)}
 """This maps the symbol in a checkbox to the item's state."""
 _PHASE_HEADING_PATTERN = re.compile(r"\W*(?:Phase|Fase)\s+(?:\d|[A-Z]\b)", re.IGNORECASE)
 _ANY_MARK_PATTERN = re.compile(r" ?\{(?:#|\w+=)[^{}`]*\}(?!`)")
@@ -67,15 +67,15 @@ def read_checklist(document: MarkdownDocument) -> Plan:
             drafts[box].parent = items[box.parent].id
         if item.is_open and not item.after and (words := _PROSE_DEPENDENCY_PATTERN.search(item.title)):
             text = f"{to_short_line(words[0], 80)} is read as text; write a dependency as {{#name after=other}}"
-            notes.append(PlanNote(item.file, item.line, text))
+            notes.append(PlanParserNote(item.file, item.line, text))
     phases = [list(group) for phase, group in groupby(boxes, find_phase_heading) if phase]
     if len(phases) > 1:
-        chain_draft_groups([drafts[box] for box in phase] for phase in phases)
-        notes.append(PlanNote(document.name, phases[1][0].line, "each phase waits for the phase before it"))
+        order_groups_sequentially([drafts[box] for box in phase] for phase in phases)
+        notes.append(PlanParserNote(document.name, phases[1][0].line, "each phase waits for the phase before it"))
         later = [box for box in boxes if box.line > phases[0][0].line and items[box].is_open and not items[box].after]
         for box in [box for box in later if not find_phase_heading(box)][:1]:
             text = "items outside of the phases, such as this one, can begin at once; to delay them, give them a phase"
-            notes.append(PlanNote(document.name, box.line, text))
+            notes.append(PlanParserNote(document.name, box.line, text))
     return build_ordered_plan(document.name, PlanFormat.CHECKLIST, list(drafts.values()), notes)
 
 
@@ -83,24 +83,24 @@ def parse_checkbox_item(
     document: MarkdownDocument,
     box: Checkbox,
     parts: Iterable[Checkbox],
-    notes: list[PlanNote],
-    states: Mapping[str, ItemState] = CHECKBOX_STATES,
+    notes: list[PlanParserNote],
+    states: Mapping[str, PlanItemState] = CHECKBOX_STATES,
     *,
     may_wrap: bool = False,
 ) -> ParsedCheckboxItem:
-    """Parse a checkbox into a plan item. Everything nested in it becomes its text, except for ``parts``.
+    """Parse a checkbox into a plan item.
 
-    The title is the first line. With ``may_wrap``, the lines that continue that sentence also belong to the title.
+    The first line becomes the title. With ``may_wrap``, the title also includes the lines that continue its sentence.
+    Everything nested in the checkbox becomes the item's text, except for the checkboxes in ``parts``.
 
-    Raises:
-        PlanError: The item is open and its mark cannot be read.
+    Raise ``PlanError`` if the item is open and its mark cannot be read.
     """
-    state = states.get(box.symbol, ItemState.CANCELLED)
+    state = states.get(box.symbol, PlanItemState.CANCELLED)
     former_name = first_notation.parse_name_and_title(box)[0]
     try:
-        paragraph, mark, doubts = extract_item_mark(box.paragraph)
+        paragraph, mark, doubts = split_off_item_mark(box.paragraph)
     except ValueError as error:
-        if state is ItemState.OPEN:
+        if state is PlanItemState.OPEN:
             raise PlanError(document.name, box.line, str(error)) from None
         return ParsedCheckboxItem(
             PlanItem(derive_task_id(former_name), former_name, state=state, file=document.name, line=box.line), False
@@ -110,10 +110,10 @@ def parse_checkbox_item(
     item_id = derive_task_id(name)
     if box.symbol not in states:
         doubts = [f"{item_id} is left out, because {f'[{box.symbol}]'!r} is neither open, [ ], nor done, [x]"]
-    elif state is ItemState.OPEN and _STRIKETHROUGH_PATTERN.fullmatch(title.strip()):
-        state, doubts = ItemState.CANCELLED, [f"{item_id} is left out, because it is struck through"]
-    if state is not ItemState.DONE:
-        notes += (PlanNote(document.name, box.line, doubt) for doubt in doubts)
+    elif state is PlanItemState.OPEN and _STRIKETHROUGH_PATTERN.fullmatch(title.strip()):
+        state, doubts = PlanItemState.CANCELLED, [f"{item_id} is left out, because it is struck through"]
+    if state is not PlanItemState.DONE:
+        notes += (PlanParserNote(document.name, box.line, doubt) for doubt in doubts)
     own = "\n".join([*map(str.strip, rest.split("\n")), document.extract_item_body(box, parts)]).strip("\n")
     fenced, phase = _FENCED_MARKDOWN_PATTERN.fullmatch(own), find_phase_heading(box)
     titles = (*(heading.title for heading in box.headings), *box.above)
@@ -128,7 +128,7 @@ def parse_checkbox_item(
         PRIORITY_NORMAL if mark.priority is None else mark.priority,
         mark.labels,
         mark.files,
-        shorten_phase_name(phase.title) if phase else "",
+        truncate_phase_name(phase.title) if phase else "",
         state,
         document.name,
         box.line,
@@ -143,7 +143,7 @@ def find_phase_heading(box: Checkbox) -> MarkdownHeading | None:
     return next((heading for heading in reversed(box.headings) if _PHASE_HEADING_PATTERN.match(heading.title)), None)
 
 
-def shorten_phase_name(text: str) -> str:
+def truncate_phase_name(text: str) -> str:
     """Truncate ``text`` to the length that the task board allows for the name of a plan's phase."""
     return to_short_line(text, limits.NAME_CHARS_MAX - 1)
 

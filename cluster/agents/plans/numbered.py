@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from cluster.agents.plans.markdown import Checkbox
 from cluster.agents.plans.notation import CHECKBOX_STATES, ParsedCheckboxItem
-from cluster.agents.policy.plans.model import ItemState, PlanItem, PlanNote
+from cluster.agents.policy.plans.model import PlanItem, PlanItemState, PlanParserNote
 from swoosh import limits
 from swoosh.task_ids import derive_task_id
 
@@ -34,9 +34,10 @@ _EXCLUDED_FILE_HINT_PATTERN = re.compile(
 
 
 def derive_feature_name(name: str) -> str | None:
-    """Derive the name of the feature that a task list describes from ``name``, the path of the list.
+    """Derive a feature's name from the path of its task list, which is given in ``name``.
 
-    Use the folder name of a ``tasks.md``, or the stem of any other file. Return None for a top-level ``tasks.md``.
+    For a file called ``tasks.md``, use the name of its folder. For any other file, use the file name without its
+    extension. Return None for a top-level ``tasks.md``.
     """
     path = PurePosixPath(name)
     feature = path.parent.name if path.stem.lower() == "tasks" else path.stem
@@ -63,7 +64,7 @@ def build_numbered_item(parsed: ParsedCheckboxItem, name: str, title: str, *para
     )
 
 
-def is_step_within_task(box: Checkbox, tasks: Collection[Checkbox], file: str, notes: list[PlanNote]) -> bool:
+def is_step_within_task(box: Checkbox, tasks: Collection[Checkbox], file: str, notes: list[PlanParserNote]) -> bool:
     """Return whether the unnumbered checkbox ``box`` is only a step in the text of its enclosing task.
 
     A checkbox with a ``{#name}`` mark is a separate task instead.
@@ -71,8 +72,8 @@ def is_step_within_task(box: Checkbox, tasks: Collection[Checkbox], file: str, n
     task = find_enclosing_task(box, tasks)
     if task is None or "{#" in box.paragraph:
         return False
-    if box.symbol == " " and CHECKBOX_STATES.get(task.symbol) is ItemState.DONE:
-        notes.append(PlanNote(file, box.line, "this step is left out, because its task is ticked off"))
+    if box.symbol == " " and CHECKBOX_STATES.get(task.symbol) is PlanItemState.DONE:
+        notes.append(PlanParserNote(file, box.line, "this step is left out, because its task is ticked off"))
     return True
 
 

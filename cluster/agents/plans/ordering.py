@@ -1,8 +1,7 @@
 """Turns the order that a plan implies into dependencies.
 
-A parent comes after its subtasks, the subtasks inherit the parent's dependencies, and a format's reader may say that an
-item follows others. Dependencies that the plan states explicitly take precedence, so an implied order never creates a
-cycle.
+A parent comes after its subtasks, and the subtasks inherit the parent's dependencies. The reader of a plan format may
+also say that an item follows others. Explicit dependencies take precedence, so an implied order never creates a cycle.
 """
 
 from __future__ import annotations
@@ -13,7 +12,15 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from cluster.agents.policy.plans.model import ItemGroup, ItemState, Plan, PlanError, PlanFormat, PlanItem, PlanNote
+from cluster.agents.policy.plans.model import (
+    JointlyMergedItems,
+    Plan,
+    PlanError,
+    PlanFormat,
+    PlanItem,
+    PlanItemState,
+    PlanParserNote,
+)
 from cluster.agents.policy.text import format_name_list
 from swoosh import limits
 
@@ -42,7 +49,7 @@ class PlanItemDraft:
 
 
 def build_ordered_plan(
-    name: str, plan_format: PlanFormat, drafts: Sequence[PlanItemDraft], notes: Iterable[PlanNote]
+    name: str, plan_format: PlanFormat, drafts: Sequence[PlanItemDraft], notes: Iterable[PlanParserNote]
 ) -> Plan:
     """Build a plan whose items have both their explicit dependencies and the dependencies that their order implies.
 
@@ -56,7 +63,7 @@ def build_ordered_plan(
     items, notes = {key: each.item for key, each in by_id.items()}, list(notes)
     ancestors = {key: _list_ancestor_ids(each, by_id) for key, each in by_id.items()}
     inherited = {key: _list_inherited_dependencies(key, items, ancestors) for key in items}
-    notes += _defer_dependents(
+    notes += _defer_dependents_of_deferred_items(
         items, {key: (*item.after, *inherited[key], *ancestors[key]) for key, item in items.items()}
     )
     parts: dict[str, list[str]] = {}
@@ -76,11 +83,11 @@ def build_ordered_plan(
         text = (
             f"tests that are written first fail without their code, so the one task {group.joined_task_id} does {names}"
         )
-        notes.append(PlanNote(first.file, first.line, text))
+        notes.append(PlanParserNote(first.file, first.line, text))
     return Plan(name, plan_format, ordered, tuple(sorted(notes, key=lambda note: (note.file, note.line or 0))), groups)
 
 
-def chain_draft_groups(groups: Iterable[Sequence[PlanItemDraft]]) -> None:
+def order_groups_sequentially(groups: Iterable[Sequence[PlanItemDraft]]) -> None:
     """Make the drafts of each group follow all drafts of the previous group."""
     before: tuple[str, ...] = ()
     for group in filter(None, groups):
@@ -112,9 +119,14 @@ def _list_inherited_dependencies(
     return [name for above in are_open for name in above.after if above.id not in ancestors.get(name, ())]
 
 
-def _defer_dependents(items: dict[str, PlanItem], needs: Mapping[str, Sequence[str]]) -> list[PlanNote]:
+def _defer_dependents_of_deferred_items(
+    items: dict[str, PlanItem], needs: Mapping[str, Sequence[str]]
+) -> list[PlanParserNote]:
     """Defer the open items that depend on a deferred item, since the board would never let them begin."""
-    deferred, notes = [key for key, item in items.items() if item.state is ItemState.DEFERRED], list[PlanNote]()
+    deferred, notes = (
+        [key for key, item in items.items() if item.state is PlanItemState.DEFERRED],
+        list[PlanParserNote](),
+    )
     needed_by: dict[str, list[str]] = {}
     for key, names in needs.items() if deferred else ():
         for name in names:
@@ -122,19 +134,18 @@ def _defer_dependents(items: dict[str, PlanItem], needs: Mapping[str, Sequence[s
     while deferred:
         name = deferred.pop()
         for item in (items[key] for key in needed_by.get(name, ()) if items[key].is_open):
-            items[item.id] = replace(item, state=ItemState.DEFERRED)
+            items[item.id] = replace(item, state=PlanItemState.DEFERRED)
             deferred.append(item.id)
-            notes.append(PlanNote(item.file, item.line, f"{item.id} is left out until {name} is open or done"))
+            notes.append(PlanParserNote(item.file, item.line, f"{item.id} is left out until {name} is open or done"))
     return notes
 
 
-def _add_implied_dependencies(items: dict[str, PlanItem], implied: Mapping[str, Sequence[str]]) -> list[PlanNote]:
-    """Add the dependencies that the plan's order implies to the explicit dependencies of ``items``, and return notes
-    about problems.
+def _add_implied_dependencies(items: dict[str, PlanItem], implied: Mapping[str, Sequence[str]]) -> list[PlanParserNote]:
+    """Add the ``implied`` dependencies, which come from the plan's order, to ``items``. Return notes about problems.
 
-    Items whose explicit and implied dependencies would together form a cycle share one place in the implied order. An
-    item that waits for a closed item also waits for the open items before the closed item, so that ticking off an item
-    in the middle does not break the order.
+    If explicit and implied dependencies would form a cycle, the items in that cycle share one position in the order. An
+    item that depends on a closed item also depends on the open items before it. So ticking off an item in the middle
+    does not break the order.
     """
     graph = {key: (*item.after, *implied[key]) for key, item in items.items()}
     stands_for: dict[str, Sequence[str]] = {}
@@ -149,14 +160,14 @@ def _add_implied_dependencies(items: dict[str, PlanItem], implied: Mapping[str, 
         if len(are_open) > 1 and any(not members.isdisjoint(implied[key]) for key in group):
             first, names = are_open[0], format_name_list([item.id for item in are_open], 5)
             text = f"the dependencies of {names} contradict their places in the plan; the dependencies take precedence"
-            notes.append(PlanNote(first.file, first.line, text))
+            notes.append(PlanParserNote(first.file, first.line, text))
         for item in (items[key] for key in group):
             room = max(limits.DEPENDENCIES_MAX - len(item.after), 0)
             if len(added) > room and item.is_open:
                 text = (
                     f"{item.id} waits only for the last {room} of the {len(added):,} items before it; a task may have"
                 )
-                notes.append(PlanNote(item.file, item.line, f"{text} {limits.DEPENDENCIES_MAX} dependencies"))
+                notes.append(PlanParserNote(item.file, item.line, f"{text} {limits.DEPENDENCIES_MAX} dependencies"))
             after = dict.fromkeys((*item.after, *added[max(len(added) - room, 0) :]))
             items[item.id] = replace(item, after=tuple(after))
         passed_on = (
@@ -196,11 +207,11 @@ def _map_tests_to_implementations(
 
 def _group_tests_with_implementations(
     items: Mapping[str, PlanItem], code_of: Mapping[str, Sequence[str]]
-) -> Iterator[ItemGroup]:
-    """Yield groups of plan items, each with open test items, their implementations, and the items that must come
-    between them.
+) -> Iterator[JointlyMergedItems]:
+    """Yield the groups of plan items that must be merged together.
 
-    Yield nothing if the plan has a dependency cycle, since such a plan is refused.
+    A group holds open items that write tests, the items that implement the tested code, and any items that must come
+    between them. Yield nothing if the plan has a dependency cycle, since such a plan is refused.
     """
     graph = {key: list(item.after) for key, item in items.items()} if code_of else {}
     if any(sum(items[key].is_open for key in each) > 1 for each in _find_strongly_connected_components(graph)):
@@ -211,7 +222,7 @@ def _group_tests_with_implementations(
             graph[name].append(test)
     for names in _find_strongly_connected_components(graph):
         if {name in code_of for name in names if items[name].is_open} == {True, False}:
-            yield ItemGroup(tuple(names), tuple(name for name in names if name in code_of))
+            yield JointlyMergedItems(tuple(names), tuple(name for name in names if name in code_of))
 
 
 def _find_strongly_connected_components(graph: Mapping[str, Sequence[str]]) -> Iterator[list[str]]:

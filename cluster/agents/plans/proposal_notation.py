@@ -1,5 +1,6 @@
-"""Converts a list of proposed tasks to a checklist in SWOOSH's own notation for a person to edit, and parses the
-edited checklist.
+"""Lets a person edit proposed tasks as a checklist in SWOOSH's own notation.
+
+It writes the checklist, and parses it again after the edit.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ def format_proposal_checklist(tasks: Sequence[ProposedTask]) -> str:
 
 
 def parse_proposal_checklist(text: str, board: BoardSnapshot) -> tuple[ParsedProposal, list[str]]:
-    """Parse a checklist that a person has edited back into proposed tasks, leaving out ticked items.
+    """Convert an edited checklist back into proposed tasks. Leave out the ticked items.
 
     Return the proposed tasks, and notes about text that the parser did not understand.
     """

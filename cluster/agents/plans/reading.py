@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from cluster.agents.plans import beads, kiro, spec_kit, task_files, task_master
 from cluster.agents.plans.markdown import MarkdownDocument, normalize_plan_text
 from cluster.agents.plans.notation import read_checklist
-from cluster.agents.plans.records import PlanRecord, parse_json_records, split_line_and_cause
-from cluster.agents.policy.plans.model import ItemState, Plan, PlanError, PlanFormat, PlanNote
+from cluster.agents.plans.records import PlanRecord, parse_json_records, split_error_line_number
+from cluster.agents.policy.plans.model import Plan, PlanError, PlanFormat, PlanItemState, PlanParserNote
 from swoosh.text import decode_text_file, describe_read_error
 
 PLAN_BYTES_MAX = 32 * 1024 * 1024
@@ -22,9 +22,9 @@ MARKDOWN_LINES_MAX = 200_000
 _TASK_LIST_GLOBS = ("tasks.md", "tasks.json", "issues.jsonl", "tasks/tasks.json", "*/tasks.md")
 """Spec Kit, Kiro, Task Master and beads keep their task lists at these paths within a folder."""
 _STATE_BY_BACKLOG_FOLDER = {
-    "completed": ItemState.DONE,
-    "archive/tasks": ItemState.CANCELLED,
-    "drafts": ItemState.DEFERRED,
+    "completed": PlanItemState.DONE,
+    "archive/tasks": PlanItemState.CANCELLED,
+    "drafts": PlanItemState.DEFERRED,
 }
 """Maps each folder to which Backlog.md moves task files to the state of the tasks in that folder."""
 _NON_TASK_FILE_PATTERN = re.compile(r"(?:readme|index|_?template)\.\w+", re.IGNORECASE)
@@ -40,15 +40,17 @@ def read_plan(path: Path, root: Path, tag: str | None = None) -> Plan:
     Raises:
         PlanError: The plan cannot be read, is too large, has no known format, or breaks the rules of its format.
     """
-    plan = _read_file_or_folder(path, root, tag)
+    plan = _read_plan_file_or_folder(path, root, tag)
     if tag is None or plan.format is PlanFormat.TASK_MASTER:
         return plan
-    return replace(plan, notes=(PlanNote(plan.name, None, "all of it is read: --tag is for Task Master"), *plan.notes))
+    return replace(
+        plan, notes=(PlanParserNote(plan.name, None, "all of it is read: --tag is for Task Master"), *plan.notes)
+    )
 
 
-def _read_file_or_folder(path: Path, root: Path, tag: str | None) -> Plan:
+def _read_plan_file_or_folder(path: Path, root: Path, tag: str | None) -> Plan:
     name = derive_plan_name(path, root)
-    with _convert_os_errors(name):
+    with _reraise_os_errors_as_plan_errors(name):
         if not path.is_dir():
             return _read_plan_file(path, root, tag)
         files = list_plan_files(path)
@@ -56,7 +58,7 @@ def _read_file_or_folder(path: Path, root: Path, tag: str | None) -> Plan:
             raise PlanError(
                 name, None, f"its files have more than {PLAN_BYTES_MAX >> 20} MB; move finished tasks elsewhere"
             )
-        if not _find_task_lists(path):
+        if not _find_task_list_files(path):
             return _read_task_folder(_find_task_folder(path), files, name, root)
         plans = [_read_plan_file(file, root, tag) for file in files]
     items, notes = (item for plan in plans for item in plan.items), (note for plan in plans for note in plan.notes)
@@ -75,10 +77,10 @@ def list_plan_files(path: Path) -> list[Path]:
     """List the files that make up the plan at ``path``, which is a file or a folder."""
     if not path.is_dir():
         return [path]
-    return _find_task_lists(path) or [
+    return _find_task_list_files(path) or [
         file
         for file in _list_folder_entries(_find_task_folder(path))
-        if _is_markdown(file) and not _NON_TASK_FILE_PATTERN.fullmatch(file.name)
+        if _is_markdown_file(file) and not _NON_TASK_FILE_PATTERN.fullmatch(file.name)
     ]
 
 
@@ -91,13 +93,13 @@ def parse_plan(text: str, name: str, tag: str | None = None) -> Plan:
     text = normalize_plan_text(text)
     if re.match(r'\s*(?:\[\s*)?\{\s*(?:["}]|\Z)', text) or (name.endswith((".json", ".jsonl")) and text.strip()):
         return _parse_json_plan(text, name, tag)
-    if task_files.is_task_file(text):
+    if task_files.is_single_task_file(text):
         return task_files.read_task_files(name, {name: text}, {})
     if text.count("\n") > MARKDOWN_LINES_MAX:
         raise PlanError(name, MARKDOWN_LINES_MAX + 1, f"a list may have {MARKDOWN_LINES_MAX:,} lines; split it")
     document = MarkdownDocument(text, name)
-    if sections := spec_kit.find_heading_items(document):
-        return spec_kit.read_heading_plan(document, sections)
+    if sections := spec_kit.find_tasks_written_as_headings(document):
+        return spec_kit.read_plan_from_headings(document, sections)
     if not document.checkboxes:
         for note in document.find_malformed_checkboxes():
             raise PlanError(name, note.line, note.text)
@@ -136,19 +138,19 @@ def _parse_json_plan(text: str, name: str, tag: str | None) -> Plan:
 def _read_plan_file(path: Path, root: Path, tag: str | None) -> Plan:
     name = derive_plan_name(path, root)
     plan = parse_plan(_read_plan_text(path, name), name, tag)
-    if task_files.parse_backlog_id(name) and any(item.after for item in plan.items):
+    if task_files.parse_backlog_task_id(name) and any(item.after for item in plan.items):
         return _drop_finished_dependencies(plan, path.parent, root)
     return plan
 
 
 def _drop_finished_dependencies(plan: Plan, folder: Path, root: Path) -> Plan:
-    """Return the plan of a single Backlog.md task file without its dependencies on finished tasks in ``folder``.
+    """Remove the dependencies on finished tasks in ``folder`` from ``plan``, which holds one Backlog.md task.
 
-    The task would otherwise wait for those finished tasks.
+    The task would otherwise wait for tasks that are already finished.
     """
     with suppress(PlanError):
         items = read_plan(folder, root).items
-        finished = {item.id for item in items if item.state in (ItemState.DONE, ItemState.CANCELLED)}
+        finished = {item.id for item in items if item.state in (PlanItemState.DONE, PlanItemState.CANCELLED)}
         kept = (replace(item, after=tuple(each for each in item.after if each not in finished)) for item in plan.items)
         return replace(plan, items=tuple(kept))
     return plan
@@ -175,13 +177,13 @@ def _read_task_folder(folder: Path, files: Sequence[Path], name: str, root: Path
         if each not in names and not _NON_TASK_FILE_PATTERN.fullmatch(each.name)
     )
     skipped = (
-        PlanNote(derive_plan_name(each, root), None, "it is not read, since it is not a Markdown file")
+        PlanParserNote(derive_plan_name(each, root), None, "it is not read, since it is not a Markdown file")
         for each in others
     )
     return replace(plan, notes=(*plan.notes, *skipped))
 
 
-def _find_task_lists(folder: Path) -> list[Path]:
+def _find_task_list_files(folder: Path) -> list[Path]:
     return next(filter(None, (sorted(folder.glob(pattern)) for pattern in _TASK_LIST_GLOBS)), [])
 
 
@@ -197,12 +199,12 @@ def _list_folder_entries(folder: Path) -> list[Path]:
     return sorted(entries, key=lambda each: re.sub(r"\d+", lambda digits: digits[0].zfill(12), each.name.lower()))
 
 
-def _is_markdown(path: Path) -> bool:
+def _is_markdown_file(path: Path) -> bool:
     return path.suffix.lower() in _MARKDOWN_SUFFIXES and path.is_file()
 
 
 def _read_plan_text(path: Path, name: str) -> str:
-    with _convert_os_errors(name), path.open("rb") as file:
+    with _reraise_os_errors_as_plan_errors(name), path.open("rb") as file:
         data = file.read(PLAN_BYTES_MAX + 1)
     if len(data) > PLAN_BYTES_MAX:
         cause = f"the file has more than {PLAN_BYTES_MAX >> 20} MB; split it, or remove finished tasks"
@@ -210,11 +212,11 @@ def _read_plan_text(path: Path, name: str) -> str:
     try:
         return normalize_plan_text(decode_text_file(data))
     except ValueError as error:
-        raise PlanError(name, *split_line_and_cause(str(error))) from None
+        raise PlanError(name, *split_error_line_number(str(error))) from None
 
 
 @contextmanager
-def _convert_os_errors(name: str) -> Iterator[None]:
+def _reraise_os_errors_as_plan_errors(name: str) -> Iterator[None]:
     try:
         yield
     except OSError as error:

@@ -13,18 +13,20 @@ from typing import Any
 
 from cluster.agents.plans.markdown import normalize_plan_text
 from cluster.agents.plans.marks import PRIORITY_BY_SPELLING
-from cluster.agents.policy.plans.model import ItemState, PlanError, PlanItem, PlanNote, format_plan_location
+from cluster.agents.policy.plans.model import PlanError, PlanItem, PlanItemState, PlanParserNote, format_plan_location
 from swoosh.state import PRIORITY_NORMAL
-from swoosh.text import describe_json_error, reject_duplicate_fields
+from swoosh.text import build_dict_rejecting_duplicates, describe_json_error
 
 _STRING_OR_BRACE = re.compile(r'"[^"\\]*+(?:\\.[^"\\]*+)*"|[{}]')
 _STATE_BY_STATUS = {
     status: state
     for state, statuses in {
-        ItemState.OPEN: "open, pending, to do, todo, new, ready, backlog, not started, planned",
-        ItemState.DONE: "done, closed, complete, completed, finished, merged, resolved",
-        ItemState.CANCELLED: "cancelled, canceled, wont do, wontfix, wont fix, dropped, rejected, archived, tombstone",
-        ItemState.DEFERRED: "deferred, blocked, draft, on hold, pinned, review, in review",
+        PlanItemState.OPEN: "open, pending, to do, todo, new, ready, backlog, not started, planned",
+        PlanItemState.DONE: "done, closed, complete, completed, finished, merged, resolved",
+        PlanItemState.CANCELLED: (
+            "cancelled, canceled, wont do, wontfix, wont fix, dropped, rejected, archived, tombstone"
+        ),
+        PlanItemState.DEFERRED: "deferred, blocked, draft, on hold, pinned, review, in review",
     }.items()
     for status in statuses.split(", ")
 }
@@ -57,7 +59,7 @@ class PlanRecord:
             return "\n".join(f"- {self._normalize_text_value(names[0], each)}" for each in value)
         return "" if value is None else self._normalize_text_value(names[0], value)
 
-    def require_text_field(self, *names: str) -> str:
+    def read_required_text_field(self, *names: str) -> str:
         """Return a text field collapsed to one line. Raise ``PlanError`` if it is missing or empty."""
         if text := " ".join(self.read_text_field(*names).split()):
             return text
@@ -76,7 +78,7 @@ class PlanRecord:
             raise PlanError(self.file, self.line, f"{name} must be a list of objects, [{{...}}]")
         return value
 
-    def format_sections(self, **headings: str) -> list[str]:
+    def format_fields_as_sections(self, **headings: str) -> list[str]:
         """Format record fields as Markdown sections, skipping empty fields.
 
         ``headings`` maps each field's name to its heading.
@@ -97,28 +99,28 @@ class PlanRecord:
         tags = self.read_text_list("labels", "tags")
         return f"Tags: {', '.join(tags)}" if tags else ""
 
-    def read_item_state(self, item_id: str, notes: list[PlanNote]) -> ItemState:
+    def read_item_state(self, item_id: str, notes: list[PlanParserNote]) -> PlanItemState:
         status = self.read_text_field("status")[:40]
         word = " ".join(re.findall(r"[^\W_]+", re.sub("['’]", "", status.lower())))
-        state = _STATE_BY_STATUS.get(word, ItemState.OPEN)
-        if state is ItemState.DEFERRED:
-            notes.append(self.build_note(f"{item_id} is left out while its status is {status!r}"))
+        state = _STATE_BY_STATUS.get(word, PlanItemState.OPEN)
+        if state is PlanItemState.DEFERRED:
+            notes.append(self.build_plan_note(f"{item_id} is left out while its status is {status!r}"))
         elif word in _IN_PROGRESS_STATUSES:
-            notes.append(self.build_note(f"{item_id} has the status {status!r}, and is added as an open task"))
+            notes.append(self.build_plan_note(f"{item_id} has the status {status!r}, and is added as an open task"))
         elif status and word not in _STATE_BY_STATUS:
-            notes.append(self.build_note(f"the status {status!r} of {item_id} is not known, and is read as open"))
+            notes.append(self.build_plan_note(f"the status {status!r} of {item_id} is not known, and is read as open"))
         return state
 
-    def read_priority(self, notes: list[PlanNote], default: int = PRIORITY_NORMAL) -> int:
+    def read_priority(self, notes: list[PlanParserNote], default: int = PRIORITY_NORMAL) -> int:
         priority = self.read_text_field("priority")
         if priority and priority.lower() not in PRIORITY_BY_SPELLING:
             notes.append(
-                self.build_note(f"the priority {priority[:40]!r} is not known; write high, medium, low, or 0 to 4")
+                self.build_plan_note(f"the priority {priority[:40]!r} is not known; write high, medium, low, or 0 to 4")
             )
         return PRIORITY_BY_SPELLING.get(priority.lower(), default)
 
-    def build_note(self, text: str) -> PlanNote:
-        return PlanNote(self.file, self.line, text)
+    def build_plan_note(self, text: str) -> PlanParserNote:
+        return PlanParserNote(self.file, self.line, text)
 
     def iter_unread_fields(self) -> Iterator[str]:
         """Yield the names of the fields that have a value but were never read."""
@@ -141,7 +143,7 @@ def parse_json_records(text: str, file: str, first_line: int = 1) -> Any:
     def record(pairs: list[tuple[str, Any]]) -> PlanRecord:
         line = next(lines, first_line)
         try:
-            return PlanRecord(reject_duplicate_fields(pairs), file, line)
+            return PlanRecord(build_dict_rejecting_duplicates(pairs), file, line)
         except ValueError as error:
             raise PlanError(file, line, f"{error}; remove one") from None
 
@@ -150,15 +152,16 @@ def parse_json_records(text: str, file: str, first_line: int = 1) -> Any:
             text, object_pairs_hook=record, parse_int=str, parse_float=lambda each: each.removesuffix(".0")
         )
     except json.JSONDecodeError as error:
-        line, cause = split_line_and_cause(describe_json_error(error))
+        line, cause = split_error_line_number(describe_json_error(error))
         raise PlanError(file, (line or 1) + first_line - 1, f"this is not valid JSON: {cause}") from None
     except RecursionError:
         raise PlanError(file, first_line, "this JSON is nested too deeply") from None
 
 
-def split_line_and_cause(fault: str) -> tuple[int | None, str]:
-    """Split an error message from ``swoosh.text`` into its leading line number, or None if it has no number, and
-    the cause of the error.
+def split_error_line_number(fault: str) -> tuple[int | None, str]:
+    """Split an error message from ``swoosh.text`` into its leading line number and the cause of the error.
+
+    The line number is None if the message has none.
     """
     found = re.match(r"line (\d+)(?:: )?", fault)
     if found is None:
@@ -181,7 +184,7 @@ def join_paragraphs(*paragraphs: str) -> str:
     return "\n\n".join(filter(None, paragraphs))
 
 
-def report_unread_fields(records: Iterable[PlanRecord], ignored: str) -> list[PlanNote]:
+def build_unread_field_notes(records: Iterable[PlanRecord], ignored: str) -> list[PlanParserNote]:
     """Return one note for each field name in ``records`` that the plan's reader has not used.
 
     Skip fields for dates and authors, and the names in ``ignored``.
@@ -190,7 +193,7 @@ def report_unread_fields(records: Iterable[PlanRecord], ignored: str) -> list[Pl
     for record in records:
         for name in record.iter_unread_fields():
             if name not in seen and not _BOOKKEEPING_FIELD_PATTERN.fullmatch(name):
-                notes.append(record.build_note(f"the field {name[:40]!r} is not read, here and in any other task"))
+                notes.append(record.build_plan_note(f"the field {name[:40]!r} is not read, here and in any other task"))
             seen.add(name)
     return notes
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from cluster.agents.plans.markdown import Checkbox, MarkdownDocument, MarkdownHeading
 from cluster.agents.plans.marks import PRIORITY_BY_SPELLING
-from cluster.agents.plans.notation import find_phase_heading, parse_checkbox_item, shorten_phase_name
+from cluster.agents.plans.notation import find_phase_heading, parse_checkbox_item, truncate_phase_name
 from cluster.agents.plans.numbered import (
     build_numbered_item,
     derive_feature_name,
@@ -22,8 +22,8 @@ from cluster.agents.plans.numbered import (
     find_enclosing_task,
     is_step_within_task,
 )
-from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan, chain_draft_groups
-from cluster.agents.policy.plans.model import PHASE_INTRODUCTION_PREFIX, Plan, PlanError, PlanFormat, PlanNote
+from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan, order_groups_sequentially
+from cluster.agents.policy.plans.model import PHASE_INTRODUCTION_PREFIX, Plan, PlanError, PlanFormat, PlanParserNote
 from cluster.agents.policy.text import to_short_line
 from swoosh.state import PRIORITY_NORMAL
 
@@ -72,7 +72,7 @@ _TESTS_FIRST_PATTERN = re.compile(
 _INTEGRATION_HEADING_PATTERN = re.compile(rf"{_PHASE_NUMBER_PATTERN}Integration\b(?! test)", re.IGNORECASE)
 
 
-def find_heading_items(document: MarkdownDocument) -> list[Checkbox]:
+def find_tasks_written_as_headings(document: MarkdownDocument) -> list[Checkbox]:
     """Return the tasks of a ``tasks.md`` that writes each task as a heading, such as ``### T001 Title``.
 
     In such a file, checkboxes are only acceptance criteria. Return an empty list for any other document.
@@ -94,8 +94,8 @@ def find_heading_items(document: MarkdownDocument) -> list[Checkbox]:
     return items if len(items) > max(numbered, 1) else []
 
 
-def read_heading_plan(document: MarkdownDocument, items: Sequence[Checkbox]) -> Plan:
-    """Read a Spec Kit plan whose tasks are written as headings, which ``items`` holds.
+def read_plan_from_headings(document: MarkdownDocument, items: Sequence[Checkbox]) -> Plan:
+    """Read a Spec Kit plan that writes its tasks as headings. ``items`` holds those tasks.
 
     Raise ``PlanError`` if a task depends on a task number that is not in the document.
     """
@@ -104,7 +104,7 @@ def read_heading_plan(document: MarkdownDocument, items: Sequence[Checkbox]) -> 
         "each heading with a number is a task; it counts as done if it has [X] or ✅, if its status is done, "
         "or if all its checkboxes are ticked"
     )
-    return replace(plan, notes=(PlanNote(document.name, items[0].line, text), *plan.notes))
+    return replace(plan, notes=(PlanParserNote(document.name, items[0].line, text), *plan.notes))
 
 
 def is_spec_kit_task_list(document: MarkdownDocument) -> bool:
@@ -124,7 +124,7 @@ def read_spec_kit_plan(document: MarkdownDocument) -> Plan:
     """Read a Spec Kit task list as a plan. Raise ``PlanError`` if an item depends on a number that the list lacks."""
     notes = list(document.find_malformed_checkboxes())
     tasks = _select_task_checkboxes(document, notes)
-    drafts = {box: _draft_item_from_checkbox(document, box, tasks, notes) for box in tasks}
+    drafts = {box: _build_draft_from_checkbox(document, box, tasks, notes) for box in tasks}
     numbers = _TaskNumberIndex({head["number"]: drafts[box] for box, head in tasks.items() if head})
     for box, draft in drafts.items():
         parent = find_enclosing_task(box, tasks)
@@ -137,9 +137,9 @@ def read_spec_kit_plan(document: MarkdownDocument) -> Plan:
         )
     parts_first = sorted(tasks, key=lambda box: (box.body.stop, -box.line))
     groups = groupby(parts_first, lambda box: (box.headings, box.parent) if _has_parallel_tag(tasks[box]) else box)
-    chain_draft_groups([drafts[box] for box in group] for _, group in groups)
-    notes += _apply_order_sentences(document, numbers)
-    _pair_tests_with_code(drafts)
+    order_groups_sequentially([drafts[box] for box in group] for _, group in groups)
+    notes += _add_dependencies_from_prose(document, numbers)
+    _link_tests_to_implementations(drafts)
     return build_ordered_plan(document.name, PlanFormat.SPEC_KIT, list(drafts.values()), notes)
 
 
@@ -150,17 +150,19 @@ class _TaskNumberIndex:
         self._drafts = list(drafts.values())
         self._positions = {number: position for position, number in enumerate(drafts)}
 
-    def find_unknown_numbers(self, text: str) -> list[str]:
+    def find_unknown_task_numbers(self, text: str) -> list[str]:
         return [number for number in re.findall(_TASK_NUMBER_PATTERN, text) if number not in self._positions]
 
     def find_referenced_drafts(self, text: str) -> Iterator[PlanItemDraft]:
-        """Yield the drafts of the plan items to which ``text``, such as "T002, T004-T007", refers."""
+        """Yield the drafts of the plan items whose task numbers ``text`` names, as in "T002, T004-T007"."""
         for first, last in _NUMBER_RANGE_PATTERN.findall(text):
             ends = [self._positions[number] for number in (first, last) if number in self._positions]
             yield from self._drafts[min(ends) : max(ends) + 1] if ends else ()
 
 
-def _select_task_checkboxes(document: MarkdownDocument, notes: list[PlanNote]) -> dict[Checkbox, re.Match[str] | None]:
+def _select_task_checkboxes(
+    document: MarkdownDocument, notes: list[PlanParserNote]
+) -> dict[Checkbox, re.Match[str] | None]:
     """Select the checkboxes that are tasks, and map each to the match of its task number, or to None.
 
     An unnumbered checkbox is a task only if it has a ``{#name}`` mark, belongs to a phase, or shares its section with
@@ -182,12 +184,12 @@ def _select_task_checkboxes(document: MarkdownDocument, notes: list[PlanNote]) -
             text = (
                 f"{to_short_line(box.paragraph, 60)!r} is left out: it is in no phase, and has no number such as T001"
             )
-            notes.append(PlanNote(document.name, box.line, text))
+            notes.append(PlanParserNote(document.name, box.line, text))
     return tasks
 
 
-def _draft_item_from_checkbox(
-    document: MarkdownDocument, box: Checkbox, tasks: Mapping[Checkbox, object], notes: list[PlanNote]
+def _build_draft_from_checkbox(
+    document: MarkdownDocument, box: Checkbox, tasks: Mapping[Checkbox, object], notes: list[PlanParserNote]
 ) -> PlanItemDraft:
     parsed = parse_checkbox_item(document, box, find_direct_subtasks(box, tasks), notes, may_wrap=True)
     phase = find_phase_heading(box) or (box.headings[-1] if box.headings and box.headings[-1].level > 1 else None)
@@ -206,11 +208,11 @@ def _draft_item_from_checkbox(
         priority = (
             PRIORITY_BY_SPELLING.get(stated[1].lower(), PRIORITY_BY_SPELLING["lowest"]) if stated else item.priority
         )
-        item = replace(item, phase=shorten_phase_name(phase.title), priority=priority)
+        item = replace(item, phase=truncate_phase_name(phase.title), priority=priority)
     return PlanItemDraft(item)
 
 
-def _pair_tests_with_code(drafts: Mapping[Checkbox, PlanItemDraft]) -> None:
+def _link_tests_to_implementations(drafts: Mapping[Checkbox, PlanItemDraft]) -> None:
     """Link each item that writes tests first to the items that make those tests pass.
 
     Those are the remaining items of the same phase, up to the next section of tests. Spec Kit's earlier template puts
@@ -223,8 +225,8 @@ def _pair_tests_with_code(drafts: Mapping[Checkbox, PlanItemDraft]) -> None:
         if heading is None:
             code = boxes
             continue
-        phase = _find_phase_or_section(boxes[0])
-        phases = [(each, list(its_boxes)) for each, its_boxes in groupby(code, _find_phase_or_section)]
+        phase = _find_phase_or_section_heading(boxes[0])
+        phases = [(each, list(its_boxes)) for each, its_boxes in groupby(code, _find_phase_or_section_heading)]
         if phase is heading:
             phases[1:] = [each for each in phases[1:2] if each[0] and _INTEGRATION_HEADING_PATTERN.match(each[0].title)]
         else:
@@ -241,7 +243,7 @@ def _find_tests_first_heading(box: Checkbox) -> MarkdownHeading | None:
     )
 
 
-def _find_phase_or_section(box: Checkbox) -> MarkdownHeading | None:
+def _find_phase_or_section_heading(box: Checkbox) -> MarkdownHeading | None:
     return find_phase_heading(box) or next((each for each in box.headings if each.level > 1), None)
 
 
@@ -249,14 +251,16 @@ def _has_parallel_tag(head: re.Match[str] | None) -> bool:
     return head is not None and "[P]" in head[0]
 
 
-def _add_inline_dependencies(draft: PlanItemDraft, text: str, numbers: _TaskNumberIndex, notes: list[PlanNote]) -> None:
+def _add_inline_dependencies(
+    draft: PlanItemDraft, text: str, numbers: _TaskNumberIndex, notes: list[PlanParserNote]
+) -> None:
     """Add to ``draft`` the dependencies that its ``text`` states, as in "depends on T002".
 
     A phrase such as "after T002" may be mere prose, so it counts only if T002 comes earlier in the file.
     """
     item = draft.item
     stated = " , ".join(_EXPLICIT_DEPENDENCY_PATTERN.findall(text))
-    if item.is_open and (unknown := numbers.find_unknown_numbers(stated)):
+    if item.is_open and (unknown := numbers.find_unknown_task_numbers(stated)):
         cause = f"{item.id} depends on {unknown[0]}, which is not in this list; correct the number, or add that task"
         raise PlanError(item.file, item.line, cause)
     if after := [other.item.id for other in numbers.find_referenced_drafts(stated) if other is not draft]:
@@ -266,10 +270,10 @@ def _add_inline_dependencies(draft: PlanItemDraft, text: str, numbers: _TaskNumb
     )
     if item.is_open and not stated and (words := _PROSE_DEPENDENCY_PATTERN.search(text)):
         sentence = f"{to_short_line(words[0], 80)} names no task, so {item.id} waits only for the items before it"
-        notes.append(PlanNote(item.file, item.line, sentence))
+        notes.append(PlanParserNote(item.file, item.line, sentence))
 
 
-def _apply_order_sentences(document: MarkdownDocument, numbers: _TaskNumberIndex) -> Iterator[PlanNote]:
+def _add_dependencies_from_prose(document: MarkdownDocument, numbers: _TaskNumberIndex) -> Iterator[PlanParserNote]:
     """Add the dependencies stated by sentences outside of the items, such as "T008 blocks T009".
 
     Skip a dependency that contradicts the order of the items in the file, and yield a note about the contradiction.
@@ -289,7 +293,7 @@ def _apply_order_sentences(document: MarkdownDocument, numbers: _TaskNumberIndex
                     "this contradicts the order of the items, which takes precedence; move them, or add "
                     "`(depends on T001)`"
                 )
-                yield PlanNote(document.name, line, sentence)
+                yield PlanParserNote(document.name, line, sentence)
 
 
 def _list_earlier_item_ids(draft: PlanItemDraft, others: Sequence[PlanItemDraft]) -> tuple[str, ...]:

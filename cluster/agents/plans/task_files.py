@@ -14,10 +14,10 @@ from pathlib import PurePosixPath
 from msgspec.structs import replace
 
 from cluster.agents.plans.front_matter import find_front_matter_keys, split_front_matter
-from cluster.agents.plans.notation import shorten_phase_name
+from cluster.agents.plans.notation import truncate_phase_name
 from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan
-from cluster.agents.plans.records import PlanRecord, check_unique_item_ids, join_paragraphs, report_unread_fields
-from cluster.agents.policy.plans.model import ItemState, Plan, PlanError, PlanFormat, PlanItem, PlanNote
+from cluster.agents.plans.records import PlanRecord, build_unread_field_notes, check_unique_item_ids, join_paragraphs
+from cluster.agents.policy.plans.model import Plan, PlanError, PlanFormat, PlanItem, PlanItemState, PlanParserNote
 from swoosh.task_ids import derive_task_id
 
 _BACKLOG_FILE_NAME_PATTERN = re.compile(r"(?P<id>[A-Za-z]+-\d+(?:\.\d+)*) - (?P<title>.*)\.md")
@@ -30,7 +30,7 @@ _OPEN_CHECKBOX_PATTERN = re.compile(r"\s*+[-+*] \[ \]")
 _IGNORED_FIELDS = "created updated date author subtasks onstatuschange type"
 
 
-def is_task_file(text: str) -> bool:
+def is_single_task_file(text: str) -> bool:
     """Return whether ``text`` describes a single task rather than a checklist, judging by its front matter.
 
     A checklist may also have front matter, but does not have both an id and a status there.
@@ -39,45 +39,47 @@ def is_task_file(text: str) -> bool:
     return {"id", "title"} <= keys and not keys.isdisjoint({"status", "dependencies"})
 
 
-def parse_backlog_id(file: str) -> str | None:
+def parse_backlog_task_id(file: str) -> str | None:
     """Return the task id in a Backlog.md file name such as ``task-7 - Add-search.md``, or None for any other name."""
     found = _BACKLOG_FILE_NAME_PATTERN.fullmatch(PurePosixPath(file).name)
     return derive_task_id(found["id"]) if found else None
 
 
-def read_task_files(name: str, texts: Mapping[str, str], put_away: Mapping[str, ItemState]) -> Plan:
+def read_task_files(name: str, texts: Mapping[str, str], put_away: Mapping[str, PlanItemState]) -> Plan:
     """Read the task files in ``texts`` as a plan, ordered by their ``ordinal`` field and then as given.
 
     ``put_away`` maps each file that Backlog.md has moved to a folder such as ``completed`` to the state of its task.
     Only the names of those files are read.
     """
-    notes, records, drafts = list[PlanNote](), list[PlanRecord](), list[PlanItemDraft]()
+    notes, records, drafts = list[PlanParserNote](), list[PlanRecord](), list[PlanItemDraft]()
     for file, text in texts.items():
         record, body = split_front_matter(text, file)
         if not (record.fields or body.strip()):
             raise PlanError(file, None, "the file is empty; describe a task in it, or remove it")
         records.append(record)
-        drafts.append(_draft_item_from_file(record, body, notes))
+        drafts.append(_build_draft_from_task_file(record, body, notes))
         if not record.fields:
-            notes += _warn_of_fields_in_body(file, text)
+            notes += _build_misplaced_field_notes(file, text)
     check_unique_item_ids([draft.item for draft in drafts])
-    drafts = [draft for _, draft in sorted(zip(records, drafts, strict=True), key=lambda each: _read_ordinal(each[0]))]
+    drafts = [
+        draft for _, draft in sorted(zip(records, drafts, strict=True), key=lambda each: _read_ordinal_field(each[0]))
+    ]
     ids = {draft.item.id for draft in drafts}
     for file, state in put_away.items():
-        if (item_id := parse_backlog_id(file)) and item_id not in ids:
+        if (item_id := parse_backlog_task_id(file)) and item_id not in ids:
             ids.add(item_id)
             drafts.append(PlanItemDraft(PlanItem(item_id, PurePosixPath(file).stem, state=state, file=file)))
     _resolve_task_references(drafts)
-    is_backlog = any(map(parse_backlog_id, [*texts, *put_away])) or any(
+    is_backlog = any(map(parse_backlog_task_id, [*texts, *put_away])) or any(
         "created_date" in each.fields for each in records
     )
     plan_format = PlanFormat.BACKLOG if is_backlog else PlanFormat.TASK_FILES
-    return build_ordered_plan(name, plan_format, drafts, notes + report_unread_fields(records, _IGNORED_FIELDS))
+    return build_ordered_plan(name, plan_format, drafts, notes + build_unread_field_notes(records, _IGNORED_FIELDS))
 
 
-def _draft_item_from_file(record: PlanRecord, body: str, notes: list[PlanNote]) -> PlanItemDraft:
+def _build_draft_from_task_file(record: PlanRecord, body: str, notes: list[PlanParserNote]) -> PlanItemDraft:
     stem, title = PurePosixPath(record.file).stem, record.read_text_field("title", "name")
-    item_id = derive_task_id(record.read_text_field("id") or parse_backlog_id(record.file) or stem)
+    item_id = derive_task_id(record.read_text_field("id") or parse_backlog_task_id(record.file) or stem)
     if not title and (heading := _TITLE_HEADING_PATTERN.match(body)):
         title, body = heading["title"] or heading["underlined"], body[heading.end() :]
     references = record.read_text_list("references") + record.read_text_list("documentation")
@@ -96,7 +98,7 @@ def _draft_item_from_file(record: PlanRecord, body: str, notes: list[PlanNote]) 
         ),
         record.read_priority(notes),
         files=tuple(record.read_text_list("files", "modified_files")),
-        phase=shorten_phase_name(record.read_text_field("milestone", "phase")),
+        phase=truncate_phase_name(record.read_text_field("milestone", "phase")),
         state=record.read_item_state(item_id, notes),
         file=record.file,
         line=record.line,
@@ -106,25 +108,27 @@ def _draft_item_from_file(record: PlanRecord, body: str, notes: list[PlanNote]) 
     return PlanItemDraft(item, derive_task_id(parent) if parent else None)
 
 
-def _read_ordinal(record: PlanRecord) -> float:
+def _read_ordinal_field(record: PlanRecord) -> float:
     ordinal = record.read_text_field("ordinal")
     return float(ordinal) if re.fullmatch(r"-?\d+(?:\.\d+)?", ordinal) else float("inf")
 
 
-def _warn_of_fields_in_body(file: str, text: str) -> list[PlanNote]:
-    """Return notes about lines of a task file that look like fields or further tasks, but are read as plain text.
+def _build_misplaced_field_notes(file: str, text: str) -> list[PlanParserNote]:
+    """Build a note for each line that looks like a field or a further task, but is read as plain text.
 
-    This applies to a file without front matter, whose lines may seem to state a status, a priority or dependencies.
+    This concerns a task file without front matter. Its lines may seem to state a status, a priority or dependencies.
     """
     lines = list(enumerate(text.split("\n"), 1))
     notes = [
-        PlanNote(file, number, f"{found[1]!r} is read as text; write status, priority and dependencies as front matter")
+        PlanParserNote(
+            file, number, f"{found[1]!r} is read as text; write status, priority and dependencies as front matter"
+        )
         for number, line in lines
         if (found := _FIELD_IN_BODY_PATTERN.match(line))
     ]
     if first := next((number for number, line in lines if _OPEN_CHECKBOX_PATTERN.match(line)), None):
         notes.append(
-            PlanNote(file, first, "this file is one task; give the file itself as a plan to make its items tasks")
+            PlanParserNote(file, first, "this file is one task; give the file itself as a plan to make its items tasks")
         )
     return notes
 

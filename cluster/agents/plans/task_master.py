@@ -10,10 +10,10 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from cluster.agents.plans.notation import shorten_phase_name
+from cluster.agents.plans.notation import truncate_phase_name
 from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan
-from cluster.agents.plans.records import PlanRecord, check_unique_item_ids, join_paragraphs, report_unread_fields
-from cluster.agents.policy.plans.model import ItemState, Plan, PlanError, PlanFormat, PlanItem, PlanNote
+from cluster.agents.plans.records import PlanRecord, build_unread_field_notes, check_unique_item_ids, join_paragraphs
+from cluster.agents.policy.plans.model import Plan, PlanError, PlanFormat, PlanItem, PlanItemState, PlanParserNote
 from cluster.agents.policy.text import to_short_line
 from swoosh.task_ids import derive_task_id
 
@@ -50,41 +50,42 @@ def read_task_master_plan(top: PlanRecord, chosen: str | None = None) -> Plan:
             top.file, None, f"it has no tag {chosen[:40]!r}; choose one of {to_short_line(', '.join(tags))}"
         )
     of_chosen = set() if chosen is None else set(map(_collect_ids_and_titles, tags[chosen].read_child_records("tasks")))
-    drafts, notes, records = list[PlanItemDraft](), list[PlanNote](), list[PlanRecord]()
+    drafts, notes, records = list[PlanItemDraft](), list[PlanParserNote](), list[PlanRecord]()
     first_tags: dict[tuple[tuple[str, str], ...], str] = {}
     for tag, content in tags.items():
         tasks = content.read_child_records("tasks")
         if tasks and drafts and chosen is None:
             text = f"the tasks of the tag {tag[:40]!r} are read too, and wait for no other tag; --tag chooses one"
-            notes.append(content.build_note(text))
+            notes.append(content.build_plan_note(text))
         owners = [first_tags.setdefault(_collect_ids_and_titles(task), tag) for task in tasks]
         prefixes = {
-            task.require_text_field("id"): derive_task_id(owner) for task, owner in zip(tasks, owners, strict=True)
+            task.read_required_text_field("id"): derive_task_id(owner)
+            for task, owner in zip(tasks, owners, strict=True)
         }
         for task, owner in zip(tasks, owners, strict=True):
             if tag == (owner if chosen is None else chosen):
-                drafts += _draft_task_and_subtasks(task, tag, prefixes, notes)
+                drafts += _build_task_and_subtask_drafts(task, tag, prefixes, notes)
                 records += [task, *task.read_child_records("subtasks")]
             elif chosen is None:
-                notes.append(task.build_note(f"this task is left out, because the tag {owner[:40]!r} has it too"))
+                notes.append(task.build_plan_note(f"this task is left out, because the tag {owner[:40]!r} has it too"))
             elif owner == tag and _collect_ids_and_titles(task) not in of_chosen:
-                others = _draft_task_and_subtasks(task, tag, prefixes, [])
-                drafts += (PlanItemDraft(replace(each.item, state=ItemState.DEFERRED, after=())) for each in others)
+                others = _build_task_and_subtask_drafts(task, tag, prefixes, [])
+                drafts += (PlanItemDraft(replace(each.item, state=PlanItemState.DEFERRED, after=())) for each in others)
     check_unique_item_ids([draft.item for draft in drafts])
     return build_ordered_plan(
-        top.file, PlanFormat.TASK_MASTER, drafts, notes + report_unread_fields(records, _IGNORED_FIELDS)
+        top.file, PlanFormat.TASK_MASTER, drafts, notes + build_unread_field_notes(records, _IGNORED_FIELDS)
     )
 
 
 def _collect_ids_and_titles(task: PlanRecord) -> tuple[tuple[str, str], ...]:
     return tuple(
-        (each.require_text_field("id"), each.require_text_field("title"))
+        (each.read_required_text_field("id"), each.read_required_text_field("title"))
         for each in (task, *task.read_child_records("subtasks"))
     )
 
 
-def _draft_task_and_subtasks(
-    task: PlanRecord, tag: str, prefixes: Mapping[str, str], notes: list[PlanNote]
+def _build_task_and_subtask_drafts(
+    task: PlanRecord, tag: str, prefixes: Mapping[str, str], notes: list[PlanParserNote]
 ) -> Iterator[PlanItemDraft]:
     """Yield the drafts of a Task Master task and its subtasks.
 
@@ -95,12 +96,12 @@ def _draft_task_and_subtasks(
     def full_id(number: str) -> str:
         return derive_task_id(f"{prefixes.get(number.partition('.')[0], derive_task_id(tag))} {number}")
 
-    number, subtasks = task.require_text_field("id"), task.read_child_records("subtasks")
+    number, subtasks = task.read_required_text_field("id"), task.read_child_records("subtasks")
     parent = _build_plan_item(
         task, full_id(number), tuple(map(full_id, task.read_text_list("dependencies"))), tag, None, notes
     )
     yield PlanItemDraft(parent)
-    siblings = [each.require_text_field("id").removeprefix(f"{number}.") for each in subtasks]
+    siblings = [each.read_required_text_field("id").removeprefix(f"{number}.") for each in subtasks]
     numbers, counts, uses = {own: f"{number}.{own}" for own in siblings}, Counter(siblings), Counter[str]()
     for subtask, own in zip(subtasks, siblings, strict=True):
         named = subtask.read_text_list("dependencies")
@@ -109,7 +110,7 @@ def _draft_task_and_subtasks(
         if uses[own] > 1:  # from here on, the number means this subtask
             numbers[own] = f"{number}.{own}.{uses[own]}"
             text = f"an earlier subtask has the id {own[:40]} too, so this one is called {full_id(numbers[own])}"
-            notes += [subtask.build_note(text)] * parent.is_open
+            notes += [subtask.build_plan_note(text)] * parent.is_open
         if counts[own] > 1:  # what such a subtask says about its own number is about one of the others
             after = [each for each in after if each not in (parent.id, full_id(numbers[own]))]
         yield PlanItemDraft(
@@ -118,20 +119,25 @@ def _draft_task_and_subtasks(
 
 
 def _build_plan_item(
-    task: PlanRecord, item_id: str, after: tuple[str, ...], tag: str, parent: PlanItem | None, notes: list[PlanNote]
+    task: PlanRecord,
+    item_id: str,
+    after: tuple[str, ...],
+    tag: str,
+    parent: PlanItem | None,
+    notes: list[PlanParserNote],
 ) -> PlanItem:
     """Build the plan item for a Task Master task or subtask.
 
     A subtask without a priority inherits its parent's priority. A subtask is open only while its parent is open.
     """
-    sections = task.format_sections(
+    sections = task.format_fields_as_sections(
         details="Details", acceptanceCriteria="Acceptance criteria", testStrategy="Test strategy"
     )
     is_closed = parent is not None and not parent.is_open
     state = task.read_item_state(item_id, [] if is_closed else notes)
     return PlanItem(
         item_id,
-        task.require_text_field("title"),
+        task.read_required_text_field("title"),
         join_paragraphs(
             f"This is part of: {parent.title}" if parent else "",
             task.read_text_field("description"),
@@ -140,7 +146,7 @@ def _build_plan_item(
         ),
         after,
         task.read_priority(notes, parent.priority) if parent else task.read_priority(notes),
-        phase="" if tag == _DEFAULT_TAG else shorten_phase_name(tag),
+        phase="" if tag == _DEFAULT_TAG else truncate_phase_name(tag),
         state=parent.state if parent and is_closed else state,
         file=task.file,
         line=task.line,

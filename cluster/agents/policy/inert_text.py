@@ -42,7 +42,7 @@ def sanitize_for_forge(text: str) -> str:
     result can form a new keyword or command. Calling it twice does no harm.
     """
     return _FORGE_TRIGGER_PATTERN.sub(
-        rf"\g<0>{ZERO_WIDTH_SPACE}", SecretScrubber().scrub(text.replace(ZERO_WIDTH_SPACE, ""))
+        rf"\g<0>{ZERO_WIDTH_SPACE}", SecretScrubber().redact_secrets(text.replace(ZERO_WIDTH_SPACE, ""))
     )
 
 

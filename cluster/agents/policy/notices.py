@@ -75,6 +75,6 @@ class UserNotice(msgspec.Struct, frozen=True):
     since_ms: int | None = None
 
     @property
-    def key(self) -> tuple[str, str | None, str | None]:
+    def cause_key(self) -> tuple[str, str | None, str | None]:
         """This key identifies the cause of the notice, and stays the same if the notice's wording changes."""
         return self.kind, self.about, self.task

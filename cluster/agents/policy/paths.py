@@ -1,5 +1,6 @@
-"""Matches paths against patterns as in .gitignore, for protected paths and for files that the submission gate knows
-by name.
+"""Matches paths against patterns as in .gitignore.
+
+Such patterns define the protected paths, and the files that the submission gate recognizes by name.
 """
 
 from __future__ import annotations

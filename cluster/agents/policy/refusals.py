@@ -6,7 +6,7 @@ from swoosh.client import Outcome, Refused, Unknown
 from swoosh.outcome import Code
 
 
-def is_chart_too_old(outcome: Outcome) -> bool:
+def is_refused_by_old_statechart(outcome: Outcome) -> bool:
     """Return whether a step was refused because the cluster's statechart does not know the step or one of its
     inputs.
     """
@@ -18,7 +18,7 @@ def is_chart_too_old(outcome: Outcome) -> bool:
 
 def explain_unaccepted_step(outcome: Refused | Unknown) -> str:
     """Explain to the user why the cluster did not accept a proposed change to the task board, and what to do next."""
-    if is_chart_too_old(outcome):
+    if is_refused_by_old_statechart(outcome):
         return (
             "this cluster's statechart is too old for that; an admin must upgrade all nodes and then run: "
             "swoosh upgrade activate"

@@ -1,5 +1,6 @@
-"""Derives a board's rules, the number of reviewers and the approval of waiting submissions from the options of
-`swoosh up`.
+"""Applies the options of `swoosh up` to a board's rules.
+
+It also computes the number of reviewers, and finds the waiting submissions that already have enough approvals.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ lowered.
 
 
 @dataclass(frozen=True, slots=True)
-class RuleOptions:
+class BoardRuleOptions:
     """Holds the board's rules as the user has given them in command line options.
 
     None keeps the board's current value, and an empty value removes a rule. For ``follow_ups``, 0 is a valid limit, so
@@ -46,7 +47,7 @@ class RuleOptions:
     follow_ups: int | UnsetType | None = UNSET
 
 
-def apply_rule_options(options: RuleOptions, stored: TaskRules, *, base: str, target: str) -> TaskRules:
+def apply_rule_options(options: BoardRuleOptions, stored: TaskRules, *, base: str, target: str) -> TaskRules:
     """Return the stored rules with the options applied. ``base`` and ``target`` are the defaults for a new board."""
     protected = stored.protected if options.protected is None else tuple(dict.fromkeys(filter(None, options.protected)))
     caches = (

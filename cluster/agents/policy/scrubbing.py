@@ -25,8 +25,9 @@ SECRET_NAME_PATTERN = (
     r"(?:TOKEN|SECRET|PASSW(?:OR)?D|PASSPHRASE|CREDENTIALS?|APIKEY|(?<![A-Z])(?:KEY|PASS|PAT|AUTH))(?![A-Z])"
 )
 _VALUE_TERMINATOR_CHARS = r"\s;&|$`<>"
-"""These characters end the value of a secret in a command line, because another shell command may follow them,
-which must not be redacted.
+"""In a command line, a secret's value ends at any of these characters.
+
+Another shell command may follow them, and it must not be redacted.
 """
 _BASE64_CHAR_PATTERN = "[A-Za-z0-9+/=]"
 _MIXED_CASE_LOOKAHEAD = r"(?=[a-z0-9+/]{0,76}+[A-Z])(?=[A-Z0-9+/]{0,76}+[a-z])"
@@ -69,7 +70,7 @@ class SecretScrubber:
             (each for each in lines if len(each) >= SECRET_VALUE_CHARS_MIN), key=lambda each: -len(each)
         )
 
-    def scrub(self, text: str) -> str:
+    def redact_secrets(self, text: str) -> str:
         """Return ``text`` as a terminal would show it, with ``[REDACTED]`` in place of each secret."""
         marked = text.replace("\0", "") + "|"  # the mark keeps the spaces at the end of a fragment
         text = strip_terminal_effects(marked).removesuffix("|")
@@ -85,18 +86,18 @@ class SecretScrubber:
         lines = text.split("\n")
         return "\n".join(line if line.isprintable() else replace_unprintable(line) for line in lines)
 
-    def scrub_continuation(self, before: str, text: str) -> str:
+    def redact_next_stream_chunk(self, before: str, text: str) -> str:
         """Redact the secrets in ``text``, the next piece of a stream.
 
         ``before`` is the already redacted text that precedes it. It serves as context, since it may end with the name
         of a secret whose value is in ``text``.
         """
         before = before[-_PRECEDING_CONTEXT_CHARS:]
-        both = self.scrub(before + text)
+        both = self.redact_secrets(before + text)
         same = next((at for at, (old, new) in enumerate(zip(before, both, strict=False)) if old != new), len(before))
         return both[same:]
 
-    def measure_scrubbable_prefix(self, text: str) -> int:
+    def measure_redactable_prefix(self, text: str) -> int:
         """Return how many leading characters of the incomplete ``text`` can be redacted and shown now.
 
         The remaining characters may be the start of a secret, so they must wait for more text.
@@ -105,5 +106,5 @@ class SecretScrubber:
         for value in self._values:
             for start in range(max(length - len(value) + 1, 0), length):
                 if text[start] == value[0] and value.startswith(text[start : start + len(value)]):
-                    return self.measure_scrubbable_prefix(text[:start])
+                    return self.measure_redactable_prefix(text[:start])
         return length

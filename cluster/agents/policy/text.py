@@ -49,12 +49,12 @@ def sanitize_text(text: str) -> str:
     )
 
 
-def sanitize_tail(output: str, lines: int = LINES, chars: int = CHARS) -> str:
+def sanitize_last_lines(output: str, lines: int = LINES, chars: int = CHARS) -> str:
     """Return the sanitized last lines of a program's output, since programs report their errors at the end."""
     return "\n".join(sanitize_text(output).split("\n")[-lines:])[-chars:].strip()
 
 
-def sanitize_head(text: str, chars: int = CHARS) -> str:
+def sanitize_text_beginning(text: str, chars: int = CHARS) -> str:
     """Return the sanitized beginning of a text, since people and agents put the most important part first."""
     return sanitize_text(text)[:chars].strip()
 

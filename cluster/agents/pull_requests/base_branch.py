@@ -7,14 +7,14 @@ check, and nothing waits for the move.
 
 from __future__ import annotations
 
-from cluster.agents.git.branches import task_branch
+from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
 from cluster.agents.merging.warnings import MergerWarnings
 from cluster.agents.policy.commits.model import CommitChange
 from cluster.agents.policy.merging.problems import MergerProblem
-from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState, list_tasks_merged_by
-from cluster.agents.policy.tasks.unmerged_dependencies import get_delivered_work
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState, list_tasks_merged_by_commits
+from cluster.agents.policy.tasks.unmerged_dependencies import get_pull_request_commit_range
 from cluster.agents.policy.text import format_name_list
 from cluster.agents.pull_requests.trials import find_delivered_change
 from swoosh.client import Board
@@ -31,7 +31,7 @@ class BaseBranchTracker:
         self._left: TargetBranchState | None = None
         """The branches when the target could not follow."""
 
-    async def sync(self) -> TargetBranchState:
+    async def sync_target_with_base(self) -> TargetBranchState:
         """Move the project's target branch to the tip of the base branch, and return the state of the base branch, into
         which pull requests are merged.
 
@@ -41,10 +41,12 @@ class BaseBranchTracker:
         """
         board, queue = await self._board.read_with_queue()
         rules, branch = board.rules, board.rules.target or DEFAULT_TARGET_BRANCH
-        tips = await self._repository.tips(branch, rules.base) if rules.base else {}
+        tips = await self._repository.read_branch_tips(branch, rules.base) if rules.base else {}
         if rules.base not in tips:
             lacks = (
-                f"{self._repository.location} has no branch {rules.base}" if rules.base else "the rules name no branch"
+                f"{self._repository.branch_location} has no branch {rules.base}"
+                if rules.base
+                else "the rules name no branch"
             )
             raise RepositoryError(f"pull requests need a base, and {lacks}; push it, or use `swoosh up --base BRANCH`")
         target = TargetBranchState(branch, tips.get(branch, ""), tips[rules.base], rules)
@@ -52,20 +54,23 @@ class BaseBranchTracker:
             await self._move_target_to_base(target, queue)
         return TargetBranchState(rules.base, target.base_tip, target.base_tip, rules)
 
-    async def is_on_base_branch(self, name: str, task: BoardTask) -> bool:
+    async def is_task_change_on_base_branch(self, name: str, task: BoardTask) -> bool:
         """Return whether the base branch has the change of a task's open pull request, however it got there.
 
         Raises:
             RepositoryError, OSError: the branch cannot be read.
             Unavailable: no node answered in time.
         """
-        return task.is_delivered and await contains_delivered_change(self._repository, await self.sync(), name, task)
+        return task.is_delivered and await base_contains_pull_change(
+            self._repository, await self.sync_target_with_base(), name, task
+        )
 
     async def _move_target_to_base(self, target: TargetBranchState, queue: MergeQueue) -> None:
         repository, tip = self._repository, target.base_tip
         try:
             if target.tip != tip and not (
-                await self._may_move_target(target, queue) and await repository.move(target.branch, tip, target.tip)
+                await self._can_move_target_without_losing_work(target, queue)
+                and await repository.move_branch_if_unchanged(target.branch, tip, target.tip)
             ):
                 return
         except RemoteUnavailable:
@@ -73,24 +78,25 @@ class BaseBranchTracker:
         except RepositoryError as error:
             self._left = target
             why = f"{target.branch} cannot follow {target.rules.base}: {error}"
-            self._warnings.warn(MergeWarning(MergerProblem.TARGET_BEHIND, why))
+            self._warnings.raise_warning_once(MergeWarning(MergerProblem.TARGET_BEHIND, why))
             return
         self._warnings.clear(MergerProblem.TARGET_AHEAD)
         self._warnings.clear(MergerProblem.TARGET_BEHIND)
         if (queue.branch, queue.commit, queue.resetting) != (target.branch, tip, False):
-            await repository.pin_target(tip)
+            await repository.protect_target_commit_from_pruning(tip)
             await self._board.target_moved(target.branch, tip, previous=queue.commit, resets=queue.resets)
 
-    async def _may_move_target(self, target: TargetBranchState, queue: MergeQueue) -> bool:
-        """Return whether the target branch can be moved to the base branch without losing work, and record a warning if
-        it cannot.
+    async def _can_move_target_without_losing_work(self, target: TargetBranchState, queue: MergeQueue) -> bool:
+        """Return whether the target branch can be moved to the base branch without losing work.
 
-        Commits that the target branch has only because the base branch has since dropped them do not count as work.
+        Record a warning if it cannot.
+
+        Commits that were on the base branch, and have since been dropped from it, do not count as work.
         """
         if not target.tip:
             return True
         own = await self._repository.history(target.tip, without=[target.base_tip], first_parent=False)
-        tasks, base = list_tasks_merged_by(own), target.rules.base
+        tasks, base = list_tasks_merged_by_commits(own), target.rules.base
         is_untouched = (target.branch, target.tip) == (DEFAULT_TARGET_BRANCH, queue.commit)
         if not own or (is_untouched and not tasks and all(each.id not in queue.foreign for each in own)):
             return True
@@ -98,22 +104,22 @@ class BaseBranchTracker:
         what = f"the work on {format_name_list(tasks, _LISTED_TASKS_MAX)}" if tasks else "commits"
         text = f"{target.branch} has {what} that {base} lacks, and agents now begin on {base}"
         advice = f"Merge {target.branch} into it at the forge, or give that up: swoosh target reset {base}"
-        self._warnings.warn(MergeWarning(MergerProblem.TARGET_AHEAD, text, advice, commit=target.tip))
+        self._warnings.raise_warning_once(MergeWarning(MergerProblem.TARGET_AHEAD, text, advice, commit=target.tip))
         return False
 
 
-async def contains_delivered_change(
+async def base_contains_pull_change(
     repository: MergeRepository, base: TargetBranchState, name: str, task: BoardTask
 ) -> bool:
     """Return whether the base branch ``base`` contains the whole change of the task's pull request.
 
     Return False if that change is empty.
     """
-    work = get_delivered_work(name, task)
-    if not await repository.fetch_if_missing(work.head, task_branch(name)):
+    work = get_pull_request_commit_range(name, task)
+    if not await repository.fetch_commit_if_missing(work.head, format_task_branch_name(name)):
         return False
     change = await find_delivered_change(repository, work, base.tip)
-    if change.before is None or (work.base and not await repository.changed_files(change.before, change.after)):
+    if change.before is None or (work.base and not await repository.list_changed_files(change.before, change.after)):
         return False
     return await commit_contains_change(repository, base.tip, change, base.rules)
 
@@ -122,5 +128,5 @@ async def commit_contains_change(
     repository: MergeRepository, commit: str, change: CommitChange, rules: TaskRules
 ) -> bool:
     """Return whether ``commit`` already contains all of ``change``, so that applying the change to it has no effect."""
-    again = await repository.apply(commit, change, rules, runs_tools=False)
-    return not isinstance(again, MergeConflict) and again.tree == await repository.tree(commit)
+    again = await repository.apply_change_as_trial_merge(commit, change, rules, runs_tools=False)
+    return not isinstance(again, MergeConflict) and again.tree == await repository.read_tree_id(commit)

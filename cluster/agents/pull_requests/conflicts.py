@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 
-from cluster.agents.forges.interface import Forge, NotFound
-from cluster.agents.git.branches import task_branch
+from cluster.agents.forges.interface import Forge, ForgeItemNotFound
+from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
 from cluster.agents.merging.log import QueueSnapshot
 from cluster.agents.policy.merging.target import TargetBranchState
-from cluster.agents.policy.tasks.unmerged_dependencies import get_recorded_dependencies
+from cluster.agents.policy.tasks.unmerged_dependencies import get_pull_request_dependencies
 from cluster.runtime.clock import Clock
 from swoosh.state import BoardTask, Dependency, PullState
 
@@ -37,12 +37,10 @@ class PullConflictDetector:
         self._empty: dict[str, tuple[str, float]] = {}
         """For each task whose open request would change nothing: its last pushed commit, and since when."""
 
-    async def invalidate_for_new_base(self, target: TargetBranchState) -> None:
-        """Forget the cached trial merges of pull requests that the base branch's new tip, ``target.tip``, may have
-        made invalid.
-        """
+    async def invalidate_trial_merges_for_new_base(self, target: TargetBranchState) -> None:
+        """Discard the cached trial merges that may be invalid now that the base branch has moved to ``target.tip``."""
         if self._fitting and self._tip and self._tip != target.tip:
-            changed = frozenset(await self._repository.changed_files(self._tip, target.tip))
+            changed = frozenset(await self._repository.list_changed_files(self._tip, target.tip))
             touched = changed | _collect_parent_folders(changed)
             self._fitting = {
                 name: (commit, files)
@@ -51,20 +49,20 @@ class PullConflictDetector:
             }
         self._tip = target.tip
 
-    async def has_conflict(self, snapshot: QueueSnapshot, target: TargetBranchState, name: str) -> bool:
+    async def has_merge_conflict(self, snapshot: QueueSnapshot, target: TargetBranchState, name: str) -> bool:
         """Return whether the forge cannot merge the pull request of a delivered task."""
         record = snapshot.waiting[name].pull_request
         assert record, "the task is delivered"
         if name in self._fitting and self._fitting[name][0] == record.last_pushed_commit:
             return False
         commit, since = self._empty.pop(name, (None, 0.0))
-        merged = await self._merge_like_forge(snapshot, target, name, record.last_pushed_commit)
-        files = await self._list_merged_files(target, merged)
+        merged = await self._trial_merge_like_forge(snapshot, target, name, record.last_pushed_commit)
+        files = await self._list_files_changed_by_merge(target, merged)
         is_in_base = isinstance(merged, TrialMerge) and not files
         if merged and not files:  # it may have been merged since, or people may have added to it or solved a conflict
             head = await self._fetch_open_pull_head(record.number, target)
-            merged = await self._merge_like_forge(snapshot, target, name, head) if head else None
-            files = await self._list_merged_files(target, merged)
+            merged = await self._trial_merge_like_forge(snapshot, target, name, head) if head else None
+            files = await self._list_files_changed_by_merge(target, merged)
         if isinstance(merged, MergeConflict):
             return True
         if is_in_base and merged and not files:  # not if people have made it empty, by giving up its change
@@ -90,19 +88,21 @@ class PullConflictDetector:
             and self._clock.monotonic() >= since + EMPTY_PULL_GRACE_SECONDS
         )
 
-    async def may_be_merged_via_dependent(self, snapshot: QueueSnapshot, name: str) -> bool:
-        """Return whether the forge has merged the pull request of a dependent task that includes the work of the
-        task ``name``, although the log does not record that merge yet.
+    async def is_merged_via_dependent_pull(self, snapshot: QueueSnapshot, name: str) -> bool:
+        """Return whether the work of the task ``name`` may have been merged as part of another task's pull request.
+
+        That is so if the forge has merged a dependent task's pull request which includes this work, and the log does
+        not record that merge yet.
         """
         included = Dependency(name, snapshot.waiting[name].commit)
         for task in snapshot.board.tasks.values():
-            if (record := task.open_pull_request) and included in get_recorded_dependencies(task):
-                with suppress(NotFound):
-                    if (await self._forge.pull(record.number)).state == PullState.MERGED:
+            if (record := task.open_pull_request) and included in get_pull_request_dependencies(task):
+                with suppress(ForgeItemNotFound):
+                    if (await self._forge.read_pull_request(record.number)).state == PullState.MERGED:
                         return True
         return False
 
-    async def _list_merged_files(
+    async def _list_files_changed_by_merge(
         self, target: TargetBranchState, merged: TrialMerge | MergeConflict | None
     ) -> frozenset[str]:
         """Return the files that the trial merge ``merged`` changes in the base branch.
@@ -111,17 +111,17 @@ class PullConflictDetector:
         """
         if not isinstance(merged, TrialMerge):
             return frozenset()
-        return frozenset(await self._repository.changed_files(target.tip, merged.commit))
+        return frozenset(await self._repository.list_changed_files(target.tip, merged.commit))
 
-    async def _merge_like_forge(
+    async def _trial_merge_like_forge(
         self, snapshot: QueueSnapshot, target: TargetBranchState, name: str, commit: str
     ) -> TrialMerge | MergeConflict | None:
-        """Merge ``commit`` into the base branch on trial as a forge would, treating concurrent changelog entries as a
-        conflict.
+        """Try to merge ``commit`` into the base branch, the way a forge would.
 
-        Return None if the commit cannot be fetched.
+        So changelog entries that both sides have added count as a conflict. Return None if the commit cannot be
+        fetched.
         """
-        if not await self._repository.fetch_if_missing(commit, task_branch(name)):
+        if not await self._repository.fetch_commit_if_missing(commit, format_task_branch_name(name)):
             return None
         merged = await self._batches.merge(target.tip, commit, snapshot)
         return MergeConflict(merged.resolved) if isinstance(merged, TrialMerge) and merged.resolved else merged
@@ -130,8 +130,8 @@ class PullConflictDetector:
         """Return the newest commit of pull request ``number`` if the pull request is still open and targets the
         base branch. Otherwise return None.
         """
-        with suppress(NotFound):
-            pull = await self._forge.pull(number)
+        with suppress(ForgeItemNotFound):
+            pull = await self._forge.read_pull_request(number)
             return pull.head if (pull.state, pull.base) == (PullState.OPEN, target.rules.base) else None
         return None
 

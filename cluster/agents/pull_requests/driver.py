@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from cluster.agents.compatibility.merger_board import MergerBoard
+from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.forges.interface import Forge
 from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merging.interfaces import REMOTE_POLL_SECONDS, MergeRepository
 from cluster.agents.merging.log import MergerLog, QueueSnapshot
 from cluster.agents.merging.messages import MergeMessageWriter
 from cluster.agents.merging.notes import MergerReporter
-from cluster.agents.merging.progress import PassOutcome
+from cluster.agents.merging.progress import MergerPassOutcome
 from cluster.agents.merging.recorded_checks import CheckRecorder
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.pull_requests.base_branch import BaseBranchTracker
-from cluster.agents.pull_requests.deliveries import PullDeliverer
-from cluster.agents.pull_requests.log import PullRecorder
+from cluster.agents.pull_requests.deliveries import PullRequestPublisher
+from cluster.agents.pull_requests.log import PullEventRecorder
 from cluster.agents.pull_requests.policy import blockers
 from cluster.agents.pull_requests.watcher import PullWatcher
 from cluster.runtime.clock import Clock
@@ -37,8 +37,9 @@ PULL_REQUEST_WARNINGS = (
 
 
 class _CachedBaseBranch(NamedTuple):
-    """Holds the base branch as it was last read from the remote, the number of merged tasks at that time, and the
-    time of the read.
+    """Caches the state of the base branch as it was last read from the remote.
+
+    ``merges`` is the number of merged tasks at that time, and ``at`` is the time of the read.
     """
 
     base: TargetBranchState
@@ -54,7 +55,7 @@ class PullRequestDriver:
 
     def __init__(
         self,
-        board: MergerBoard,
+        board: MergerBoardWithMemoryFallback,
         forge: Forge,
         repository: MergeRepository,
         base_branch: BaseBranchTracker,
@@ -66,18 +67,19 @@ class PullRequestDriver:
         clock: Clock,
     ) -> None:
         self._base_branch, self._notes, self._clock = base_branch, notes, clock
-        pulls = PullRecorder(board, clock)
-        self._deliveries = PullDeliverer(forge, repository, log, pulls, batches, checks, messages, notes, clock)
+        pulls = PullEventRecorder(board, clock)
+        self._deliveries = PullRequestPublisher(forge, repository, log, pulls, batches, checks, messages, notes, clock)
         self.watcher = PullWatcher(board, forge, repository, base_branch, pulls, messages, notes, clock)
         self._last_read: _CachedBaseBranch | None = None
 
-    def forget_base_branch(self) -> None:
-        """Discard the cached state of the base branch, so that the next call of ``advance`` reads the branch from
-        the remote again.
+    def clear_base_branch_cache(self) -> None:
+        """Discard the cached state of the base branch.
+
+        The next call of ``run_delivery_step`` then reads it from the remote again.
         """
         self._last_read = None
 
-    async def advance(self, snapshot: QueueSnapshot) -> PassOutcome:
+    async def run_delivery_step(self, snapshot: QueueSnapshot) -> MergerPassOutcome:
         """Take the next step in turning accepted submissions into pull requests.
 
         Read the base branch from the remote only if a pull request must be opened or rebuilt, after a merge, and
@@ -88,10 +90,10 @@ class PullRequestDriver:
             last and (last.base.rules, last.merges) == (snapshot.rules, merges) and now < last.at + REMOTE_POLL_SECONDS
         )
         if not (last and is_current) or self._deliveries.has_due_deliveries(snapshot):
-            last = self._last_read = _CachedBaseBranch(await self._base_branch.sync(), merges, now)
+            last = self._last_read = _CachedBaseBranch(await self._base_branch.sync_target_with_base(), merges, now)
         if last.base.rules != snapshot.rules:
-            return PassOutcome.CHANGED
-        progress = await self._deliveries.advance(snapshot, last.base)
-        if progress is PassOutcome.NOTHING and not self._deliveries.has_due_deliveries(snapshot):
+            return MergerPassOutcome.CHANGED
+        progress = await self._deliveries.deliver_next_submission(snapshot, last.base)
+        if progress is MergerPassOutcome.NOTHING and not self._deliveries.has_due_deliveries(snapshot):
             self._notes.forget_printed_delays()
         return progress

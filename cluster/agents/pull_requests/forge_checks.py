@@ -1,7 +1,7 @@
-"""Reads the CI checks of pull requests, and the base branch's rules and checks, which are needed to evaluate them.
+"""Reads the CI checks of pull requests. To evaluate them, it also reads the base branch's rules and checks.
 
 All pull requests share the data about the base branch, so the cost of reading it does not grow with their number. That
-data is read only while a pull request has a check that has not passed, and is read again before SWOOSH acts on such a
+data is read only while a pull request has a check that has not passed. It is read again before SWOOSH acts on such a
 check.
 """
 
@@ -59,7 +59,7 @@ class ForgeCheckCache:
         self._histories: dict[str, _CachedValue[list[str]]] = {}
         """The newest commits of each base branch, the newest first."""
 
-    def evict_other_commits(self, heads: Collection[str | None]) -> None:
+    def evict_checks_of_unused_commits(self, heads: Collection[str | None]) -> None:
         """Remove the cached checks of all commits that are neither in ``heads`` nor among the newest commits of a
         base branch.
         """
@@ -71,25 +71,25 @@ class ForgeCheckCache:
 
         Fetch them again if the cached checks are at least ``seconds`` old.
         """
-        return await self._read_cached(self._checks, commit, seconds, self._read)
+        return await self._read_through_cache(self._checks, commit, seconds, self._read)
 
     async def read_branch_rules(self, branch: str, seconds: float = math.inf) -> BranchRules:
         """Return the forge's protection rules for ``branch``.
 
         Fetch them again if the cached rules are at least ``seconds`` old.
         """
-        return await self._read_cached(self._rules, branch, seconds, self._forge.read_branch_rules)
+        return await self._read_through_cache(self._rules, branch, seconds, self._forge.read_branch_rules)
 
     async def find_unpassed_checks(
         self, pull: ForgePull, checks: Sequence[ForgeCheck], dependencies: Sequence[str], *, fresh: bool
     ) -> UnpassedChecks:
-        """Classify the CI ``checks`` that ``pull`` has not passed, by comparing them with the checks of its base branch
-        and dependencies.
+        """Classify the CI ``checks`` that ``pull`` has not passed.
 
-        ``dependencies`` are the head commits of the other pull requests whose work ``pull`` includes.
+        To do so, compare them with the checks of the base branch and of ``dependencies``. Those are the head commits of
+        the other pull requests whose work ``pull`` includes.
         """
         rules = await self.read_branch_rules(pull.base, FRESH_SECONDS if fresh else RULES_SECONDS)
-        if not (failures := policy.select_counted_failures(checks, rules)):
+        if not (failures := policy.select_relevant_failed_checks(checks, rules)):
             return policy.classify_unpassed_checks(checks, rules, BaselineChecks())
         included = [
             check
@@ -103,21 +103,21 @@ class ForgeCheckCache:
         self, branch: str, failures: Sequence[ForgeCheck], *, fresh: bool
     ) -> list[list[ForgeCheck]]:
         """Read the checks of the base branch's newest commits, until there is a result for each of the ``failures``."""
-        history = await self._read_cached(
+        history = await self._read_through_cache(
             self._histories, branch, FRESH_SECONDS if fresh else BASE_SECONDS, self._read_recent_commits
         )
         found: list[list[ForgeCheck]] = []
         for commit in history:
             found.append(
                 await self.read_commit_checks(
-                    commit, FRESH_SECONDS if fresh else self._choose_cache_seconds(commit, history, failures)
+                    commit, FRESH_SECONDS if fresh else self._choose_cache_lifetime_seconds(commit, history, failures)
                 )
             )
-            if BaselineChecks(found).has_results_for(failures):
+            if BaselineChecks(found).has_base_results_for_checks(failures):
                 break
         return found
 
-    def _choose_cache_seconds(self, commit: str, history: list[str], failures: Sequence[ForgeCheck]) -> float:
+    def _choose_cache_lifetime_seconds(self, commit: str, history: list[str], failures: Sequence[ForgeCheck]) -> float:
         known, names = self._checks.get(commit), {each.name for each in failures}
         running = [each for each in (known.value if known else ()) if each.state is ForgeCheckState.PENDING]
         now_ms = self._clock.wall_us() // 1000
@@ -127,7 +127,7 @@ class ForgeCheckCache:
         return RUNNING_SECONDS if is_awaited else BASE_SECONDS
 
     async def _read_recent_commits(self, branch: str) -> list[str]:
-        tip = (await self._repository.tips(branch)).get(branch)
+        tip = (await self._repository.read_branch_tips(branch)).get(branch)
         found = [tip] if tip else []
         while 0 < len(found) < BASE_COMMITS_SEARCHED:
             parents = [each.parents[0] for each in await self._repository.read_commits(found[-1:]) if each.parents]
@@ -136,7 +136,7 @@ class ForgeCheckCache:
             found += parents
         return found
 
-    async def _read_cached(
+    async def _read_through_cache(
         self, known: dict[str, _CachedValue[T]], key: str, seconds: float, read: Callable[[str], Awaitable[T]]
     ) -> T:
         now = self._clock.monotonic()

@@ -1,8 +1,7 @@
-"""Compares the commits that a forge has merged with the commits that SWOOSH pushed to the pull request, and reports the
-result to the board.
+"""Checks whether a forge has merged a task's whole change, and reports the result to the board.
 
-No forge says how it has rewritten the commits. So the task's change is applied again to the merged result, which has no
-effect if the whole change was merged.
+No forge says how it has rewritten the commits that SWOOSH pushed. So the task's change is applied again to the merged
+result. That has no effect if the whole change was merged.
 """
 
 from __future__ import annotations
@@ -11,10 +10,10 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
 from cluster.agents.forges.policy.items import ForgePull
-from cluster.agents.git.branches import task_branch
+from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
-from cluster.agents.merging.log import RecordOutcome
+from cluster.agents.merging.log import StepRecordingOutcome
 from cluster.agents.merging.messages import MergeMessageWriter
 from cluster.agents.merging.warnings import MergerWarnings
 from cluster.agents.policy.commits.change_trailer import SubmissionReference
@@ -22,17 +21,20 @@ from cluster.agents.policy.commits.delivery_trailer import parse_delivery_traile
 from cluster.agents.policy.commits.model import CommitChange
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.merging.target import TargetBranchState
-from cluster.agents.policy.tasks.unmerged_dependencies import get_delivered_work, get_recorded_dependencies
+from cluster.agents.policy.tasks.unmerged_dependencies import (
+    get_pull_request_commit_range,
+    get_pull_request_dependencies,
+)
 from cluster.agents.pull_requests.base_branch import commit_contains_change
-from cluster.agents.pull_requests.log import PullRecorder
+from cluster.agents.pull_requests.log import PullEventRecorder
 from cluster.agents.pull_requests.policy import delivery
 from cluster.agents.pull_requests.policy.decision import RecordDelivery
-from cluster.agents.pull_requests.policy.delivery import MergeCompleteness, ReapplyResult
+from cluster.agents.pull_requests.policy.delivery import MergeCompleteness, ReappliedChangeResult
 from cluster.agents.pull_requests.trials import find_delivered_change
 from swoosh.state import BoardTask, MergeWarning, PullContent, PullState, TaskState
 
 _COMMITS_SEARCHED_MAX = 100
-"""At most this many of a pull request's newest commits are searched for the commit that SWOOSH wrote for a
+"""SWOOSH searches at most this many of a pull request's newest commits to find the one that it wrote for a
 submission.
 """
 
@@ -49,7 +51,7 @@ class MergedPullReporter:
     def __init__(
         self,
         repository: MergeRepository,
-        log: PullRecorder,
+        log: PullEventRecorder,
         messages: MergeMessageWriter,
         warnings: MergerWarnings,
         is_base: Callable[[str], bool],
@@ -61,14 +63,17 @@ class MergedPullReporter:
         self, name: str, task: BoardTask, pull: ForgePull, base: TargetBranchState, merged: str
     ) -> None:
         """Record the outcome for a task whose pull request the forge has merged in the commit ``merged``."""
-        record, is_shown = task.pull_request, await self._repository.contains(base.tip, merged)
+        record, is_shown = task.pull_request, await self._repository.has_ancestor(base.tip, merged)
         assert record, "it is followed"
         found = await self._determine_merge_completeness(name, task, pull, base, merged if is_shown else None)
         if found is MergeCompleteness.MISSING:
             reason = delivery.explain_missing_change(pull, base.branch, has_merge=is_shown)
-            if await self._log.record_missing_change(name, pull.number, reason) is not RecordOutcome.UNSUPPORTED:
+            if (
+                await self._log.record_merge_without_change(name, pull.number, reason)
+                is not StepRecordingOutcome.UNSUPPORTED
+            ):
                 return
-            self._warnings.warn_of_event(
+            self._warnings.raise_warning_for_event(
                 MergeWarning(MergerProblem.CHANGE_MISSING, f"{name}: {reason}", task=name, commit=merged)
             )
         else:
@@ -80,25 +85,27 @@ class MergedPullReporter:
         is_reworked = not (task.is_delivered or task.state == TaskState.MERGED)
         if await self._log.record_pull_merged(name, task, pull.number, merged) and is_reworked:
             text = f"{name} was merged at {pull.url}, without any work that was done on it since its delivery"
-            self._warnings.warn_of_event(MergeWarning(MergerProblem.REWORK_UNMERGED, text, task=name, commit=merged))
+            self._warnings.raise_warning_for_event(
+                MergeWarning(MergerProblem.REWORK_UNMERGED, text, task=name, commit=merged)
+            )
 
     async def report_merged_dependencies(
         self, name: str, tasks: Mapping[str, BoardTask], base: TargetBranchState, merged: str
     ) -> None:
-        """Record as merged the dependencies whose work reached the base branch through the pull request of the task
+        """Record dependencies as merged if their work reached the base branch through the pull request of the task
         ``name``.
 
         This happens if people merge that pull request before the dependencies' own pull requests. The dependencies'
         changes are compared together with the change of ``name``, since it may have edited the same lines.
         """
         repository, record = self._repository, tasks[name].pull_request
-        included = [each for each in get_recorded_dependencies(tasks[name]) if each.commit]
+        included = [each for each in get_pull_request_dependencies(tasks[name]) if each.commit]
         waiting = [x.task for x in included if tasks[x.task].is_delivered and tasks[x.task].commit == x.commit]
         if not (
             waiting
             and record
             and record.content
-            and await repository.fetch_if_missing(record.last_pushed_commit, task_branch(name))
+            and await repository.fetch_commit_if_missing(record.last_pushed_commit, format_task_branch_name(name))
         ):
             return
         first = (await repository.history(record.content.base, most=len(included)))[0]
@@ -106,16 +113,16 @@ class MergedPullReporter:
             repository, merged, CommitChange(first.parents[0], record.last_pushed_commit), base.rules
         ):
             return
-        tips = await repository.tips(*map(task_branch, waiting))
+        tips = await repository.read_branch_tips(*map(format_task_branch_name, waiting))
         for each in waiting:
             if (
-                tips.get(task_branch(each)) == get_delivered_work(each, tasks[each]).head
+                tips.get(format_task_branch_name(each)) == get_pull_request_commit_range(each, tasks[each]).head
             ):  # else people have added to it
                 await self._log.record_merged_without_pull(each, tasks[each], merged)
 
     async def delete_merged_task_branches(self, name: str, commits: Sequence[str | None]) -> None:
         """Delete the branches of the merged task ``name`` that contain no work beyond ``commits``."""
-        if self._is_base(task_branch(name)):  # the forge would close the requests that go to it
+        if self._is_base(format_task_branch_name(name)):  # the forge would close the requests that go to it
             return
         with suppress(RepositoryError):
             for each in await self._repository.read_commits(list(dict.fromkeys(filter(None, commits)))):
@@ -124,79 +131,86 @@ class MergedPullReporter:
     async def _determine_merge_completeness(
         self, name: str, task: BoardTask, pull: ForgePull, base: TargetBranchState, merged: str | None
     ) -> MergeCompleteness:
-        """Determine whether the base branch has the change of the task's merged pull request whole, altered or not at
-        all.
+        """Determine how much of a merged pull request's change the base branch has.
+
+        The change may be whole, altered or missing.
 
         ``merged`` is the forge's merge commit, or None if the base branch does not contain that commit.
         """
-        repository, work, after = self._repository, get_delivered_work(name, task), merged or base.tip
-        if not await repository.fetch_if_missing(
-            work.head, task_branch(name)
+        repository, work, after = self._repository, get_pull_request_commit_range(name, task), merged or base.tip
+        if not await repository.fetch_commit_if_missing(
+            work.head, format_task_branch_name(name)
         ):  # people have replaced it, and it is deleted
             return MergeCompleteness.ALTERED if merged else MergeCompleteness.MISSING
         change = await find_delivered_change(repository, work, base.tip)
-        files = frozenset(await repository.changed_files(change.before or after, change.after))
-        again = await repository.apply(after, change, base.rules, runs_tools=False)
+        files = frozenset(await repository.list_changed_files(change.before or after, change.after))
+        again = await repository.apply_change_as_trial_merge(after, change, base.rules, runs_tools=False)
         if isinstance(again, MergeConflict):
-            remainder = ReapplyResult(files, conflicts=frozenset(again.files))
+            remainder = ReappliedChangeResult(files, conflicts=frozenset(again.files))
         else:
-            remainder = ReapplyResult(files, lacking=frozenset(await repository.changed_files(after, again.commit)))
-        has_additions = await self._has_added_commits(work.head, pull)
+            remainder = ReappliedChangeResult(
+                files, lacking=frozenset(await repository.list_changed_files(after, again.commit))
+            )
+        has_additions = await self._has_commits_added_after_head(work.head, pull)
         found = delivery.classify_merge_completeness(
             remainder, has_merge=merged is not None, has_additions=has_additions
         )
         if found is MergeCompleteness.WHOLE and merged:
-            await self._extend_receipt_for_new_context(name, task, change, merged, base)
+            await self._add_merged_change_id_to_receipt(name, task, change, merged, base)
         return found
 
-    async def _has_added_commits(self, head: str, pull: ForgePull) -> bool:
+    async def _has_commits_added_after_head(self, head: str, pull: ForgePull) -> bool:
         repository = self._repository
-        if not pull.head or pull.head == head or not await repository.fetch_if_missing(pull.head, pull.branch):
+        if not pull.head or pull.head == head or not await repository.fetch_commit_if_missing(pull.head, pull.branch):
             return False
         added = (
-            await repository.history(pull.head, without=[head]) if await repository.contains(pull.head, head) else []
+            await repository.history(pull.head, without=[head])
+            if await repository.has_ancestor(pull.head, head)
+            else []
         )
         return any(len(each.parents) == 1 for each in added)
 
-    async def _extend_receipt_for_new_context(
+    async def _add_merged_change_id_to_receipt(
         self, name: str, task: BoardTask, change: CommitChange, merged: str, base: TargetBranchState
     ) -> None:
-        """Add the change id of the forge's commit ``merged`` to the task's receipt, if it differs from the id of the
-        delivered ``change``.
+        """Add the change id of the forge's commit ``merged`` to the task's receipt.
 
-        A squash or a rebase onto different context lines gives the same change a different id.
+        Do so only if it differs from the id of ``change``, which SWOOSH delivered. A squash or a rebase onto different
+        context lines gives the same change a different id.
         """
         repository, (commit,) = self._repository, await self._repository.read_commits([merged])
         if len(commit.parents) != 1 or await repository.compute_change_id(
-            commit.change
+            commit.first_parent_change
         ) == await repository.compute_change_id(change):
             return
-        own = await repository.apply(commit.parents[0], change, base.rules, runs_tools=False)
+        own = await repository.apply_change_as_trial_merge(commit.parents[0], change, base.rules, runs_tools=False)
         if not isinstance(own, MergeConflict) and own.tree == commit.tree and task.pull_request:
             signer, sign = await self._messages.read_signer_chain(), self._messages.sign
-            await repository.pull_commits.extend_receipt(name, task.pull_request.commit, commit.change, signer, sign)
+            await repository.pull_commits.extend_submission_receipt(
+                name, task.pull_request.commit, commit.first_parent_change, signer, sign
+            )
 
 
 async def find_unrecorded_delivery(
     repository: MergeRepository, name: str, task: BoardTask, pull: ForgePull
 ) -> RecordDelivery | None:
-    """Return the record to write to the log if ``pull`` already contains the task's submission although the log does
-    not say so. Otherwise return None.
+    """Detect that ``pull`` already contains the task's submission, although the log does not say so.
 
-    That happens if a merger died after its push, or if an earlier release of SWOOSH pushed the submission itself.
+    Return the record that the log lacks, or None. A record can be missing if a merger died after its push, or if an
+    earlier release of SWOOSH pushed the submission itself.
     """
     if pull.head == task.commit:
         return RecordDelivery(task.commit)
-    if not (task.commit and pull.head and await repository.fetch_if_missing(pull.head, pull.branch)):
+    if not (task.commit and pull.head and await repository.fetch_commit_if_missing(pull.head, pull.branch)):
         return None
-    if await repository.contains(pull.head, task.commit):
+    if await repository.has_ancestor(pull.head, task.commit):
         return RecordDelivery(task.commit)
     for each in reversed(await repository.history(pull.head, most=_COMMITS_SEARCHED_MAX)):
         trailer = parse_delivery_trailer(each.message)
         if trailer and trailer.name == SubmissionReference.from_commit(name, task.commit) and len(each.parents) == 1:
             # This commit may be only a part of the change. That will do to compare it with the merge.
             fits = pull.state == PullState.MERGED and trailer.matches_change_id(
-                await repository.compute_change_id(each.change)
+                await repository.compute_change_id(each.first_parent_change)
             )
             return RecordDelivery(task.commit, content=PullContent(each.parents[0], each.id) if fits else None)
     return None

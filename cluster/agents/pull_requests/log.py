@@ -6,20 +6,20 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
 from cluster.agents.actions.base import ForgeOrigin
-from cluster.agents.actions.relaying import relay_forge_action, relay_steering
+from cluster.agents.actions.relaying import relay_forge_action, relay_steering_action
 from cluster.agents.actions.verdicts import RejectSubmission
 from cluster.agents.forges.comment_claims import CommentClaims
 from cluster.agents.forges.policy.comments import format_forge_user
-from cluster.agents.merging.log import RACE_GUARDS, NotRecorded, RecordOutcome
-from cluster.agents.policy.refusals import explain_unaccepted_step, is_chart_too_old
+from cluster.agents.merging.log import RACE_GUARDS, MergerStepNotRecorded, StepRecordingOutcome
+from cluster.agents.policy.refusals import explain_unaccepted_step, is_refused_by_old_statechart
 from cluster.agents.pull_requests.policy.decision import (
+    ApplyPullInputToTask,
     DeclineTask,
     RecordDelivery,
     ReopenTask,
     RequestChanges,
-    SteerFromPull,
 )
-from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER, is_refused_by_guard, propose_with_text
+from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER, is_refused_by_guard, propose_with_text_or_placeholder
 from cluster.runtime.clock import Clock
 from swoosh.client import Accepted, Board, Outcome
 from swoosh.state import BoardTask, LineComment
@@ -31,7 +31,7 @@ _LOST_RACE_GUARDS = (
 )
 
 
-class PullRecorder:
+class PullEventRecorder:
     """Records events at pull requests on the board for one merger.
 
     Each method returns whether the cluster accepted its proposal. A refusal means that another merger recorded the
@@ -47,29 +47,33 @@ class PullRecorder:
         Return False if another merger recorded it first.
         """
         step = partial(self._board.delivered, closed=record.closed, content=record.content, altered=record.altered)
-        return was_accepted_unless_overtaken(await step(name, number, url, record.commit))
+        return check_accepted_or_lost_race(await step(name, number, url, record.commit))
 
-    async def record_missing_change(self, name: str, number: int, reason: str) -> RecordOutcome:
+    async def record_merge_without_change(self, name: str, number: int, reason: str) -> StepRecordingOutcome:
         """Record that the forge has merged a task's pull request, but that the base branch lacks its change."""
-        outcome = await propose_with_text(partial(self._board.merge_missed, name, number), reason)
-        if is_chart_too_old(outcome):
-            return RecordOutcome.UNSUPPORTED
-        return RecordOutcome.YES if was_accepted_unless_overtaken(outcome) else RecordOutcome.OVERTAKEN
+        outcome = await propose_with_text_or_placeholder(partial(self._board.merge_missed, name, number), reason)
+        if is_refused_by_old_statechart(outcome):
+            return StepRecordingOutcome.UNSUPPORTED
+        return StepRecordingOutcome.YES if check_accepted_or_lost_race(outcome) else StepRecordingOutcome.OVERTAKEN
 
     async def record_pull_merged(self, name: str, task: BoardTask, number: int, commit: str) -> bool:
         """Record that the forge has merged a task's pull request in ``commit``."""
         if not task.is_delivered:
-            return was_accepted_unless_overtaken(await self._board.merged_at_forge(name, number, commit))
-        return was_accepted_unless_overtaken(await self._board.merged(name, task.commit, commit, pull_request=number))
+            return check_accepted_or_lost_race(await self._board.merged_at_forge(name, number, commit))
+        return check_accepted_or_lost_race(await self._board.merged(name, task.commit, commit, pull_request=number))
 
     async def record_merged_without_pull(self, name: str, task: BoardTask, commit: str) -> bool:
         """Record that ``commit`` of the base branch has a delivered task's change, although its pull request was
         not merged.
         """
-        return was_accepted_unless_overtaken(await self._board.merged(name, task.commit, commit))
+        return check_accepted_or_lost_race(await self._board.merged(name, task.commit, commit))
 
     async def record_feedback(
-        self, name: str, task: BoardTask, forge: str, step: RequestChanges | DeclineTask | ReopenTask | SteerFromPull
+        self,
+        name: str,
+        task: BoardTask,
+        forge: str,
+        step: RequestChanges | DeclineTask | ReopenTask | ApplyPullInputToTask,
     ) -> bool:
         """Record on the board the feedback or command ``step`` from the pull request of the task ``name``.
 
@@ -80,8 +84,10 @@ class PullRecorder:
         send: Callable[[str], Awaitable[Outcome]]
         match step:
             case ReopenTask(reason):
-                return was_accepted_unless_overtaken(
-                    await propose_with_text(partial(board.reopen, name, commit=task.commit, failed=True), reason)
+                return check_accepted_or_lost_race(
+                    await propose_with_text_or_placeholder(
+                        partial(board.reopen, name, commit=task.commit, failed=True), reason
+                    )
                 )
             case RequestChanges(by, said):
                 send = partial(
@@ -93,19 +99,23 @@ class PullRecorder:
             case DeclineTask(said):
                 assert task.pull_request, "only a recorded request is followed"
                 send = partial(board.declined, name, task.pull_request.number, events=said.events)
-            case SteerFromPull(action, by, said):
+            case ApplyPullInputToTask(action, by, said):
                 send = partial(
-                    relay_steering, board, ForgeOrigin(format_forge_user(forge, by), said.events, task), name, action
+                    relay_steering_action,
+                    board,
+                    ForgeOrigin(format_forge_user(forge, by), said.events, task),
+                    name,
+                    action,
                 )
-        return was_accepted_unless_overtaken(await propose_with_text(send, step.said.text))
+        return check_accepted_or_lost_race(await propose_with_text_or_placeholder(send, step.said.text))
 
-    async def claim_comment(self, name: str, task: BoardTask, marker: str) -> bool:
+    async def claim_right_to_post_comment(self, name: str, task: BoardTask, marker: str) -> bool:
         """Claim the right to post the comment with ``marker`` on the task's pull request, so that only one merger posts
         it.
 
         Return False if the claim has failed. The caller should then try again later.
         """
-        return await self._claims.claim(name, task, marker)
+        return await self._claims.try_claim_comment(name, task, marker)
 
     async def _request_changes(
         self, name: str, at_forge: ForgeOrigin, comments: Sequence[LineComment], text: str
@@ -116,14 +126,14 @@ class PullRecorder:
         )
 
 
-def was_accepted_unless_overtaken(outcome: Outcome) -> bool:
+def check_accepted_or_lost_race(outcome: Outcome) -> bool:
     """Return True if the cluster accepted a proposal, and False if it refused only because another merger was faster.
 
     Raises:
-        NotRecorded: The proposal has failed for any other reason.
+        MergerStepNotRecorded: The proposal has failed for any other reason.
     """
     if not isinstance(outcome, Accepted) and not was_overtaken_by_other_merger(outcome):
-        raise NotRecorded(f"the cluster has not accepted a step: {explain_unaccepted_step(outcome)}")
+        raise MergerStepNotRecorded(f"the cluster has not accepted a step: {explain_unaccepted_step(outcome)}")
     return isinstance(outcome, Accepted)
 
 

@@ -9,15 +9,15 @@ from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from cluster.agents.credentials import FORGE_CREDENTIALS
-from cluster.agents.forges.interface import Forbidden, Forge, ForgeError, ForgeUnusable, NotFound
-from cluster.agents.forges.policy.branch_rules import RulesForbidden
+from cluster.agents.forges.interface import Forge, ForgeError, ForgeItemNotFound, ForgeUnusable, TokenLacksPermission
+from cluster.agents.forges.policy.branch_rules import BranchRulesAccessDenied
 from cluster.agents.forges.policy.items import ForgeCheck, ForgeConversation, ForgePull, ForgeReviews
-from cluster.agents.git.branches import task_branch
+from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.policy.scrubbing import SecretScrubber
 from cluster.agents.pull_requests.forge_checks import ForgeCheckCache
 from cluster.agents.pull_requests.policy import check_polling, feedback
-from cluster.agents.pull_requests.policy.checks import UnpassedChecks, has_problem_checks
+from cluster.agents.pull_requests.policy.checks import UnpassedChecks, has_failed_or_stalled_checks
 from cluster.agents.pull_requests.policy.decision import PullSnapshot
 from cluster.agents.pull_requests.policy.feedback import PullDiscussion
 from cluster.runtime.clock import Clock
@@ -27,7 +27,7 @@ FULL_LIST_INTERVAL_SECONDS = 3_600.0
 """All open pull requests are listed at this interval, because the forge's list of changed pull requests does not
 show deleted pull requests.
 """
-_TASK_BRANCH_PREFIX = task_branch("")
+_TASK_BRANCH_PREFIX = format_task_branch_name("")
 
 T = TypeVar("T")
 
@@ -36,10 +36,9 @@ T = TypeVar("T")
 class _CachedPull:
     """Holds a pull request as it was last read from the forge.
 
-    ``commit`` is the submission that the log recorded for it at that time.
-
-    ``is_whole`` is false if the token could not read some part, in which case the pull request is read again at its
-    next turn in the rotation. ``checks`` are all CI checks of its head commit.
+    ``commit`` is the submission that the log recorded for it at that time. ``checks`` are all CI checks of its head
+    commit. ``is_whole`` is false if the token could not read some part. The pull request is then read again at its next
+    turn in the rotation.
     """
 
     request: PullSnapshot
@@ -52,11 +51,11 @@ class _CachedPull:
     @property
     def checks_due_at(self) -> float | None:
         age = self.checks_read_at - self.head_since
-        seconds = check_polling.compute_next_read_delay(age, self.checks)
+        seconds = check_polling.compute_check_poll_delay_seconds(age, self.checks)
         return None if seconds is None or self.request.pull.state != PullState.OPEN else self.checks_read_at + seconds
 
 
-class PullReader:
+class CachingPullReader:
     """Reads and caches the pull requests from the branches of tasks. Every method that reads may raise ``ForgeError``.
 
     Args:
@@ -64,7 +63,11 @@ class PullReader:
     """
 
     def __init__(
-        self, forge: Forge, repository: MergeRepository, clock: Clock, lacks_right: Callable[[Forbidden], None]
+        self,
+        forge: Forge,
+        repository: MergeRepository,
+        clock: Clock,
+        lacks_right: Callable[[TokenLacksPermission], None],
     ) -> None:
         self._forge, self._repository, self._clock, self._lacks_right = forge, repository, clock, lacks_right
         self._started_ms = clock.wall_us() // 1000
@@ -78,7 +81,7 @@ class PullReader:
         """The request whose turn it is to have its checks read."""
         self._refusals = 0
         self._checks = ForgeCheckCache(
-            forge, repository, clock, lambda commit: self._read_or_default(forge.checks(commit), [])
+            forge, repository, clock, lambda commit: self._read_or_default(forge.read_commit_checks(commit), [])
         )
 
     @property
@@ -90,7 +93,7 @@ class PullReader:
         """Return whether this branch of a task is the base of an open pull request."""
         return branch in self._bases.values()
 
-    def list_check_read_times(self, time: float) -> list[float]:
+    def list_next_check_poll_times(self, time: float) -> list[float]:
         """List the times after ``time`` at which the CI checks of recently pushed commits should be read next.
 
         Leave out reads that were due earlier, since they could not be done and are not urgent.
@@ -104,7 +107,7 @@ class PullReader:
         """
         now, before = self._clock.monotonic(), dict(self._pulls)
         self._known = {number: each for number, each in self._known.items() if number in followed}
-        self._checks.evict_other_commits([each.head for each in self.open_pulls])
+        self._checks.evict_checks_of_unused_commits([each.head for each in self.open_pulls])
         listed = [] if self._since_ms is None else await self._forge.list_changed_pulls(self._since_ms)
         since_ms = max([self._since_ms or 0, *(each.updated_ms for each in listed)])
         self._cache_listed_pulls(listed)
@@ -123,9 +126,8 @@ class PullReader:
             for number, p in self._pulls.items()
         )
 
-    async def find_unreadable_rules(self, branch: str) -> RulesForbidden | None:
-        """Return the error that says which protection rules of ``branch`` the forge's token may not read, or None if it
-        may read all.
+    async def find_branch_rules_access_error(self, branch: str) -> BranchRulesAccessDenied | None:
+        """Return an error if the forge's token may not read some protection rules of ``branch``. Otherwise return None.
 
         Also return None if reading the rules fails, so that the failure holds up no feedback.
         """
@@ -136,7 +138,7 @@ class PullReader:
         except ForgeError:
             return None
 
-    def is_pull_listed(self, number: int) -> bool:
+    def has_pull_been_listed(self, number: int) -> bool:
         """Return whether the forge has listed pull request ``number`` as open or as changed since this merger
         started.
         """
@@ -153,7 +155,7 @@ class PullReader:
         known = self._known.get(record.number)
         is_outdated = record.number not in self._pulls or (known and known.commit != record.commit)
         if (fresh or is_outdated) and not await self.fetch_current_pull(record.number):
-            self._pulls[record.number] = _build_deleted_pull(name, record)
+            self._pulls[record.number] = _build_deleted_pull_placeholder(name, record)
         pull = self._pulls[record.number]
         if not with_feedback or pull.state == PullState.MERGED:
             self._known.pop(record.number, None)
@@ -169,7 +171,7 @@ class PullReader:
         if known and is_current and not fresh and (known.is_whole or not is_in_turn):
             discussion = known.request.discussion
             if is_in_turn and pull.state == PullState.OPEN:  # a merge queue may act without changing the request's time
-                discussion = await self._refresh_events(discussion, pull)
+                discussion = await self._refresh_discussion_events(discussion, pull)
             if is_in_turn or now >= (known.checks_due_at or float("inf")):
                 known.checks_read_at = now
                 known.checks = await self._read_head_checks(pull, task)
@@ -191,8 +193,8 @@ class PullReader:
     async def fetch_current_pull(self, number: int) -> ForgePull | None:
         """Fetch the current state of a pull request. Return None if it was deleted."""
         try:
-            pull = self._pulls[number] = await self._forge.pull(number)
-        except NotFound:
+            pull = self._pulls[number] = await self._forge.read_pull_request(number)
+        except ForgeItemNotFound:
             self._pulls.pop(number, None)
             return None
         if self._since_ms is None:
@@ -216,14 +218,14 @@ class PullReader:
 
     async def _read_discussion(self, pull: ForgePull) -> PullDiscussion:
         conversation = await self._read_or_default(self._forge.read_pull_conversation(pull.number), ForgeConversation())
-        reviews = await self._read_or_default(self._forge.reviews(pull.number), ForgeReviews())
-        writers = feedback.collect_confirmed_writers(reviews)
-        for login in sorted(feedback.collect_unverified_authors(conversation, reviews)):
+        reviews = await self._read_or_default(self._forge.read_pull_reviews(pull.number), ForgeReviews())
+        writers = feedback.collect_reviewers_with_write_access(reviews)
+        for login in sorted(feedback.collect_authors_with_unknown_access(conversation, reviews)):
             if await self._read_or_default(self._forge.has_write_access(login), False):
                 writers.add(login)
         return PullDiscussion(conversation, reviews, frozenset(writers))
 
-    async def _refresh_events(self, discussion: PullDiscussion, pull: ForgePull) -> PullDiscussion:
+    async def _refresh_discussion_events(self, discussion: PullDiscussion, pull: ForgePull) -> PullDiscussion:
         """Return ``discussion`` with the pull request's events read again from the forge.
 
         Keep the old comments, since it is not known yet whether the authors of new comments have write access.
@@ -235,7 +237,11 @@ class PullReader:
         if pull.state != PullState.OPEN or pull.head is None:
             return []
         checks = await self._checks.read_commit_checks(pull.head, seconds=0)
-        return [] if has_problem_checks(checks) and not await self._is_head_current(pull, task) else checks
+        return (
+            []
+            if has_failed_or_stalled_checks(checks) and not await self._is_reported_head_current(pull, task)
+            else checks
+        )
 
     async def _refresh_unpassed_checks(
         self, discussion: PullDiscussion, pull: ForgePull, task: BoardTask, checks: list[ForgeCheck], *, fresh: bool
@@ -245,33 +251,35 @@ class PullReader:
         The classification can change when the base branch's checks change, even if the pull request's own ``checks``
         stay the same.
         """
-        if not has_problem_checks(checks):
+        if not has_failed_or_stalled_checks(checks):
             return replace(discussion, checks=UnpassedChecks(), logs={})
-        branches = set(map(task_branch, task.after))
+        branches = set(map(format_task_branch_name, task.after))
         included = [each.head for each in self.open_pulls if each.branch in branches and each.head] if branches else []
         standing, logs = await self._checks.find_unpassed_checks(pull, checks, included, fresh=fresh), {}
         for each in feedback.list_unreported_failed_checks(task, standing)[: feedback.CHECK_LOGS_MAX]:
             logs[each.id] = (
-                discussion.logs[each.id] if each.id in discussion.logs else await self._read_scrubbed_log(each)
+                discussion.logs[each.id] if each.id in discussion.logs else await self._read_redacted_check_log(each)
             )
         return replace(discussion, checks=standing, logs=logs)
 
-    async def _is_head_current(self, pull: ForgePull, task: BoardTask) -> bool:
+    async def _is_reported_head_current(self, pull: ForgePull, task: BoardTask) -> bool:
         """Return whether the head commit that the forge reports for ``pull`` is the real tip of its branch.
 
         For a moment after a push, a forge still reports the earlier commit.
         """
         if task.pull_request and task.pull_request.last_pushed_commit == pull.head:
             return True
-        return (await self._repository.tips(pull.branch)).get(pull.branch) == pull.head
+        return (await self._repository.read_branch_tips(pull.branch)).get(pull.branch) == pull.head
 
-    async def _read_scrubbed_log(self, check: ForgeCheck) -> str:
+    async def _read_redacted_check_log(self, check: ForgeCheck) -> str:
         """Read the log of a CI ``check``, with secrets removed.
 
         Return an empty string if the log is unavailable, so that the check's failure is still passed on to the agent.
         """
         try:
-            return SecretScrubber(FORGE_CREDENTIALS.tokens).scrub(await self._forge.read_check_log(check) or "")
+            return SecretScrubber(FORGE_CREDENTIALS.tokens).redact_secrets(
+                await self._forge.read_check_log(check) or ""
+            )
         except ForgeUnusable:
             raise
         except ForgeError:
@@ -280,17 +288,19 @@ class PullReader:
     async def _read_or_default(self, reading: Awaitable[T], without: T) -> T:
         try:
             return await reading
-        except NotFound:
+        except ForgeItemNotFound:
             return without
-        except Forbidden as error:
+        except TokenLacksPermission as error:
             self._refusals += 1
             self._lacks_right(error)
             return without
 
 
-def _build_deleted_pull(name: str, record: PullRequest) -> ForgePull:
+def _build_deleted_pull_placeholder(name: str, record: PullRequest) -> ForgePull:
     """Build a placeholder for a pull request that was deleted at the forge, so that it is treated as closed."""
-    return ForgePull(record.number, record.url, PullState.CLOSED, task_branch(name), "", None, "", "", "", 0)
+    return ForgePull(
+        record.number, record.url, PullState.CLOSED, format_task_branch_name(name), "", None, "", "", "", 0
+    )
 
 
 def _get_pull_version(pull: ForgePull) -> tuple[object, ...]:

@@ -10,26 +10,27 @@ from cluster.agents.forges.interface import Forge
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import MergerLog, QueueSnapshot
 from cluster.agents.merging.notes import MergerReporter
-from cluster.agents.merging.progress import PassOutcome
+from cluster.agents.merging.progress import MergerPassOutcome
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.refusals import explain_unaccepted_step
-from cluster.agents.pull_requests.log import was_accepted_unless_overtaken, was_overtaken_by_other_merger
+from cluster.agents.pull_requests.log import check_accepted_or_lost_race, was_overtaken_by_other_merger
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, Refused
 from swoosh.state import Delivery, MergeWarning, TaskRules
 
 STANDBY_GRACE_SECONDS = 50.0
-"""A merger that cannot open pull requests gives other mergers this many seconds to do so, before it records on the
-board why a task waits.
+"""If a merger cannot open pull requests, it waits this many seconds for another merger to do so.
+
+Then it records on the board why a task waits.
 """
 
 
-class DeliveryRuleKeeper:
-    """Records and reads a project's delivery rule, which says that work becomes pull requests at a forge, for one
-    merger.
+class DeliveryRuleManager:
+    """Records and reads a project's delivery rule for one merger.
 
-    Args:
-        wanted: This rule is recorded unless the project already has a rule. An operator may remove it later.
+    The rule says that work becomes pull requests at a forge.
+
+    The rule ``wanted`` is recorded unless the project already has one. An operator may remove it later.
     """
 
     def __init__(self, board: Board, repository: MergeRepository, forge: Forge | None, wanted: Delivery | None) -> None:
@@ -37,7 +38,7 @@ class DeliveryRuleKeeper:
         self._refusal: str | None = None
         """Why the cluster has refused to record the wanted rule, until it does."""
 
-    async def record_wanted_rule(self, rules: TaskRules) -> bool:
+    async def record_configured_rule_if_missing(self, rules: TaskRules) -> bool:
         """Record the delivery rule that this merger was started with, unless the project already has a rule.
 
         Return True if the board must be read again.
@@ -46,7 +47,7 @@ class DeliveryRuleKeeper:
         merging.
 
         Raises:
-            NotRecorded, Unavailable: The outcome is unknown.
+            MergerStepNotRecorded, Unavailable: The outcome is unknown.
         """
         if rules.delivery:
             self._wanted = self._refusal = None
@@ -56,7 +57,7 @@ class DeliveryRuleKeeper:
         if isinstance(outcome, Refused) and not was_overtaken_by_other_merger(outcome):
             self._refusal = explain_unaccepted_step(outcome)
             return False
-        was_accepted_unless_overtaken(outcome)  # raises unless this helper or another one has recorded a rule
+        check_accepted_or_lost_race(outcome)  # raises unless this helper or another one has recorded a rule
         self._wanted = self._refusal = None
         return True
 
@@ -66,7 +67,7 @@ class DeliveryRuleKeeper:
         """
         return rules.delivery or self._wanted
 
-    def find_delivery_obstacle(self, rule: Delivery) -> str | None:
+    def explain_why_cannot_open_pulls(self, rule: Delivery) -> str | None:
         """Return a message that says why this merger cannot open pull requests under ``rule``, and what to do about it.
 
         Return None if it can.
@@ -75,33 +76,34 @@ class DeliveryRuleKeeper:
             return f"this helper has no token for {rule.forge}; `swoosh up --forge` or `swoosh helper --forge` has one"
         if not self._repository.is_remote:
             return (
-                f"{self._repository.location} shares no branches with the forge; type `git config swoosh.remote origin`"
+                f"{self._repository.branch_location} shares no branches with the forge; "
+                "type `git config swoosh.remote origin`"
             )
         return self._refusal
 
 
-class StandbyReporter:
+class MergerStandbyReporter:
     """Explains why accepted tasks wait while the project wants pull requests and this merger cannot open them."""
 
-    def __init__(self, rule: DeliveryRuleKeeper, log: MergerLog, notes: MergerReporter, clock: Clock) -> None:
+    def __init__(self, rule: DeliveryRuleManager, log: MergerLog, notes: MergerReporter, clock: Clock) -> None:
         self._rule, self._log, self._notes, self._clock = rule, log, notes, clock
         self.reason: str | None = None
         """Why the merger stands by, or None if it does not."""
         self._undelivered: dict[tuple[str, str], float] = {}
         """When to say on the board why each task and submission waits."""
 
-    def reset(self) -> None:
+    def clear_standby_reason(self) -> None:
         """Forget why the merger could not open pull requests, because it is no longer standing by."""
         self.reason = None
 
-    async def report_standby_reason(self, snapshot: QueueSnapshot) -> PassOutcome:
+    async def report_standby_reason(self, snapshot: QueueSnapshot) -> MergerPassOutcome:
         """Print why this merger cannot open pull requests.
 
         If no other merger seems to open them either, also record the reason on the board, once for each waiting task.
         """
         rule, now = self._rule.get_effective_rule(snapshot.rules), self._clock.monotonic()
         assert rule, "only a rule of delivery makes a merger stand by"
-        why = f"accepted work is to become pull requests, but {self._rule.find_delivery_obstacle(rule)}"
+        why = f"accepted work is to become pull requests, but {self._rule.explain_why_cannot_open_pulls(rule)}"
         if why != self.reason:
             self.reason = why
             self._notes.report_event(why)
@@ -112,6 +114,6 @@ class StandbyReporter:
         self._undelivered = {key: self._undelivered.get(key, now + STANDBY_GRACE_SECONDS) for key in keys}
         for name, task in waiting.items():
             if not task.delay and now >= self._undelivered[name, task.commit]:
-                await self._log.record_delay(name, task, MergeWarning(MergerProblem.CANNOT_DELIVER, why))
+                await self._log.record_task_delay(name, task, MergeWarning(MergerProblem.CANNOT_DELIVER, why))
                 self._undelivered[name, task.commit] = float("inf")
-        return PassOutcome.BLOCKED
+        return MergerPassOutcome.BLOCKED

@@ -5,17 +5,17 @@ The rules are those of the merge queue, for a batch with a single task.
 
 from __future__ import annotations
 
-from cluster.agents.merge_queue.broken_target import BrokenTargetRetries
+from cluster.agents.merge_queue.broken_target import BrokenTargetRetrySchedule
 from cluster.agents.merge_queue.policy import decision
 from cluster.agents.merging.log import QueueSnapshot
 from cluster.agents.merging.notes import MergerReporter
-from cluster.agents.merging.progress import PassOutcome
+from cluster.agents.merging.progress import MergerPassOutcome
 from cluster.agents.merging.recorded_checks import CheckRecorder
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.tasks.unmerged_dependencies import LISTED_DEPENDENCIES_MAX
 from cluster.agents.policy.text import format_name_list
 from cluster.agents.pull_requests.policy.delivery import TaskFailure
-from cluster.agents.pull_requests.trials import DeliveryTrial
+from cluster.agents.pull_requests.trials import PullBranchTrial
 from cluster.runtime.clock import Clock
 from swoosh.state import Check, CheckOutcome, CheckPurpose, MergeWarning
 
@@ -28,20 +28,22 @@ class PullCheckRunner:
 
     def __init__(self, checks: CheckRecorder, notes: MergerReporter, clock: Clock) -> None:
         self._checks, self._notes, self._clock = checks, notes, clock
-        self._broken: dict[tuple[str, ...], BrokenTargetRetries] = {}
+        self._broken: dict[tuple[str, ...], BrokenTargetRetrySchedule] = {}
         """For the base branch with each set of dependencies."""
 
-    async def advance(self, snapshot: QueueSnapshot, trial: DeliveryTrial) -> Check | TaskFailure | PassOutcome:
+    async def run_next_check_step(
+        self, snapshot: QueueSnapshot, trial: PullBranchTrial
+    ) -> Check | TaskFailure | MergerPassOutcome:
         """Take the next step in checking ``trial``, the planned content of a pull request.
 
         Return the check that the trial has passed, or a ``TaskFailure`` if the task is to blame for a failure.
         Otherwise run the next check that is due, and return the outcome of the pass.
         """
         name, tree, others = trial.branch.task, trial.result.tree, tuple(each.work.task for each in trial.included)
-        task, results = snapshot.waiting[name], snapshot.check_results(trial.start.tree)
+        task, results = snapshot.waiting[name], snapshot.get_recorded_check_results(trial.start.tree)
         self._broken = {key: each for key, each in self._broken.items() if snapshot.waiting.keys() >= {*key}}
-        broken = self._broken.setdefault(others, BrokenTargetRetries(self._clock))
-        broken.update(results)
+        broken = self._broken.setdefault(others, BrokenTargetRetrySchedule(self._clock))
+        broken.reset_tried_submissions_if_due(results)
         row = (
             []
             if broken.should_skip_submission(tree, results)
@@ -54,17 +56,19 @@ class PullCheckRunner:
             case decision.MergeBatch(_, check):
                 return check
             case decision.CheckBatch():
-                await self._checks.run(snapshot, CheckPurpose.BATCH, trial.result, [name])
-            case decision.CheckTarget():
-                await self._checks.run(snapshot, CheckPurpose.TARGET, trial.start, retest=results.is_target_broken)
+                await self._checks.run_and_record_check(snapshot, CheckPurpose.BATCH, trial.result, [name])
+            case decision.CheckTargetAlone():
+                await self._checks.run_and_record_check(
+                    snapshot, CheckPurpose.TARGET, trial.start, retest=results.is_target_broken
+                )
                 broken.mark_target_checked()
             case decision.BlameFirstCandidate(check):
                 fails = "breaks the setup" if check.outcome == CheckOutcome.SETUP_FAILED else "fails the check"
                 return TaskFailure(f"merged into {base}, it {fails}: {task.check_failure or ''}")
-            case decision.TargetBroken():
-                broken.mark_all_tried()
+            case decision.WaitForTargetFix():
+                broken.mark_all_submissions_tried()
                 why = f"only work that fixes {base} is merged now, because it fails by itself"
                 detail, only = snapshot.queue.target_failure, name if others else ""
                 self._notes.add_delay(MergeWarning(MergerProblem.TARGET_BROKEN, why, detail=detail, task=only))
-                return PassOutcome.BLOCKED
-        return PassOutcome.CHANGED
+                return MergerPassOutcome.BLOCKED
+        return MergerPassOutcome.CHANGED

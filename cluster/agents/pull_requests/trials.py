@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from cluster.agents.git.branches import task_branch
+from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
@@ -19,9 +19,9 @@ from cluster.agents.policy.commits.model import CommitChange, CommitterKind, His
 from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.policy.tasks.unmerged_dependencies import (
     PullRequestCommitRange,
-    get_delivered_work,
-    is_start_commit,
-    list_delivered_dependency_work,
+    get_pull_request_commit_range,
+    is_attempt_start_commit,
+    list_dependency_commit_ranges,
 )
 from cluster.agents.pull_requests.policy import delivery
 from cluster.agents.pull_requests.policy.branch import BranchCommit, PullBranch, PullCommitOrigin
@@ -29,17 +29,18 @@ from cluster.agents.pull_requests.policy.delivery import (
     DeliveryObstacle,
     DependencyConflict,
     HumanCommitObstacle,
-    OwnConflict,
     Plan,
+    TaskChangeConflict,
     TaskFailure,
 )
 from swoosh.state import Dependency
 
 
 @dataclass(frozen=True, slots=True)
-class KeepBranch:
-    """Says that a pull request's branch stays as it is, since it already has the task's change between the commits
-    ``base`` and ``head``.
+class KeepPullBranch:
+    """Says that a pull request's branch stays as it is.
+
+    It already has the task's change, between the commits ``base`` and ``head``.
     """
 
     base: str
@@ -47,7 +48,7 @@ class KeepBranch:
 
 
 @dataclass(frozen=True, slots=True)
-class AppendCommit:
+class AppendCommitToPullBranch:
     """Says that a pull request's branch gets one more commit, with the files of ``result``.
 
     The task's own commits begin after ``base``.
@@ -67,11 +68,12 @@ class CopiedCommit(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class RewriteBranch:
-    """Says that a pull request's branch is rewritten, with copies of its ``earlier`` and ``later`` commits around the
-    task's new commit.
+class RewritePullBranch:
+    """Says that a pull request's branch is rewritten.
 
-    ``folded`` lists people's commits that no longer apply on their own, and whose changes are in the task's commit.
+    The new branch has copies of the ``earlier`` commits, then the task's new commit, and then copies of the ``later``
+    commits. ``folded`` lists people's commits that no longer apply on their own. Their changes are in the task's
+    commit.
     """
 
     earlier: Sequence[CopiedCommit]
@@ -81,8 +83,9 @@ class RewriteBranch:
 
 
 class IncludedDependency(NamedTuple):
-    """Holds a dependency whose work a pull request includes: its ``change``, and the ``result`` of applying that
-    change.
+    """Describes a dependency whose work a pull request includes.
+
+    ``change`` is the dependency's change, and ``result`` is the result of applying it.
     """
 
     work: PullRequestCommitRange
@@ -91,9 +94,10 @@ class IncludedDependency(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class DeliveryTrial:
-    """Holds the result of applying a task's ``change`` to the commit ``start``, which is the base branch with the
-    ``included`` dependencies.
+class PullBranchTrial:
+    """Holds the result of applying a task's ``change`` on trial, for its pull request.
+
+    The change is applied to the commit ``start``. That commit is the base branch plus the ``included`` dependencies.
     """
 
     branch: PullBranch
@@ -101,10 +105,10 @@ class DeliveryTrial:
     start: TrialMerge
     change: CommitChange
     result: TrialMerge
-    update: KeepBranch | AppendCommit | RewriteBranch
+    update: KeepPullBranch | AppendCommitToPullBranch | RewritePullBranch
 
 
-class DeliveryTrialRunner:
+class PullBranchTrialRunner:
     """Tries out, for one merger, how a submission would be put on the branch of its pull request.
 
     Every method may raise ``RepositoryError``.
@@ -120,15 +124,17 @@ class DeliveryTrialRunner:
 
         If the base branch were read earlier, its newest commits could be mistaken for commits of the task.
         """
-        tips = await self._repository.tips(target.branch, task_branch(name))
-        base_tip, tip = tips.get(target.branch, target.tip), tips.get(task_branch(name))
+        tips = await self._repository.read_branch_tips(target.branch, format_task_branch_name(name))
+        base_tip, tip = tips.get(target.branch, target.tip), tips.get(format_task_branch_name(name))
         target = target._replace(tip=base_tip, base_tip=base_tip)
         commits = await self._repository.history(tip, without=[target.tip], first_parent=False) if tip else []
-        return target, PullBranch(name, tip, tuple([await self._classify_commit(snapshot, each) for each in commits]))
+        return target, PullBranch(
+            name, tip, tuple([await self._classify_branch_commit(snapshot, each) for each in commits])
+        )
 
-    async def _classify_commit(self, snapshot: QueueSnapshot, commit: HistoryCommit) -> BranchCommit:
+    async def _classify_branch_commit(self, snapshot: QueueSnapshot, commit: HistoryCommit) -> BranchCommit:
         if (trailer := parse_delivery_trailer(commit.message)) and len(commit.parents) == 1:
-            fits = trailer.matches_change_id(await self._repository.compute_change_id(commit.change))
+            fits = trailer.matches_change_id(await self._repository.compute_change_id(commit.first_parent_change))
             return BranchCommit(
                 commit.id,
                 commit.parents,
@@ -142,7 +148,7 @@ class DeliveryTrialRunner:
             kind = PullCommitOrigin.PLAIN_MERGE if is_plain else PullCommitOrigin.EDITED_MERGE
         return BranchCommit(commit.id, commit.parents, kind)
 
-    async def run_trial(
+    async def trial_apply_submission(
         self,
         snapshot: QueueSnapshot,
         target: TargetBranchState,
@@ -150,41 +156,45 @@ class DeliveryTrialRunner:
         dependencies: Sequence[Dependency],
         *,
         has_request: bool,
-    ) -> DeliveryTrial | DeliveryObstacle:
-        """Apply the task's dependencies and its accepted submission to the base branch on trial, and decide how to
-        update the pull request's ``branch``.
+    ) -> PullBranchTrial | DeliveryObstacle:
+        """Try out the update of a pull request's ``branch``, and return the result.
 
-        Return an obstacle instead if the work conflicts or cannot be delivered.
+        Apply the task's dependencies and its accepted submission to the base branch on trial, and decide how to update
+        the branch. Return an obstacle instead if the work conflicts or cannot be delivered.
         """
         repository, task = self._repository, snapshot.waiting[branch.task]
         in_submission: set[str] = set()
         if any(each.has_human_work for each in branch.own_commits) and not task.is_delivered:
             ids = {each.id for each in branch.commits}
-            in_submission = ids - await repository.find_missing_from(task.commit, ids)
+            in_submission = ids - await repository.find_commits_missing_from_tip(task.commit, ids)
         plan = delivery.plan_branch_update(task, branch, dependencies, in_submission, has_request=has_request)
         if isinstance(plan, HumanCommitObstacle):
             return plan
-        start, included = TrialMerge(target.tip, await repository.tree(target.tip)), []
-        for work in list_delivered_dependency_work(dependencies, snapshot.board.tasks):
+        start, included = TrialMerge(target.tip, await repository.read_tree_id(target.tip)), []
+        for work in list_dependency_commit_ranges(dependencies, snapshot.board.tasks):
             change = await find_delivered_change(repository, work, target.tip)
             if isinstance(applied := await self._batches.merge(start.commit, change, snapshot), MergeConflict):
                 return DependencyConflict(work.task, applied.files)
             included.append(IncludedDependency(work, change, start := applied))
         if task.is_delivered:
-            change = await find_delivered_change(repository, get_delivered_work(branch.task, task), target.tip)
+            change = await find_delivered_change(
+                repository, get_pull_request_commit_range(branch.task, task), target.tip
+            )
         else:
             change = await find_submitted_change(repository, task.commit, target.tip)
         if change.before is None:
             return TaskFailure(f"the work has no common history with {target.branch}; begin it there")
         if isinstance(result := await self._batches.merge(start.commit, change, snapshot), MergeConflict):
-            return OwnConflict(change.after, result.files)
-        update = await self._try_keep_or_append(snapshot, target, branch, plan, change, result)
-        found = update or await self._plan_rewrite(snapshot, plan, start, result)
+            return TaskChangeConflict(change.after, result.files)
+        update = await self._try_update_without_rewrite(snapshot, target, branch, plan, change, result)
+        found = update or await self._plan_branch_rewrite(snapshot, plan, start, result)
         return (
-            found if isinstance(found, OwnConflict) else DeliveryTrial(branch, included, start, change, result, found)
+            found
+            if isinstance(found, TaskChangeConflict)
+            else PullBranchTrial(branch, included, start, change, result, found)
         )
 
-    async def _try_keep_or_append(
+    async def _try_update_without_rewrite(
         self,
         snapshot: QueueSnapshot,
         target: TargetBranchState,
@@ -192,11 +202,11 @@ class DeliveryTrialRunner:
         plan: Plan,
         change: CommitChange,
         result: TrialMerge,
-    ) -> KeepBranch | AppendCommit | None:
-        """Return a plan to keep the pull request's ``branch`` or to append one commit to it, if the forge's merge would
-        then have the same files as ``result``.
+    ) -> KeepPullBranch | AppendCommitToPullBranch | None:
+        """Try to update the pull request's ``branch`` without rewriting it: keep it as it is, or append one commit.
 
-        Return None if the branch must be rewritten.
+        Either works only if the forge's merge would then have the same files as ``result``. Return None if the branch
+        must be rewritten.
         """
         if not branch.tip or not (plan.keep or plan.may_append):
             return None
@@ -211,19 +221,19 @@ class DeliveryTrialRunner:
         if plan.keep:
             fits = await self._merges_cleanly_at_forge(snapshot, target.tip, head, tree=result.tree)
             return (
-                KeepBranch(base, head)
+                KeepPullBranch(base, head)
                 if fits and await self._merges_cleanly_at_forge(snapshot, target.tip, branch.tip)
                 else None
             )
         if isinstance(files := await self._batches.merge(base, change, snapshot), MergeConflict):
             return None
-        appended = await self._repository.commit(files.tree, [head], "Trial commit\n")
+        appended = await self._repository.write_merger_commit(files.tree, [head], "Trial commit\n")
         fits = await self._merges_cleanly_at_forge(snapshot, target.tip, appended, tree=result.tree)
-        return AppendCommit(base, TrialMerge(appended, files.tree)) if fits else None
+        return AppendCommitToPullBranch(base, TrialMerge(appended, files.tree)) if fits else None
 
-    async def _plan_rewrite(
+    async def _plan_branch_rewrite(
         self, snapshot: QueueSnapshot, plan: Plan, start: TrialMerge, result: TrialMerge
-    ) -> RewriteBranch | OwnConflict:
+    ) -> RewritePullBranch | TaskChangeConflict:
         earlier, later, folded, last = list[CopiedCommit](), list[CopiedCommit](), list[str](), start
         for each in plan.earlier:
             if isinstance(copied := await self._try_copy_commit(snapshot, each, last), MergeConflict):
@@ -233,12 +243,12 @@ class DeliveryTrialRunner:
         last = result
         for each in plan.later:
             if each.kind is PullCommitOrigin.EDITED_MERGE:
-                return OwnConflict(each.id, ())
+                return TaskChangeConflict(each.id, ())
             if isinstance(copied := await self._try_copy_commit(snapshot, each, last), MergeConflict):
-                return OwnConflict(each.id, copied.files)
+                return TaskChangeConflict(each.id, copied.files)
             if copied.tree != last.tree:
                 later.append(CopiedCommit(each.id, last := copied))
-        return RewriteBranch(earlier, later, folded, plan.abandons)
+        return RewritePullBranch(earlier, later, folded, plan.abandons)
 
     async def _try_copy_commit(
         self, snapshot: QueueSnapshot, commit: BranchCommit, onto: TrialMerge
@@ -250,10 +260,10 @@ class DeliveryTrialRunner:
     async def _merges_cleanly_at_forge(
         self, snapshot: QueueSnapshot, onto: str, commit: str, *, tree: str | None = None
     ) -> bool:
-        """Return whether a forge could merge ``commit`` into ``onto`` without a conflict, and would get ``tree`` if
-        that is given.
+        """Return whether a forge could merge ``commit`` into ``onto`` without a conflict.
 
-        Unlike SWOOSH, a forge cannot resolve conflicts between changelog entries.
+        If ``tree`` is given, the merge must also result in that tree. Unlike SWOOSH, a forge cannot resolve conflicts
+        between changelog entries.
         """
         merged = await self._batches.merge(onto, commit, snapshot)
         return isinstance(merged, TrialMerge) and not merged.resolved and tree in (None, merged.tree)
@@ -267,7 +277,7 @@ async def find_submitted_change(repository: MergeRepository, commit: str, base_t
     starts = [
         each
         for each in await repository.history(commit, without=[base_tip], first_parent=False)
-        if is_start_commit(each)
+        if is_attempt_start_commit(each)
     ]
     return CommitChange(
         starts[0].id if len(starts) == 1 else await _find_merge_base(repository, commit, base_tip), commit
@@ -278,8 +288,8 @@ async def find_delivered_change(
     repository: MergeRepository, work: PullRequestCommitRange, base_tip: str
 ) -> CommitChange:
     """Return the change in a task's pull request, without the commits that people have added since."""
-    if not await repository.fetch_if_missing(work.head, task_branch(work.task)):
-        raise RepositoryError(f"{repository.location} lacks the commit {work.head} of task {work.task}")
+    if not await repository.fetch_commit_if_missing(work.head, format_task_branch_name(work.task)):
+        raise RepositoryError(f"{repository.branch_location} lacks the commit {work.head} of task {work.task}")
     return (
         CommitChange(work.base, work.head)
         if work.base
@@ -289,4 +299,4 @@ async def find_delivered_change(
 
 async def _find_merge_base(repository: MergeRepository, commit: str, base_tip: str) -> str | None:
     """Return the newest commit that both commits contain, or None if they have no common history."""
-    return next(iter(await repository.find_merge_bases_outside(commit, [base_tip], [])), None)
+    return next(iter(await repository.find_merge_bases_not_in_tips(commit, [base_tip], [])), None)

@@ -11,24 +11,24 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import partial
 
-from cluster.agents.compatibility.merger_board import MergerBoard
-from cluster.agents.forges.interface import Forbidden, Forge, ForgeUnusable
+from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
+from cluster.agents.forges.interface import Forge, ForgeUnusable, TokenLacksPermission
 from cluster.agents.forges.policy import polling
 from cluster.agents.forges.policy.comments import add_comment_marker
 from cluster.agents.forges.policy.items import ForgePull
-from cluster.agents.git.branches import task_branch
+from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.merging.log import NotRecorded
+from cluster.agents.merging.log import MergerStepNotRecorded
 from cluster.agents.merging.messages import MergeMessageWriter
 from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.merging.target import TargetBranchState
-from cluster.agents.policy.tasks.unmerged_dependencies import get_recorded_dependencies
-from cluster.agents.pull_requests.authors import close_pull_with_notice, is_pull_from_stranger
-from cluster.agents.pull_requests.base_branch import BaseBranchTracker, contains_delivered_change
+from cluster.agents.policy.tasks.unmerged_dependencies import get_pull_request_dependencies
+from cluster.agents.pull_requests.authors import close_pull_with_notice, is_unmerged_pull_from_stranger
+from cluster.agents.pull_requests.base_branch import BaseBranchTracker, base_contains_pull_change
 from cluster.agents.pull_requests.forge_merges import MergedPullReporter, find_unrecorded_delivery
-from cluster.agents.pull_requests.log import PullRecorder
+from cluster.agents.pull_requests.log import PullEventRecorder
 from cluster.agents.pull_requests.policy import blockers, decision, description
 from cluster.agents.pull_requests.policy.blockers import PullBlockers
 from cluster.agents.pull_requests.policy.decision import (
@@ -41,7 +41,7 @@ from cluster.agents.pull_requests.policy.decision import (
     ReopenTask,
     ReportMerge,
 )
-from cluster.agents.pull_requests.reader import PullReader
+from cluster.agents.pull_requests.reader import CachingPullReader
 from cluster.runtime.clock import Clock, WakeupSignal
 from swoosh.client import Unavailable
 from swoosh.client.tasks import BoardSnapshot
@@ -73,18 +73,18 @@ class PullWatcher:
 
     def __init__(
         self,
-        board: MergerBoard,
+        board: MergerBoardWithMemoryFallback,
         forge: Forge,
         repository: MergeRepository,
         base: BaseBranchTracker,
-        log: PullRecorder,
+        log: PullEventRecorder,
         messages: MergeMessageWriter,
         notes: MergerReporter,
         clock: Clock,
     ) -> None:
         self._board, self._forge, self._repository, self._base = board, forge, repository, base
         self._log, self._notes, self._warnings, self._clock = log, notes, notes.warnings, clock
-        self._reader = PullReader(forge, repository, clock, self._warn_of_missing_rights)
+        self._reader = CachingPullReader(forge, repository, clock, self._warn_of_missing_rights)
         self._merges = MergedPullReporter(repository, log, messages, self._warnings, self._reader.is_base_of_open_pull)
         self._bell, self._changed_at = WakeupSignal(), clock.monotonic()
         self._settled: dict[str, tuple[BoardTask, Delivery, PullSnapshot]] = {}
@@ -98,7 +98,7 @@ class PullWatcher:
         self._merged_since: dict[int, float] = {}
         """When each merge that the remote does not show yet was first seen."""
 
-    def wake(self) -> None:
+    def schedule_early_poll(self) -> None:
         """Make the watcher poll the forge soon, and more often for a while. Call this when the board has changed."""
         self._changed_at = self._clock.monotonic()
         self._bell.wake()
@@ -111,20 +111,20 @@ class PullWatcher:
         clock = self._clock
         while True:
             began = clock.monotonic()
-            if await self.catch_up():
+            if await self.poll_and_handle_due_actions():
                 on_recovery()
             ended = clock.monotonic()
             await clock.sleep(polling.SECONDS_MIN)
             due = min(
                 [
                     ended + polling.compute_poll_interval_seconds(ended - self._changed_at),
-                    *self._reader.list_check_read_times(began),
+                    *self._reader.list_next_check_poll_times(began),
                 ]
             )
             if self._changed_at <= began and due > clock.monotonic():
                 await self._bell.wait_for_wakeup(clock, due - clock.monotonic())
 
-    async def catch_up(self) -> bool:
+    async def poll_and_handle_due_actions(self) -> bool:
         """Poll the forge once, and carry out all actions that are due for the pull requests. Turn errors into warnings.
 
         Return whether the forge has responded again after an earlier error.
@@ -132,13 +132,13 @@ class PullWatcher:
         try:
             board, queue = await self._board.read_with_queue()
             try:
-                await self._run_pass(board, queue)
+                await self._poll_and_sync_pulls(board, queue)
                 has_recovered = self._warnings.clear(MergerProblem.FORGE_UNAVAILABLE)
             except OSError as error:
                 why = f"pull requests are neither opened nor followed now: {error}"
-                self._warnings.warn(MergeWarning(MergerProblem.FORGE_UNAVAILABLE, why))
+                self._warnings.raise_warning_once(MergeWarning(MergerProblem.FORGE_UNAVAILABLE, why))
                 has_recovered = self._is_cluster_away = False
-            await self._warnings.record(queue)
+            await self._warnings.record_warning_changes(queue)
         except Unavailable as error:
             if not self._is_cluster_away:
                 self._notes.notify(f"pull requests are not followed now: {error}")
@@ -149,14 +149,14 @@ class PullWatcher:
         self._is_cluster_away = False
         return has_recovered
 
-    async def _run_pass(self, board: BoardSnapshot, queue: MergeQueue) -> None:
+    async def _poll_and_sync_pulls(self, board: BoardSnapshot, queue: MergeQueue) -> None:
         followed = _select_watched_tasks(board)
         numbers = {task.pull_request.number for task in followed.values() if task.pull_request}
         if await self._reader.poll_changed_pulls(numbers):
             self._changed_at = self._clock.monotonic()
         numbers |= {each.number for each in self._reader.open_pulls}
         self._failed = {number: each for number, each in self._failed.items() if number in numbers}
-        if self._board.supports_pull_feedback and await self._handle_unrecorded_pulls(board):
+        if self._board.supports_pull_request_feedback and await self._handle_unrecorded_pulls(board):
             followed = _select_watched_tasks(board := await self._board.read())
         self._settled = {name: each for name, each in self._settled.items() if name in followed}
         for name, task in followed.items():
@@ -170,8 +170,8 @@ class PullWatcher:
         self._blocked = {name: each for name, each in self._blocked.items() if name in followed}
         self._update_blocker_warnings(queue)
         if followed and not self._has_asked_for_rules:
-            if unread := await self._reader.find_unreadable_rules(board.rules.base):
-                self._warnings.warn(MergeWarning(MergerProblem.RULES_UNREAD, unread.message))
+            if unread := await self._reader.find_branch_rules_access_error(board.rules.base):
+                self._warnings.raise_warning_once(MergeWarning(MergerProblem.RULES_UNREAD, unread.message))
             self._has_asked_for_rules = True
 
     def _update_blocker_warnings(self, queue: MergeQueue) -> None:
@@ -180,7 +180,7 @@ class PullWatcher:
         for code, name in (recorded | self._blocked_warnings) - due.keys():
             self._warnings.clear(MergerProblem(code), name)
         for each in due.values():
-            self._warnings.warn(each, about=each.text)
+            self._warnings.raise_warning_once(each, about=each.text)
         self._blocked_warnings = set(due)
 
     async def _run_with_error_backoff(self, name: str, number: int, work: Callable[[], Awaitable[None]]) -> None:
@@ -195,10 +195,10 @@ class PullWatcher:
             await work()
         except ForgeUnusable:
             raise
-        except (NotRecorded, RepositoryError, OSError) as error:
+        except (MergerStepNotRecorded, RepositoryError, OSError) as error:
             self._failed[number] = name, self._clock.monotonic() + WATCH_RETRY_SECONDS
             why = f"the pull request of {name} cannot be followed now: {error}"
-            self._warnings.warn(MergeWarning(MergerProblem.PULL_REQUEST_ERROR, why, task=name))
+            self._warnings.raise_warning_once(MergeWarning(MergerProblem.PULL_REQUEST_ERROR, why, task=name))
         else:
             if self._failed.pop(number, None) and self._warnings.clear(MergerProblem.PULL_REQUEST_ERROR, name):
                 self._notes.notify(f"the pull request of {name} is followed again")
@@ -206,15 +206,14 @@ class PullWatcher:
     # --- requests that the log does not know --------------------------------------------------------------------------
 
     async def _handle_unrecorded_pulls(self, board: BoardSnapshot) -> bool:
-        """Handle the open pull requests that SWOOSH has opened but the log does not know: record each for its task, or
-        close it as a duplicate.
+        """Handle the open pull requests that SWOOSH has opened, but that the log does not know.
 
-        Return whether there were any such pull requests.
+        Record each for its task, or close it as a duplicate. Return whether there were any such pull requests.
         """
         found = False
         for pull in self._reader.open_pulls:
-            name = pull.branch.removeprefix(task_branch(""))
-            if (task := board.tasks.get(name)) and decision.decide_for_unrecorded_pull(
+            name = pull.branch.removeprefix(format_task_branch_name(""))
+            if (task := board.tasks.get(name)) and decision.decide_action_for_unrecorded_pull(
                 name, task, pull, board.rules.base
             ):
                 await self._run_with_error_backoff(
@@ -226,15 +225,17 @@ class PullWatcher:
     async def _record_or_close_pull(self, name: str, number: int) -> None:
         pull, board = await self._reader.fetch_current_pull(number), await self._board.read()
         task = board.tasks[name]
-        match pull and decision.decide_for_unrecorded_pull(name, task, pull, board.rules.base):
-            case RecordDelivery() if pull and await is_pull_from_stranger(self._forge, pull):
-                await close_pull_with_notice(self._forge, pull, description.build_stranger_notice())
+        match pull and decision.decide_action_for_unrecorded_pull(name, task, pull, board.rules.base):
+            case RecordDelivery() if pull and await is_unmerged_pull_from_stranger(self._forge, pull):
+                await close_pull_with_notice(self._forge, pull, description.build_stranger_pull_notice())
             case RecordDelivery() as record if pull:
                 await self._log.record_delivery(name, number, pull.url, record)
             case ClosePull() if pull and task.pull_request:
-                if (await self._forge.pull(task.pull_request.number)).state != PullState.CLOSED:  # else it is the next
+                if (
+                    await self._forge.read_pull_request(task.pull_request.number)
+                ).state != PullState.CLOSED:  # else it is the next
                     await close_pull_with_notice(
-                        self._forge, pull, description.build_duplicate_notice(task.pull_request)
+                        self._forge, pull, description.build_duplicate_pull_notice(task.pull_request)
                     )
 
     # --- recorded requests --------------------------------------------------------------------------------------------
@@ -242,7 +243,7 @@ class PullWatcher:
     async def _sync_task_with_pull(self, name: str, task: BoardTask, delivery: Delivery) -> None:
         assert task.pull_request, "it is followed"
         is_over = task.state == TaskState.DROPPED and not task.open_pull_request
-        if is_over and not self._reader.is_pull_listed(task.pull_request.number):
+        if is_over and not self._reader.has_pull_been_listed(task.pull_request.number):
             return
         request = await self._read_pull_and_blockers(name, task, fresh=False)
         if self._settled.get(name) == (task, delivery, request):
@@ -262,7 +263,7 @@ class PullWatcher:
     async def _read_pull_and_blockers(self, name: str, task: BoardTask, *, fresh: bool) -> PullSnapshot:
         """Read a task's pull request, and remember its blockers."""
         request = await self._reader.read_task_pull(
-            name, task, fresh=fresh, with_feedback=self._board.supports_pull_feedback
+            name, task, fresh=fresh, with_feedback=self._board.supports_pull_request_feedback
         )
         if (
             (record := task.pull_request)
@@ -287,18 +288,20 @@ class PullWatcher:
             case RecordDelivery():
                 await self._log.record_delivery(name, pull.number, pull.url, action)
             case ReportMerge():
-                return await self._report_merge(name, task, pull)
+                return await self._record_merge_once_visible(name, task, pull)
             case PostPullComment(marker, text):
-                if not await self._log.claim_comment(name, task, marker):
+                if not await self._log.claim_right_to_post_comment(name, task, marker):
                     return False
                 try:
                     await self._forge.comment_on_pull(pull.number, add_comment_marker(marker, text))
-                except Forbidden as error:
+                except TokenLacksPermission as error:
                     self._warn_of_missing_rights(error)
                 self._reader.remember_posted_comment(pull.number, marker)
             case ClosePull():
                 await self._close_pull(name, task, pull)
-            case DeclineTask() | ReopenTask() if task.is_delivered and await self._report_if_on_base_branch(name, task):
+            case DeclineTask() | ReopenTask() if task.is_delivered and await self._record_merged_if_on_base_branch(
+                name, task
+            ):
                 pass
             case _:
                 is_taken = await self._log.record_feedback(name, task, self._forge.kind, action)
@@ -315,25 +318,27 @@ class PullWatcher:
             await self._merges.delete_merged_task_branches(name, [task.pull_request.last_pushed_commit, task.commit])
         self._notes.notify(f"{why}, so its pull request is closed: {pull.url}")
 
-    async def _report_if_on_base_branch(self, name: str, task: BoardTask) -> bool:
+    async def _record_merged_if_on_base_branch(self, name: str, task: BoardTask) -> bool:
         """Record the task as merged if the base branch has the change of its closed pull request.
 
         Return whether the branch has that change.
 
         This covers bots such as bors, which push a squash commit and then close the pull request.
         """
-        base = await self._base.sync()
-        if not await contains_delivered_change(self._repository, base, name, task):
+        base = await self._base.sync_target_with_base()
+        if not await base_contains_pull_change(self._repository, base, name, task):
             return False
-        await self._report_dependencies(name, task, base, base.tip)
+        await self._record_merged_dependencies(name, task, base, base.tip)
         await self._log.record_merged_without_pull(name, task, base.tip)
         return True
 
-    async def _report_dependencies(self, name: str, task: BoardTask, base: TargetBranchState, merged: str) -> None:
-        if get_recorded_dependencies(task):
+    async def _record_merged_dependencies(
+        self, name: str, task: BoardTask, base: TargetBranchState, merged: str
+    ) -> None:
+        if get_pull_request_dependencies(task):
             await self._merges.report_merged_dependencies(name, (await self._board.read()).tasks, base, merged)
 
-    async def _report_merge(self, name: str, task: BoardTask, pull: ForgePull) -> bool:
+    async def _record_merge_once_visible(self, name: str, task: BoardTask, pull: ForgePull) -> bool:
         """Record on the board that ``pull`` was merged.
 
         Return False if the record must wait, because the base branch does not show the merge yet.
@@ -342,19 +347,22 @@ class PullWatcher:
         """
         assert task.pull_request, "it is followed"
         repository, now = self._repository, self._clock.monotonic()
-        merged, base = pull.merged or pull.head or task.pull_request.last_pushed_commit, await self._base.sync()
-        is_shown = pull.base != base.branch or await repository.contains(base.tip, merged)
+        merged, base = (
+            pull.merged or pull.head or task.pull_request.last_pushed_commit,
+            await self._base.sync_target_with_base(),
+        )
+        is_shown = pull.base != base.branch or await repository.has_ancestor(base.tip, merged)
         if not is_shown and now < self._merged_since.setdefault(pull.number, now) + MERGE_VISIBILITY_TIMEOUT_SECONDS:
             return False
         if is_shown and pull.base == base.branch:
-            await self._report_dependencies(name, task, base, merged)
+            await self._record_merged_dependencies(name, task, base, merged)
         await self._merges.report_merged_pull(name, task, pull, base, merged)
         self._merged_since.pop(pull.number, None)
         return True
 
-    def _warn_of_missing_rights(self, error: Forbidden) -> None:
+    def _warn_of_missing_rights(self, error: TokenLacksPermission) -> None:
         why = f"some feedback at pull requests is neither read nor answered: {error}"
-        self._warnings.warn(MergeWarning(MergerProblem.FORGE_RIGHTS, why))
+        self._warnings.raise_warning_once(MergeWarning(MergerProblem.FORGE_RIGHTS, why))
 
 
 def _select_watched_tasks(board: BoardSnapshot) -> dict[str, BoardTask]:

@@ -15,24 +15,24 @@ from cluster.agents.policy.commits.delivery_trailer import parse_delivery_traile
 from cluster.agents.policy.commits.model import CommitChange
 from cluster.agents.policy.commits.user_messages import (
     STYLE_SAMPLE_COMMITS,
-    are_conventional_commits,
+    are_mostly_conventional_commits,
     build_messages_with_trailers,
     extract_done_by_trailers,
 )
 from cluster.agents.policy.inert_text import sanitize_for_forge
 from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.pull_requests.policy import delivery
-from cluster.agents.pull_requests.policy.delivery import CommitSigningMode, SignatureRule
-from cluster.agents.pull_requests.policy.description import DeliveryEvidence, SignedMerge
+from cluster.agents.pull_requests.policy.delivery import CommitSigningMode, SignedCommitRequirement
+from cluster.agents.pull_requests.policy.description import MergeWithReceipt, ReviewAndCheckSummary
 from cluster.agents.pull_requests.trials import (
-    AppendCommit,
+    AppendCommitToPullBranch,
     CopiedCommit,
-    DeliveryTrial,
     IncludedDependency,
-    KeepBranch,
-    RewriteBranch,
+    KeepPullBranch,
+    PullBranchTrial,
+    RewritePullBranch,
 )
-from cluster.agents.receipts.writing import mask_secrets
+from cluster.agents.receipts.writing import mask_secrets_in_command
 from swoosh.state import Check
 
 _SIGNING_ADVICE = (
@@ -41,7 +41,7 @@ _SIGNING_ADVICE = (
 )
 
 
-class WrittenCommits(NamedTuple):
+class WrittenPullCommits(NamedTuple):
     """Holds the new ``tip`` of a branch, which has the task's change from the commit ``base`` to ``head``."""
 
     base: str
@@ -59,9 +59,9 @@ class PullCommitWriter:
         self._forge, self._repository, self._messages = forge, repository, messages
         self._commits = repository.pull_commits
 
-    async def build_delivery_evidence(
+    async def build_review_and_check_summary(
         self, landing: BatchItem, check: Check, target: TargetBranchState, parent: str
-    ) -> DeliveryEvidence:
+    ) -> ReviewAndCheckSummary:
         """Build the information that a pull request's description gives about the review and the check of its
         submission.
 
@@ -70,25 +70,31 @@ class PullCommitWriter:
         Raises:
             Unavailable: No node responded in time.
         """
-        receipt = await self._messages.write_message([landing], 0, parent, check, target.rules)
-        names = {who: self._messages.principal_name(who) for who in landing.task.verdicts}
-        return DeliveryEvidence(names, target.tip, mask_secrets(target.rules.check) or None, receipt)
+        receipt = await self._messages.build_merge_commit_message([landing], 0, parent, check, target.rules)
+        names = {who: self._messages.get_cached_principal_name(who) for who in landing.task.verdicts}
+        return ReviewAndCheckSummary(names, target.tip, mask_secrets_in_command(target.rules.check) or None, receipt)
 
-    async def build_signed_merge(
+    async def build_merge_with_receipt(
         self, landing: BatchItem, check: Check, target: TargetBranchState, head: str
-    ) -> SignedMerge:
+    ) -> MergeWithReceipt:
         """Build the signed message for merging a pull request's commit ``head`` into the base branch.
 
         It may raise Unavailable.
         """
         landing = landing._replace(rebased_commit=None if head == landing.task.commit else head)
-        return SignedMerge(
-            target.tip, head, await self._messages.write_message([landing], 0, target.tip, check, target.rules)
+        return MergeWithReceipt(
+            target.tip,
+            head,
+            await self._messages.build_merge_commit_message([landing], 0, target.tip, check, target.rules),
         )
 
-    async def write_trial_commits(
-        self, snapshot: QueueSnapshot, target: TargetBranchState, trial: DeliveryTrial, evidence: DeliveryEvidence
-    ) -> WrittenCommits:
+    async def write_final_commits(
+        self,
+        snapshot: QueueSnapshot,
+        target: TargetBranchState,
+        trial: PullBranchTrial,
+        evidence: ReviewAndCheckSummary,
+    ) -> WrittenPullCommits:
         """Write the final commits for a pull request's branch, as planned in ``trial``, and store their receipts.
 
         The receipts are stored before the branch is pushed, so that CI finds them when it sees the commits.
@@ -96,9 +102,9 @@ class PullCommitWriter:
         Raises:
             RepositoryError: Git has failed, or cannot sign the commits although they must be signed.
         """
-        if isinstance(update := trial.update, KeepBranch):
+        if isinstance(update := trial.update, KeepPullBranch):
             assert trial.branch.tip, "there is something to keep"
-            written = WrittenCommits(update.base, update.head, trial.branch.tip)
+            written = WrittenPullCommits(update.base, update.head, trial.branch.tip)
             if all(each.name for each in trial.branch.own_commits if each.id == update.head):
                 return written  # whoever wrote that commit has stored its receipt
             await self._store_receipt(trial, evidence, [])
@@ -121,32 +127,36 @@ class PullCommitWriter:
         return written
 
     async def _determine_signing_mode(self, target: TargetBranchState) -> CommitSigningMode:
-        settings, rule = await self._commits.read_signing_settings(), SignatureRule.UNKNOWN
+        settings, rule = await self._commits.read_signing_settings(), SignedCommitRequirement.UNKNOWN
         if settings.asked is None:
             rules = await self._forge.read_branch_rules(target.rules.base)
             if rules.requires_signatures or not rules.forbidden:
-                rule = SignatureRule.REQUIRED if rules.requires_signatures else SignatureRule.NOT_REQUIRED
+                rule = (
+                    SignedCommitRequirement.REQUIRED
+                    if rules.requires_signatures
+                    else SignedCommitRequirement.NOT_REQUIRED
+                )
         return delivery.choose_signing_mode(rule, settings)
 
     async def _write_branch_commits(
         self,
         snapshot: QueueSnapshot,
         target: TargetBranchState,
-        trial: DeliveryTrial,
-        update: AppendCommit | RewriteBranch,
+        trial: PullBranchTrial,
+        update: AppendCommitToPullBranch | RewritePullBranch,
         message: str,
         *,
         sign: bool,
-    ) -> tuple[WrittenCommits, str]:
+    ) -> tuple[WrittenPullCommits, str]:
         """Write the commits with which a pull request's branch is extended or rewritten.
 
         Return the written commits, and the parent of the commit that holds the task's submission.
         """
         name = SubmissionReference.from_commit(trial.branch.task, snapshot.waiting[trial.branch.task].commit)
-        if isinstance(update, AppendCommit):
+        if isinstance(update, AppendCommitToPullBranch):
             assert trial.branch.tip, "there is something to append to"
             head = await self._write_submission_commit(name, update.result, trial.branch.tip, message, sign=sign)
-            return WrittenCommits(update.base, head, head), trial.branch.tip
+            return WrittenPullCommits(update.base, head, head), trial.branch.tip
         base = target.tip
         for each in trial.included:
             base = await self._write_dependency_commit(snapshot, each, base, sign=sign)
@@ -156,7 +166,7 @@ class PullCommitWriter:
         tip = head = await self._write_submission_commit(name, trial.result, parent, message, sign=sign)
         for copy in update.later:
             tip = await self._write_copied_commit(copy, tip, sign=sign)
-        return WrittenCommits(base, head, tip), parent
+        return WrittenPullCommits(base, head, tip), parent
 
     async def _write_submission_commit(
         self, name: SubmissionReference, result: TrialMerge, parent: str, message: str, *, sign: bool
@@ -186,7 +196,7 @@ class PullCommitWriter:
         if await repository.compute_change_id(
             change := CommitChange(parent, commit)
         ) != await repository.compute_change_id(included.change):
-            await self._commits.extend_receipt(
+            await self._commits.extend_submission_receipt(
                 name, submission, change, await self._messages.read_signer_chain(), self._messages.sign
             )
         return commit
@@ -196,7 +206,11 @@ class PullCommitWriter:
         return await self._commits.write(copy.result.tree, parent, original.message, sign=sign, author_of=original.id)
 
     async def _choose_commit_message(
-        self, snapshot: QueueSnapshot, target: TargetBranchState, trial: DeliveryTrial, evidence: DeliveryEvidence
+        self,
+        snapshot: QueueSnapshot,
+        target: TargetBranchState,
+        trial: PullBranchTrial,
+        evidence: ReviewAndCheckSummary,
     ) -> str:
         """Choose the message of the task's commit in its pull request, in the same way as `swoosh take`.
 
@@ -208,18 +222,23 @@ class PullCommitWriter:
         if task.is_delivered and parse_delivery_trailer(source.message):
             return source.message
         recent = await repository.history(target.tip, most=STYLE_SAMPLE_COMMITS)
-        conventional = are_conventional_commits([each.subject for each in recent if len(each.parents) <= 1])
+        conventional = are_mostly_conventional_commits([each.subject for each in recent if len(each.parents) <= 1])
         messages = build_messages_with_trailers(
             name, task, source.message, extract_done_by_trailers(evidence.receipt), conventional=conventional
         )
         return sanitize_for_forge(
-            await self._commits.choose_accepted_message(name, target.tip, target.rules, messages) or source.message
+            await self._commits.choose_message_accepted_by_hooks(name, target.tip, target.rules, messages)
+            or source.message
         )
 
-    async def _store_receipt(self, trial: DeliveryTrial, evidence: DeliveryEvidence, more: list[CommitChange]) -> None:
+    async def _store_receipt(
+        self, trial: PullBranchTrial, evidence: ReviewAndCheckSummary, more: list[CommitChange]
+    ) -> None:
         """Store the receipt for the task's whole change, which is what a squash commit will contain, and for the
         changes in ``more``.
         """
         parents = [trial.start.commit, trial.change.after]
-        merge = await self._repository.commit(trial.result.tree, parents, evidence.receipt)
-        await self._commits.store_receipt(merge, [CommitChange(trial.start.commit, merge), *more], self._messages.sign)
+        merge = await self._repository.write_merger_commit(trial.result.tree, parents, evidence.receipt)
+        await self._commits.store_receipt_for_changes(
+            merge, [CommitChange(trial.start.commit, merge), *more], self._messages.sign
+        )

@@ -1,5 +1,7 @@
-"""Audits a git history: verifies every receipt, follows each batch to its checked tree, and finds the commits that no
-receipt covers.
+"""Audits a git history.
+
+The audit verifies every receipt, finds the checked tree of each batch of merges, and lists the commits that no receipt
+covers.
 
 A receipt covers its merge commit and the commits of its submission. A commit that can be reached from a tip without
 entering a submission did not come through the merge queue. Such a commit may still contain the change of a task (see
@@ -58,7 +60,7 @@ class AuditedHistory(NamedTuple):
     excluded: Sequence[str] = ()
 
 
-class RepositoryFacts(NamedTuple):
+class AuditRepositoryFacts(NamedTuple):
     """Holds the facts that an audit needs from git, in addition to the commits themselves.
 
     Attributes:
@@ -74,7 +76,7 @@ class RepositoryFacts(NamedTuple):
     outside_head: frozenset[str]
 
 
-_EMPTY_REPOSITORY_FACTS = RepositoryFacts((), {}, {}, frozenset())
+_EMPTY_REPOSITORY_FACTS = AuditRepositoryFacts((), {}, {}, frozenset())
 _FAILURE_REASON_BY_STATUS = {
     UnverifiedStatus.NO_RECEIPT: "has no receipt",
     UnverifiedStatus.RECEIPT_NOT_FOUND: "names a task whose receipt this repository lacks",
@@ -126,10 +128,11 @@ class UnverifiedCommit(msgspec.Struct, frozen=True):
 
 
 class AuditResult(msgspec.Struct, frozen=True):
-    """Holds the result of an audit, with commits listed oldest first. ``ok`` is true if there are no ``faults``.
+    """Holds the result of an audit, with commits listed oldest first.
 
-    ``cut`` lists the commits whose parents are missing because the clone is shallow. ``not_in_head`` lists the verified
-    merges that HEAD contains neither directly nor as one of the ``changes``.
+    ``ok`` is true if there are no ``faults``. ``cut`` lists the commits whose parents are missing because the clone is
+    shallow. ``not_in_head`` lists the verified merges whose work HEAD lacks, both as a merge and as one of the
+    ``changes``.
     """
 
     ok: bool
@@ -145,7 +148,7 @@ def audit_history(
     history: AuditedHistory,
     trust: Trust,
     requirements: AuditRequirements,
-    facts: RepositoryFacts = _EMPTY_REPOSITORY_FACTS,
+    facts: AuditRepositoryFacts = _EMPTY_REPOSITORY_FACTS,
 ) -> AuditResult:
     """Audit all commits of a history. Without ``facts``, only the receipts of merge commits count."""
     outside, verifier = (
@@ -166,16 +169,16 @@ def audit_history(
                 merges[commit.id] = merge
         elif commit.id in outside:
             rest.append(commit)
-    _propagate_batch_checks(merges, history)
-    changes, others, new_failures = _audit_plain_commits(rest, history, verifier, facts)
+    _propagate_checked_commit_within_batches(merges, history)
+    changes, others, new_failures = _audit_commits_without_receipt(rest, history, verifier, facts)
     receipts = merges | {each.commit: each.merge for each in changes}
     failures += [
         *new_failures,
         *_find_reused_invitations(receipts),
-        *_find_too_few_approvals(requirements.approvals, receipts),
+        *_find_merges_with_too_few_approvals(requirements.approvals, receipts),
     ]
     if requirements.strict:
-        failures += _find_strict_failures(merges.values(), others, history.cut)
+        failures += _find_strict_mode_failures(merges.values(), others, history.cut)
     failed = {each.commit for each in failures}
     listed = [replace(each, verified=each.commit not in failed) for each in merges.values()]
     changes = [replace(each, verified=each.commit not in failed) for each in changes]
@@ -183,13 +186,13 @@ def audit_history(
     return AuditResult(not failures, listed, others, failures, list(history.cut), changes, absent)
 
 
-def _audit_plain_commits(
-    commits: Sequence[RawCommit], history: AuditedHistory, verifier: ChangeVerifier, facts: RepositoryFacts
+def _audit_commits_without_receipt(
+    commits: Sequence[RawCommit], history: AuditedHistory, verifier: ChangeVerifier, facts: AuditRepositoryFacts
 ) -> tuple[list[AuditedChange], list[UnverifiedCommit], list[AuditFailure]]:
-    """Audit the ``commits`` that have no receipt in their own message, by matching them with the stored receipts of
-    changes.
+    """Audit the ``commits`` that have no receipt in their own message.
 
-    Return the matched changes, the unverified commits and the failures, each oldest first.
+    Compare them with the stored receipts of changes. Return the matched changes, the unverified commits and the
+    failures, each oldest first.
     """
     matches, others, failures = list[ReceiptMatch](), list[UnverifiedCommit](), list[AuditFailure]()
     children = Counter([*history.tips, *(parent for each in history.commits.values() for parent in each.parents)])
@@ -199,7 +202,7 @@ def _audit_plain_commits(
         if len(commit.parents) > 1:
             result = facts.merges.get(commit.id, UnverifiedStatus.MERGE_NOT_COMPARED)
         elif commit.id not in history.cut:
-            result = verifier.verify(commit, history.commits)
+            result = verifier.verify_commit(commit, history.commits)
         match result:
             case ReceiptMatch():
                 matches.append(result)
@@ -216,9 +219,9 @@ def _audit_plain_commits(
 def _find_merges_not_in_head(
     merges: Sequence[AuditedMerge], changes: Sequence[AuditedChange], outside_head: Collection[str]
 ) -> list[str]:
-    present = {each.merge.work for each in changes if each.verified and each.commit not in outside_head}
-    present |= {each.work for each in merges if each.verified and each.commit not in outside_head}
-    return [each.commit for each in merges if each.verified and each.work not in present]
+    present = {each.merge.submission_key for each in changes if each.verified and each.commit not in outside_head}
+    present |= {each.submission_key for each in merges if each.verified and each.commit not in outside_head}
+    return [each.commit for each in merges if each.verified and each.submission_key not in present]
 
 
 def filter_audit_by_agent(result: AuditResult, agent: str) -> AuditResult:
@@ -244,8 +247,7 @@ def filter_audit_by_agent(result: AuditResult, agent: str) -> AuditResult:
 def find_commits_outside_submissions(history: AuditedHistory) -> set[str]:
     """Return the commits of ``history`` that are not part of any merged submission.
 
-    These are the commits that can be reached from a tip when only the first parent of each commit with a receipt is
-    followed.
+    To find them, walk the history from each tip. At a commit with a receipt, follow only the first parent.
     """
     reached = set(history.tips)
     for commit in history.commits.values():
@@ -254,7 +256,7 @@ def find_commits_outside_submissions(history: AuditedHistory) -> set[str]:
     return reached
 
 
-def _propagate_batch_checks(merges: dict[str, AuditedMerge], history: AuditedHistory) -> None:
+def _propagate_checked_commit_within_batches(merges: dict[str, AuditedMerge], history: AuditedHistory) -> None:
     """Copy ``checked_at`` from the last merge of each batch to its earlier merges. ``merges`` are oldest first."""
     for commit in reversed(merges):
         later, earlier = merges[commit], merges.get(history.commits[commit].parents[0])
@@ -268,10 +270,10 @@ def _propagate_batch_checks(merges: dict[str, AuditedMerge], history: AuditedHis
 
 
 def _find_reused_invitations(receipts: Mapping[str, AuditedMerge]) -> Iterator[AuditFailure]:
-    """Yield an audit failure for each receipt that names a key whose invitation has also certified a different key.
+    """Yield an audit failure for each receipt that names a key from a reused invitation.
 
-    The cluster accepts an invitation only once, but anybody who has kept the invitation's text can still sign
-    certificates with it.
+    An invitation is reused if it has certified more than one key. The cluster accepts an invitation only once, but
+    anybody who has kept its text can still sign certificates with it.
     """
     keys: dict[str, set[str]] = {}
     trusted = {commit: merge for commit, merge in receipts.items() if merge.merger.known}
@@ -305,7 +307,7 @@ def _describe_unverified_commit(commit: RawCommit, status: UnverifiedStatus) -> 
     )
 
 
-def _find_too_few_approvals(required: int, receipts: Mapping[str, AuditedMerge]) -> Iterator[AuditFailure]:
+def _find_merges_with_too_few_approvals(required: int, receipts: Mapping[str, AuditedMerge]) -> Iterator[AuditFailure]:
     for commit, merge in receipts.items():
         kinds = (ApprovalKind.INDEPENDENT, ApprovalKind.OPERATOR)
         count = sum(each.signed and each.kind in kinds for each in merge.approvals)
@@ -314,7 +316,7 @@ def _find_too_few_approvals(required: int, receipts: Mapping[str, AuditedMerge])
             yield AuditFailure(commit, AuditFailureCode.TOO_FEW_APPROVALS, reason)
 
 
-def _find_strict_failures(
+def _find_strict_mode_failures(
     merges: Collection[AuditedMerge], others: Sequence[UnverifiedCommit], cut: Sequence[str]
 ) -> Iterator[AuditFailure]:
     for merge in merges:

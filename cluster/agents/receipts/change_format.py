@@ -1,7 +1,9 @@
-"""Defines the receipt of a change: a copy of a merge's receipt, plus a signed list of fingerprints of the diffs that
-count as that merge's work.
+"""Defines the receipt of a change.
 
-Such a receipt needs none of the merge's commits or files. So it survives a rewrite of history, and keeps no old commit
+Such a receipt holds a copy of a merge's receipt, and a signed list of fingerprints. Each fingerprint identifies a diff
+that counts as that merge's work.
+
+The receipt needs none of the merge's commits or files. So it survives a rewrite of history, and keeps no old commit
 from being pruned. This module is pure.
 
 Version 1 is stored permanently in users' repositories: never change the fields below or their order. Add a version
@@ -17,10 +19,10 @@ import msgspec
 
 from cluster.agents.git.change_id import ChangeFingerprint
 from cluster.agents.policy.commits.change_trailer import SubmissionReference
-from cluster.agents.receipts.format import RawCommit, ReceiptIdentity, are_identities_consistent, parse_receipt
+from cluster.agents.receipts.format import RawCommit, ReceiptIdentity, is_identity_list_well_formed, parse_receipt
 from swoosh import statements
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
-from swoosh.hashing import build_typed_preimage, is_commit
+from swoosh.hashing import is_commit, prefix_with_type_tag
 
 Sign = Callable[[bytes], str]
 """This is the type of a function that signs the bytes of a statement, and returns the signature in hex."""
@@ -71,9 +73,9 @@ class StoredReceipt(NamedTuple):
     @property
     def has_valid_signature(self) -> bool:
         """Return whether the receipt is validly signed by the first of its identities."""
-        return statements.verify(
+        return statements.is_statement_signed_by(
             self.content.identities[0].principal,
-            build_typed_preimage(_CHANGE_RECEIPT_PREIMAGE_KIND, self.body),
+            prefix_with_type_tag(_CHANGE_RECEIPT_PREIMAGE_KIND, self.body),
             self.signature.hex(),
         )
 
@@ -97,7 +99,7 @@ def sign_change_receipt(
     content = ChangeReceipt(merge.id, merge.tree, merge.parents, merge.message, signer, distinct, check)
     body = msgspec.msgpack.encode(content)
     return msgspec.msgpack.encode(
-        (1, body, bytes.fromhex(sign(build_typed_preimage(_CHANGE_RECEIPT_PREIMAGE_KIND, body))))
+        (1, body, bytes.fromhex(sign(prefix_with_type_tag(_CHANGE_RECEIPT_PREIMAGE_KIND, body))))
     )
 
 
@@ -113,7 +115,7 @@ def parse_change_receipt(data: bytes) -> StoredReceipt:
     except DECODE_OR_DEPTH_ERRORS:
         raise Malformed("the receipt is damaged, or has a newer format") from None
     objects = [content.commit, content.tree, *content.parents, *([content.check.tree] if content.check else [])]
-    if not are_identities_consistent(content.identities) or not all(map(is_commit, objects)):
+    if not is_identity_list_well_formed(content.identities) or not all(map(is_commit, objects)):
         raise Malformed("the receipt is damaged")
     inner = parse_receipt(content.merge)
     return StoredReceipt(

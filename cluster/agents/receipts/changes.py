@@ -26,8 +26,8 @@ from cluster.agents.receipts.verify import (
     AuditFailure,
     AuditFailureCode,
     MergeParticipant,
+    convert_identities_to_participants,
     find_signer_failures,
-    resolve_participants,
     verify_merge_receipt,
 )
 
@@ -51,12 +51,12 @@ class UnverifiedStatus(StrEnum):
 
 
 class AuditedChange(msgspec.Struct, frozen=True):
-    """Describes commits that contain a copy of the work of the audited ``merge``, for example after a squash or a
-    cherry-pick.
+    """Describes commits that contain a copy of an audited merge's work, for example after a squash or a cherry-pick.
 
-    ``commit`` is the last of those ``commits``. ``signer`` has signed that the change ``id`` is the merge's work.
-    ``checked_at`` is the commit on whose tree ``check_command`` has passed: either ``commit``, or a later commit that
-    the user took together with it. Both fields are None if no such check is known.
+    ``commit`` is the last of those ``commits``. ``signer`` has signed that the change ``id`` is the work of ``merge``.
+
+    ``check_command`` has passed on the tree of the commit ``checked_at``. That is ``commit`` itself, or a later commit
+    that the user took together with it. Both fields are None if no such check is known.
     """
 
     commit: str
@@ -70,8 +70,10 @@ class AuditedChange(msgspec.Struct, frozen=True):
 
 
 class ReceiptMatch(NamedTuple):
-    """Holds a change that matches stored receipts, the passed ``checks`` that those receipts name, and the audit
-    failures of the best matching receipt.
+    """Holds a change that matches stored receipts.
+
+    ``checks`` are the passed checks that those receipts name. ``faults`` are the audit failures of the best matching
+    receipt.
     """
 
     change: AuditedChange
@@ -79,7 +81,7 @@ class ReceiptMatch(NamedTuple):
     faults: Sequence[AuditFailure]
 
 
-def list_series_ending_at(commit: RawCommit, commits: Mapping[str, RawCommit]) -> Iterator[CommitSeries]:
+def iter_commit_series_ending_at(commit: RawCommit, commits: Mapping[str, RawCommit]) -> Iterator[CommitSeries]:
     """Yield ever longer series of commits that end at ``commit``: first the commit alone, and then with more of the
     agent's commits before it.
 
@@ -123,7 +125,7 @@ class ChangeVerifier:
         """
         return len(commit.parents) == 1 and find_receipt_line(commit.message) in self._names
 
-    def verify(
+    def verify_commit(
         self, commit: RawCommit, commits: Mapping[str, RawCommit]
     ) -> ReceiptMatch | UnverifiedStatus | AuditFailure:
         """Find the stored receipt that matches the change ending with ``commit``, and return the match.
@@ -133,12 +135,12 @@ class ChangeVerifier:
         names = parse_change_trailers(commit.message.decode(errors="replace"))
         if self.is_cherry_picked_merge(commit):
             names = [self._names[find_receipt_line(commit.message)]]
-        for series in list_series_ending_at(commit, commits):
+        for series in iter_commit_series_ending_at(commit, commits):
             if (match := self._find_receipt_match(series, names)) and (names or not match.faults):
                 return match
         if len(names) != 1:
             return UnverifiedStatus.SEVERAL_TASKS if names else self._verify_pull_request_commit(commit)
-        return self._explain_mismatch(commit, names[0])
+        return self._classify_receipt_mismatch(commit, names[0])
 
     def _verify_pull_request_commit(self, commit: RawCommit) -> ReceiptMatch | UnverifiedStatus:
         """Verify ``commit`` against the receipt that its ``Swoosh-Delivery`` trailer names, if it has such a trailer.
@@ -172,7 +174,7 @@ class ChangeVerifier:
         merge, merge_failures = verify_merge_receipt(content.merge, self._trust)
         if merge is None or not stored.has_valid_signature:
             return None
-        signer = resolve_participants(content.identities, merge.project, self._trust)[0]
+        signer = convert_identities_to_participants(content.identities, merge.project, self._trust)[0]
         reasons = [*((each.code, each.reason) for each in merge_failures), *find_signer_failures(signer, merge.project)]
         failures = [AuditFailure(commit, *each) for each in dict.fromkeys(reasons)]
         if signer.known:
@@ -181,7 +183,9 @@ class ChangeVerifier:
         change = AuditedChange(commit, series, fingerprint.id, not failures, signer, merge)
         return ReceiptMatch(change, [each for each in checks if each and each.command], failures)
 
-    def _explain_mismatch(self, commit: RawCommit, name: SubmissionReference) -> UnverifiedStatus | AuditFailure:
+    def _classify_receipt_mismatch(
+        self, commit: RawCommit, name: SubmissionReference
+    ) -> UnverifiedStatus | AuditFailure:
         signed = [change for each in self._by_name[name] for change in each.content.changes]
         if not signed:
             return UnverifiedStatus.RECEIPT_NOT_FOUND
@@ -204,9 +208,9 @@ class ChangeVerifier:
 
 
 def attach_passed_checks(matches: Iterable[ReceiptMatch], commits: Mapping[str, RawCommit]) -> Iterator[AuditedChange]:
-    """Yield the change of each match, with ``checked_at`` set to the nearest commit whose tree has passed a check named
-    in the change's receipts.
+    """Yield the change of each match, and note on which commit it has passed a check.
 
+    ``checked_at`` is set to the nearest commit whose tree has passed a check that the change's receipts name.
     ``matches`` must list children before their parents.
     """
     later: dict[str, dict[str, str]] = {}

@@ -12,11 +12,11 @@ from collections.abc import Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.agents.git.change_id import ChangeFingerprint, CommitPair, compute_fingerprints, compute_path_hashes
+from cluster.agents.git.change_id import ChangeFingerprint, CommitPair, compute_change_fingerprints, compute_path_hashes
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.receipts.audit import AuditedHistory, RepositoryFacts, find_commits_outside_submissions
+from cluster.agents.receipts.audit import AuditedHistory, AuditRepositoryFacts, find_commits_outside_submissions
 from cluster.agents.receipts.change_format import StoredReceipt
-from cluster.agents.receipts.changes import CommitSeries, UnverifiedStatus, list_series_ending_at
+from cluster.agents.receipts.changes import CommitSeries, UnverifiedStatus, iter_commit_series_ending_at
 from cluster.agents.receipts.format import RawCommit
 from cluster.agents.receipts.history import RAW_OBJECT_VARIABLES
 from cluster.agents.receipts.store import ReceiptStore
@@ -35,7 +35,7 @@ _IGNORE_GIT_CONFIG_VARIABLES = {
 }
 
 
-async def read_repository_facts(folder: Path, history: AuditedHistory, *, all_merges: bool) -> RepositoryFacts:
+async def read_repository_facts(folder: Path, history: AuditedHistory, *, all_merges: bool) -> AuditRepositoryFacts:
     """Read the facts that an audit needs from the repository in ``folder``.
 
     Read the stored receipts. For the commits that belong to no submission, compute their fingerprints and repeat their
@@ -51,32 +51,34 @@ async def read_repository_facts(folder: Path, history: AuditedHistory, *, all_me
     commits = {name: each for name, each in history.commits.items() if name in outside}
     stored = await ReceiptStore(folder).read()
     merges = [each for each in commits.values() if len(each.parents) > 1 and not each.has_receipt]
-    without = [*history.excluded, *filter(None, [await git.resolve("HEAD")])]
-    return RepositoryFacts(
+    without = [*history.excluded, *filter(None, [await git.resolve_revision("HEAD")])]
+    return AuditRepositoryFacts(
         stored,
-        await _compute_likely_fingerprints(git, commits, stored) if stored else {},
-        await _repeat_merges(git, merges if all_merges else merges[:REPEATED_MERGES_MAX]) if merges else {},
+        await _fingerprint_candidate_series(git, commits, stored) if stored else {},
+        await _compare_merges_with_automatic_merge(git, merges if all_merges else merges[:REPEATED_MERGES_MAX])
+        if merges
+        else {},
         frozenset((await git("rev-list", *history.tips, "--not", *without, "--")).split()),
     )
 
 
-async def _compute_likely_fingerprints(
+async def _fingerprint_candidate_series(
     git: Git, commits: dict[str, RawCommit], stored: Sequence[StoredReceipt]
 ) -> dict[CommitSeries, ChangeFingerprint]:
     def pairs(some: Sequence[CommitSeries]) -> list[CommitPair]:
         return [(commits[each[0]].parents[0], each[-1]) for each in some]
 
     receipt_paths = {change.paths for each in stored for change in each.content.changes}
-    series = [each for commit in commits.values() for each in list_series_ending_at(commit, commits)]
+    series = [each for commit in commits.values() for each in iter_commit_series_ending_at(commit, commits)]
     likely = [
         each
         for each, paths in zip(series, await compute_path_hashes(git, pairs(series)), strict=True)
         if paths in receipt_paths
     ]
-    return dict(zip(likely, await compute_fingerprints(git, pairs(likely)), strict=True))
+    return dict(zip(likely, await compute_change_fingerprints(git, pairs(likely)), strict=True))
 
 
-async def _repeat_merges(source: Git, merges: Sequence[RawCommit]) -> dict[str, UnverifiedStatus]:
+async def _compare_merges_with_automatic_merge(source: Git, merges: Sequence[RawCommit]) -> dict[str, UnverifiedStatus]:
     arguments = ("--show-object-format", "--path-format=absolute", "--git-path", "objects", "--git-path", "shallow")
     form, objects, shallow = (await source("rev-parse", *arguments)).split("\n")
     with TemporaryDirectory() as name:
@@ -87,10 +89,10 @@ async def _repeat_merges(source: Git, merges: Sequence[RawCommit]) -> dict[str, 
         if is_shallow := Path(shallow).exists():
             shutil.copy(shallow, git.folder / "shallow")
         options = () if is_shallow else ("--allow-unrelated-histories",)
-        return {each.id: await _repeat_merge(git, each, options) for each in merges}
+        return {each.id: await _compare_merge_with_automatic_merge(git, each, options) for each in merges}
 
 
-async def _repeat_merge(git: Git, merge: RawCommit, options: Sequence[str]) -> UnverifiedStatus:
+async def _compare_merge_with_automatic_merge(git: Git, merge: RawCommit, options: Sequence[str]) -> UnverifiedStatus:
     async def is_same(attributes: bytes) -> bool:
         (git.folder / "info" / "attributes").write_bytes(attributes)
         return await git.run_yes_no_command("merge-tree", "--write-tree", *options, *merge.parents) == (
@@ -101,7 +103,7 @@ async def _repeat_merge(git: Git, merge: RawCommit, options: Sequence[str]) -> U
     try:
         if await is_same(b""):
             return UnverifiedStatus.CLEAN_MERGE
-        file = await git.resolve(f"{merge.parents[0]}:.gitattributes")  # it may name git's own driver `union`
+        file = await git.resolve_revision(f"{merge.parents[0]}:.gitattributes")  # it may name git's own driver `union`
         return (
             UnverifiedStatus.CLEAN_MERGE
             if file and await is_same(*await git.read_blobs([file]))

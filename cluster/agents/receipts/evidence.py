@@ -32,9 +32,10 @@ class _AuditFinding(Finding, frozen=True, rename="lower"):
     more: int
 
 
-class _AuditRun(EvidenceRun, frozen=True, rename="lower", omit_defaults=True):
-    """Holds a test run of a submission, with the lower-case field names of the audit's JSON output and only the
-    fields that receipts store.
+class _AuditTestRun(EvidenceRun, frozen=True, rename="lower", omit_defaults=True):
+    """Holds a test run of a submission for the audit's JSON output.
+
+    It has only the fields that receipts store, and their names are in lower case.
     """
 
     kind: str
@@ -50,10 +51,9 @@ class ReceiptEvidence(NamedTuple):
 
 
 def append_evidence_trailer(text: str, evidence: ReceiptEvidence) -> str:
-    """Append a submission's findings and test runs as a trailer to the commit message ``text``, which must end with
-    trailers.
+    """Append a submission's findings and test runs to the commit message ``text``, as a trailer.
 
-    Return ``text`` unchanged if ``evidence`` is empty.
+    The caller must pass a ``text`` that ends with trailers. Return it unchanged if ``evidence`` is empty.
     """
     findings = [(each.kind, each.subjects, each.more) for each in evidence.findings]
     runs = [(each.kind, each.outcome, each.tests_passed) for each in evidence.runs]
@@ -74,4 +74,6 @@ def parse_evidence_trailer(message: bytes) -> ReceiptEvidence:
         findings, runs = _evidence_decoder.decode(base64.b64decode(line[1], validate=True))
     except (*DECODE_OR_DEPTH_ERRORS, ValueError):
         raise Malformed("the findings of the receipt are damaged") from None
-    return ReceiptEvidence(tuple(_AuditFinding(*each) for each in findings), tuple(_AuditRun(*each) for each in runs))
+    return ReceiptEvidence(
+        tuple(_AuditFinding(*each) for each in findings), tuple(_AuditTestRun(*each) for each in runs)
+    )

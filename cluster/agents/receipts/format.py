@@ -22,7 +22,7 @@ import msgspec
 
 from swoosh import principal
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
-from swoosh.hashing import build_typed_preimage
+from swoosh.hashing import prefix_with_type_tag
 from swoosh.signing import SIGNATURE_BYTES
 
 TRAILER, VERSION, REBASED_VERSION = "Swoosh-Receipt", "v1", "v2"
@@ -156,7 +156,7 @@ _receipt_decoder = msgspec.msgpack.Decoder(Receipt)
 _rebased_receipt_decoder = msgspec.msgpack.Decoder(tuple[Receipt, bytes])
 
 
-def append_receipt(
+def sign_and_append_receipt(
     text: str,
     receipt: Receipt,
     tree: str,
@@ -165,9 +165,10 @@ def append_receipt(
     *,
     submission: str | None = None,
 ) -> str:
-    """Sign a receipt and append it to ``text``, which must end with trailers. Return the whole commit message.
+    """Sign a receipt, append it to ``text``, and return the whole commit message.
 
-    ``sign`` returns the signature in hex. ``submission`` is the submitted commit, which defaults to the last parent.
+    The caller must pass a ``text`` that ends with trailers. ``sign`` returns the signature in hex. ``submission`` is
+    the submitted commit, which defaults to the last parent.
     """
     version, body = VERSION, msgspec.msgpack.encode(receipt)
     if submission and submission != parents[-1]:
@@ -230,7 +231,7 @@ def parse_receipt(commit: RawCommit) -> ParsedReceipt:
     if (
         len(signature) != SIGNATURE_BYTES
         or base64.b64encode(signature) != line[3]
-        or not _is_receipt_consistent(receipt)
+        or not _is_receipt_well_formed(receipt)
     ):
         raise Malformed("the receipt is damaged")
     if len(commit.parents) not in (1, 2):
@@ -241,10 +242,10 @@ def parse_receipt(commit: RawCommit) -> ParsedReceipt:
 
 def _build_signed_bytes(tree: str, parents: Sequence[str], message: bytes) -> bytes:
     head = "".join([f"tree {tree}\n", *(f"parent {each}\n" for each in parents), "\n"])
-    return build_typed_preimage("receipt", head.encode() + message)
+    return prefix_with_type_tag("receipt", head.encode() + message)
 
 
-def are_identities_consistent(identities: Sequence[ReceiptIdentity]) -> bool:
+def is_identity_list_well_formed(identities: Sequence[ReceiptIdentity]) -> bool:
     """Return whether a receipt's list of ``identities`` is well formed: it is not empty, every issuer index and key
     is valid, and no key is listed twice.
     """
@@ -259,13 +260,14 @@ def are_identities_consistent(identities: Sequence[ReceiptIdentity]) -> bool:
     )
 
 
-def _is_receipt_consistent(receipt: Receipt) -> bool:
-    """Return whether every index in ``receipt`` is valid, and no identity or approver is listed twice, which could
-    make an approval count twice.
+def _is_receipt_well_formed(receipt: Receipt) -> bool:
+    """Return whether every index in ``receipt`` is valid, and no identity or approver is listed twice.
+
+    A duplicate could make an approval count twice.
     """
     approvers = [each.identity for each in receipt.approvals]
     return (
-        are_identities_consistent(receipt.identities)
+        is_identity_list_well_formed(receipt.identities)
         and max(0, *receipt.authors, *approvers, receipt.submission.identity) < len(receipt.identities)
         and len(set(approvers)) == len(approvers)
         and receipt.submission.identity in receipt.authors

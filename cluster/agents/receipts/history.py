@@ -23,7 +23,7 @@ async def list_default_revisions(folder: Path) -> list[str]:
     git = Git(folder, variables=RAW_OBJECT_VARIABLES)
     patterns = (f"refs/heads/{DEFAULT_TARGET_BRANCH}", f"refs/remotes/*/{DEFAULT_TARGET_BRANCH}")
     branches = (await git("for-each-ref", "--format=%(refname:short)", *patterns)).split()
-    return ["HEAD", *branches] if await git.resolve("HEAD") or not branches else branches
+    return ["HEAD", *branches] if await git.resolve_revision("HEAD") or not branches else branches
 
 
 async def read_audited_history(folder: Path, revisions: Sequence[str]) -> AuditedHistory:
@@ -73,7 +73,7 @@ async def read_raw_commits(git: Git, names: Sequence[str]) -> dict[str, RawCommi
 
 async def _resolve_commit(git: Git, name: str, revision: str) -> str:
     await _refuse_ambiguous_ref(git, re.split(r"[~^:]|@\{", name)[0])
-    commit = await git.resolve(f"{name}^{{commit}}")
+    commit = await git.resolve_revision(f"{name}^{{commit}}")
     if commit is None or commit.startswith("^"):
         raise GitError(f"{revision} names no commit of this repository; give a branch, a commit or a range A..B")
     return commit

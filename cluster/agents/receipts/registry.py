@@ -40,8 +40,9 @@ async def register_identity(
 
 
 def build_identity_registration(client: Client, key: str, identity: Identity) -> dict[str, Any]:
-    """Return the ``inputs`` and ``evidence`` of the proposal IDENTITY_ADDED for ``key``, including a certificate
-    that ``client`` signs.
+    """Build the ``inputs`` and ``evidence`` of the proposal that registers ``key``, IDENTITY_ADDED.
+
+    The ``evidence`` holds a certificate that ``client`` signs.
     """
     return {"inputs": _build_registration_inputs(key, identity), "evidence": _sign_certificate(client, key, identity)}
 
@@ -53,10 +54,10 @@ def _build_registration_inputs(key: str, identity: Identity) -> dict[str, Any]:
 async def propose_with_certificate(
     client: Client, key: str, identity: Identity, step: Callable[..., Awaitable[Outcome]]
 ) -> Outcome:
-    """Call ``step`` to propose a transition of ``@cluster`` that gives ``key`` the ``identity``, attaching the client's
-    certificate as ``evidence``.
+    """Propose a transition that gives ``key`` the ``identity``, and attach a certificate that ``client`` signs.
 
-    A cluster may require either of two address grammars for ``evidence``. Reading that setting could need a token, so
+    ``step`` sends the proposal to ``@cluster``. The certificate is sent in its ``evidence`` field, which holds
+    addresses. A cluster may require either of two address grammars there. Reading that setting could need a token, so
     both grammars are tried.
     """
     outcome = await step(project=CLUSTER, evidence=_sign_certificate(client, key, identity))
@@ -107,7 +108,7 @@ class IdentityCache:
         self._valid: dict[str, dict[str, str]] = {}
         self._cluster_id, self._next_record = "", 1
 
-    async def refresh(self) -> None:
+    async def refresh_if_changed(self) -> None:
         """Read the identities and certificates again if they have changed.
 
         Raises:
@@ -128,15 +129,16 @@ class IdentityCache:
         return self.identities[key].name if key in self.identities else key
 
     def get_valid_certificates(self, key: str) -> Mapping[str, str]:
-        """Return the valid certificates that other keys have signed for the current identity of ``key``, as a
-        mapping from issuer to signature.
+        """Return the valid certificates for the current identity of ``key``.
+
+        The result maps each other key that has signed a certificate to its signature.
         """
         if key not in self._valid and key in self.identities:
             statement = _build_statement_for_identity(key, self.identities[key])
             self._valid[key] = {
                 issuer: signature
                 for issuer, signature in self._signatures.get(key, ())
-                if issuer != key and statements.verify(issuer, statement, signature)
+                if issuer != key and statements.is_statement_signed_by(issuer, statement, signature)
             }
         return self._valid.get(key, {})
 

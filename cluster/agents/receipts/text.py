@@ -10,10 +10,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from cluster.agents.policy.submissions.findings import (
     SERIOUS_FINDING_WEIGHT,
-    format_evidence_runs,
+    compute_findings_sort_key,
     format_finding,
+    format_test_runs,
     get_finding_weight,
-    rank_by_findings,
     sort_findings_by_weight,
 )
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, to_short_line
@@ -58,10 +58,10 @@ def format_command_on_one_line(command: str) -> str:
     return to_short_line(command.strip().replace("\n", "\\n").replace("\r", "\\r"))
 
 
-def format_audit(result: AuditResult, *, all_others: bool) -> Iterator[str]:
+def format_audit_report(result: AuditResult, *, all_others: bool) -> Iterator[str]:
     """Yield the audit's report: a summary, failures and exceptions, the other commits, and each merge and change."""
-    copied = {each.merge.work for each in result.changes if each.verified}
-    merges = [each for each in result.merges if not (each.verified and each.work in copied)]
+    copied = {each.merge.submission_key for each in result.changes if each.verified}
+    merges = [each for each in result.merges if not (each.verified and each.submission_key in copied)]
     receipts = {each.commit: each for each in merges} | {each.commit: each.merge for each in result.changes}
     paragraphs: list[Iterable[str]] = [
         [_format_summary(result)],
@@ -73,7 +73,7 @@ def format_audit(result: AuditResult, *, all_others: bool) -> Iterator[str]:
         *_format_unverified_groups(
             result, _TITLE_BY_EXCEPTIONAL_STATUS, len(result.others) if all_others else _EXCEPTIONS_SHOWN
         ),
-        _format_doubtful_work(receipts),
+        _format_work_with_serious_findings(receipts),
         *_format_unverified_groups(
             result, _TITLE_BY_ORDINARY_STATUS, len(result.others) if all_others else _OTHERS_SHOWN
         ),
@@ -99,7 +99,7 @@ def _format_audit_gaps(result: AuditResult) -> Iterator[str]:
         yield f"These look like merges of tasks by a version that wrote no receipts: {_format_commit_list(older)}."
 
 
-def _format_doubtful_work(receipts: Mapping[str, AuditedMerge]) -> Iterator[str]:
+def _format_work_with_serious_findings(receipts: Mapping[str, AuditedMerge]) -> Iterator[str]:
     doubted = [
         commit
         for commit, each in receipts.items()
@@ -107,7 +107,7 @@ def _format_doubtful_work(receipts: Mapping[str, AuditedMerge]) -> Iterator[str]
     ]
     if doubted:
         yield f"Work with findings that cast doubt on its check: {len(doubted)}"
-    for commit in sorted(doubted, key=lambda each: rank_by_findings(receipts[each].findings), reverse=True)[
+    for commit in sorted(doubted, key=lambda each: compute_findings_sort_key(receipts[each].findings), reverse=True)[
         :_EXCEPTIONS_SHOWN
     ]:
         merge = receipts[commit]
@@ -141,8 +141,9 @@ def _describe_change(change: AuditedChange) -> dict[str, str]:
 
 
 def describe_audited_merge(merge: AuditedMerge) -> dict[str, str]:
-    """Return a mapping from labels to texts that say who wrote, approved and merged the work of ``merge``, and how
-    the work was checked.
+    """Describe who wrote, approved and merged the work of ``merge``, and how it was checked.
+
+    The result maps each label to its text.
     """
     submitter = _format_participant(
         merge.submitter, _format_role(merge.council_role), "" if merge.submission_signed else _UNSIGNED_REMARK
@@ -155,7 +156,7 @@ def describe_audited_merge(merge: AuditedMerge) -> dict[str, str]:
         "check": _format_check(merge),
         "findings": ";\n".join(map(format_finding, sort_findings_by_weight(merge.findings)))
         or ("none" if merge.runs else ""),
-        "test runs": ";\n".join(format_evidence_runs(merge.runs)) if merge.runs else "",
+        "test runs": ";\n".join(format_test_runs(merge.runs)) if merge.runs else "",
         "merged by": _format_participant(merge.merger),
     }
     return {label: text for label, text in facts.items() if text}
@@ -238,7 +239,7 @@ def _format_trust_advice(merges: Sequence[AuditedMerge], signers: Sequence[Merge
 
     Never suggest trusting a key from the audited history as an admin.
     """
-    named = [*((each.merger, each.parties) for each in merges), *((each, [each]) for each in signers)]
+    named = [*((each.merger, each.participants) for each in merges), *((each, [each]) for each in signers)]
     if any(not signer.known for signer, _ in named):
         yield from TRUST_INSTRUCTIONS
     roles = (AGENT, OPERATOR, *MERGING_ROLES)

@@ -1,7 +1,7 @@
 """Decides which of the keys in a receipt an audit trusts, and with which roles. This module is pure.
 
-Trust starts only from the keys that the user names. It passes from an admin to the keys that the admin has certified,
-and from a merger that is an admin to every key in its receipt. An invitation and an invited key pass trust on only as
+Trust starts only from the keys that the user names. An admin passes trust on to the keys that it has certified. A
+merger that is an admin passes it on to every key in its receipt. An invitation and an invited key pass it on only as
 far as swoosh/delegation.py allows. No key is trusted just because the audited history says so.
 """
 
@@ -21,7 +21,7 @@ RECEIPT_ROLES = (ADMIN, AGENT, *MERGING_ROLES)
 """These are the roles of a key that matter when a receipt is verified."""
 
 Trust = Mapping[str, frozenset[str] | None]
-"""Maps each trusted principal to the only roles with which it is trusted, or to None if it is trusted as an admin."""
+"""Maps each trusted principal to the roles for which it is trusted. None means that it is trusted as an admin."""
 
 
 def parse_trusted_keys(texts: Sequence[str]) -> Trust:
@@ -49,11 +49,11 @@ def parse_trusted_keys(texts: Sequence[str]) -> Trust:
 
 
 def find_proven_roles(identities: Sequence[ReceiptIdentity], trust: Trust) -> dict[int, frozenset[str]]:
-    """Map the index of each of a receipt's ``identities`` that has a chain of trust to a key in ``trust`` to its proven
-    roles.
+    """Find the roles that can be proven for each of a receipt's ``identities``.
 
-    The first identity is the merger. A key that the user trusts as an admin gets the roles of an admin and of a merger,
-    even if the cluster gave it neither role.
+    The result maps an identity's index to its roles. It includes only identities with a chain of trust to a key in
+    ``trust``. The first identity is the merger. A key that the user trusts as an admin gets the roles of an admin and
+    of a merger, even if the cluster gave it neither role.
     """
     proven: dict[int, frozenset[str]] = {}
     admins: list[int] = []
@@ -67,7 +67,7 @@ def find_proven_roles(identities: Sequence[ReceiptIdentity], trust: Trust) -> di
                 admins.append(index)
     for admin in admins:  # the list grows while it is walked
         for index, each in enumerate(identities):
-            if admin == 0 or _has_certificate(each, admin, identities[admin].principal):
+            if admin == 0 or _has_valid_certificate_from_issuer(each, admin, identities[admin].principal):
                 proven[index] = proven.get(index, frozenset()) | {*each.roles}
                 if is_admin(each) and index not in admins:
                     admins.append(index)
@@ -89,7 +89,7 @@ def _is_certified_by_delegate(
     ``index`` is the issuer's position in the receipt, and ``proven`` holds the issuer's proven roles.
     """
     may_register = proven.issuperset(issuer.roles) and delegation.may_register_key(issuer, identity)
-    return may_register and _has_certificate(identity, index, issuer.principal)
+    return may_register and _has_valid_certificate_from_issuer(identity, index, issuer.principal)
 
 
 def map_keys_to_invitations(identities: Sequence[ReceiptIdentity]) -> dict[str, str]:
@@ -99,21 +99,21 @@ def map_keys_to_invitations(identities: Sequence[ReceiptIdentity]) -> dict[str, 
         for index, issuer in enumerate(identities)
         if delegation.INVITATION in issuer.roles
         for each in identities
-        if _has_certificate(each, index, issuer.principal)
+        if _has_valid_certificate_from_issuer(each, index, issuer.principal)
     }
 
 
 def is_admin(identity: ReceiptIdentity) -> bool:
     """Return whether an identity is an admin of the cluster, and so may register keys."""
-    return ADMIN in identity.roles and has_roles_in(identity, CLUSTER)
+    return ADMIN in identity.roles and do_roles_apply_in_project(identity, CLUSTER)
 
 
-def has_roles_in(identity: ReceiptIdentity, project: str) -> bool:
+def do_roles_apply_in_project(identity: ReceiptIdentity, project: str) -> bool:
     """Return whether an identity's roles apply in a project."""
     return not identity.projects or project in identity.projects
 
 
-def _has_certificate(identity: ReceiptIdentity, issuer: int, issuer_key: str) -> bool:
+def _has_valid_certificate_from_issuer(identity: ReceiptIdentity, issuer: int, issuer_key: str) -> bool:
     return any(
         each.issuer == issuer and _is_certificate_valid(identity, issuer_key, each.signature)
         for each in identity.certificates
@@ -125,4 +125,4 @@ def _is_certificate_valid(identity: ReceiptIdentity, issuer_key: str, signature:
     statement = statements.build_identity_statement(
         identity.principal, identity.name, identity.roles, identity.projects
     )
-    return statements.verify(issuer_key, statement, signature.hex())
+    return statements.is_statement_signed_by(issuer_key, statement, signature.hex())

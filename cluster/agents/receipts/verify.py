@@ -20,8 +20,8 @@ from cluster.agents.receipts.trust import (
     MERGING_ROLES,
     OPERATOR,
     Trust,
+    do_roles_apply_in_project,
     find_proven_roles,
-    has_roles_in,
     map_keys_to_invitations,
 )
 from swoosh import statements
@@ -157,14 +157,14 @@ class AuditedMerge(msgspec.Struct, frozen=True):
     council_role: str | None = None
 
     @property
-    def work(self) -> tuple[str, str, str]:
+    def submission_key(self) -> tuple[str, str, str]:
         """This is the tuple of project, task and submitted commit, which is the same for every merge of one
         submission.
         """
         return self.project, self.task, self.submission
 
     @property
-    def parties(self) -> list[MergeParticipant]:
+    def participants(self) -> list[MergeParticipant]:
         """These are all participants who wrote, approved or merged the work."""
         return [*self.authors, *(each.by for each in self.approvals), self.merger]
 
@@ -179,15 +179,15 @@ def verify_merge_receipt(commit: RawCommit, trust: Trust) -> tuple[AuditedMerge 
         findings, runs = parse_evidence_trailer(commit.message)
     except Malformed as error:
         return None, [AuditFailure(commit.id, AuditFailureCode.MALFORMED, error.reason)]
-    if not statements.verify(receipt.identities[0].principal, covered, signature.hex()):
+    if not statements.is_statement_signed_by(receipt.identities[0].principal, covered, signature.hex()):
         reason = "tree, parents or message were changed after the merge, or the receipt was copied from another commit"
         return None, [AuditFailure(commit.id, AuditFailureCode.ALTERED, reason)]
     merge = _build_audited_merge(
-        commit, receipt, submission, resolve_participants(receipt.identities, receipt.project, trust)
+        commit, receipt, submission, convert_identities_to_participants(receipt.identities, receipt.project, trust)
     )
     failures = [
         AuditFailure(commit.id, *each)
-        for each in (*_find_key_failures(merge), *_find_approval_and_check_failures(merge, receipt))
+        for each in (*_find_untrusted_key_failures(merge), *_find_approval_and_check_failures(merge, receipt))
     ]
     return msgspec.structs.replace(merge, verified=not failures, findings=findings, runs=runs), failures
 
@@ -206,14 +206,17 @@ def classify_approval(reason_hash: str, roles: Sequence[str], *, is_author: bool
 
 
 def are_approvals_sufficient(kinds: Sequence[ApprovalKind], required: int) -> bool:
-    """Return whether approvals of these ``kinds`` are enough to accept a task: one by an operator, or ``required``
-    independent approvals. The board uses the same rule.
+    """Return whether approvals of these ``kinds`` are enough to accept a task.
+
+    One approval by an operator is enough, and so are ``required`` independent approvals. The board uses the same rule.
     """
     by_operator = ApprovalKind.OPERATOR in kinds or ApprovalKind.OPERATOR_OWN_WORK in kinds
     return by_operator or kinds.count(ApprovalKind.INDEPENDENT) >= required
 
 
-def resolve_participants(identities: Sequence[ReceiptIdentity], project: str, trust: Trust) -> list[MergeParticipant]:
+def convert_identities_to_participants(
+    identities: Sequence[ReceiptIdentity], project: str, trust: Trust
+) -> list[MergeParticipant]:
     """Convert a receipt's ``identities`` to participants, with their roles in ``project`` and whether their keys are
     trusted.
 
@@ -224,7 +227,7 @@ def resolve_participants(identities: Sequence[ReceiptIdentity], project: str, tr
         MergeParticipant(
             each.name,
             each.principal,
-            tuple(sorted(proven.get(index, each.roles))) if has_roles_in(each, project) else (),
+            tuple(sorted(proven.get(index, each.roles))) if do_roles_apply_in_project(each, project) else (),
             known=index in proven,
         )
         for index, each in enumerate(identities)
@@ -232,8 +235,9 @@ def resolve_participants(identities: Sequence[ReceiptIdentity], project: str, tr
 
 
 def find_signer_failures(signer: MergeParticipant, project: str) -> Iterator[tuple[AuditFailureCode, str]]:
-    """Yield the audit failures that apply if ``signer`` may not sign receipts for ``project``, each as a code and a
-    reason.
+    """Yield an audit failure for each reason why ``signer`` may not sign receipts for ``project``.
+
+    Each failure is a pair of a code and a reason.
     """
     if not signer.known:
         yield AuditFailureCode.UNKNOWN_KEY, f"signed by the unknown key {signer.key}, which calls itself {signer.name}"
@@ -275,17 +279,17 @@ def _build_audited_merge(
     )
 
 
-def _find_key_failures(merge: AuditedMerge) -> Iterator[tuple[AuditFailureCode, str]]:
+def _find_untrusted_key_failures(merge: AuditedMerge) -> Iterator[tuple[AuditFailureCode, str]]:
     yield from find_signer_failures(merge.merger, merge.project)
     if not merge.merger.known:
         return
-    for party in dict.fromkeys(merge.parties):
+    for party in dict.fromkeys(merge.participants):
         if not party.known:
             yield AuditFailureCode.UNKNOWN_KEY, f"names the unknown key {party.key} as {party.name}"
 
 
 def _find_approval_and_check_failures(merge: AuditedMerge, receipt: Receipt) -> Iterator[tuple[AuditFailureCode, str]]:
-    work = merge.work
+    work = merge.submission_key
     signatures = [
         ("submission", merge.submitter, statements.build_submission_statement(*work), receipt.submission.signature)
     ]
@@ -295,7 +299,7 @@ def _find_approval_and_check_failures(merge: AuditedMerge, receipt: Receipt) -> 
         if approval.kind is ApprovalKind.OWN_WORK:
             yield AuditFailureCode.OWN_APPROVAL, f"{approval.by.name} approved their own work, and is no operator"
     for what, party, statement, signature in signatures:
-        if signature and not statements.verify(party.key, statement, signature.hex()):
+        if signature and not statements.is_statement_signed_by(party.key, statement, signature.hex()):
             yield AuditFailureCode.FORGED_STATEMENT, f"the signature of {party.name} is not that of this {what}"
     kinds = [each.kind for each in merge.approvals]
     if not are_approvals_sufficient(kinds, receipt.required):

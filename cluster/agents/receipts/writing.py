@@ -16,7 +16,7 @@ from cluster.agents.receipts.format import (
     ReceiptSubmission,
 )
 from cluster.agents.receipts.registry import IdentityCache
-from cluster.agents.receipts.trust import has_roles_in, is_admin
+from cluster.agents.receipts.trust import do_roles_apply_in_project, is_admin
 from cluster.agents.receipts.verify import APPROVE, ApprovalKind, are_approvals_sufficient, classify_approval
 from swoosh import principal, statements
 from swoosh.hashing import HASH_PREFIX, is_hex
@@ -42,7 +42,7 @@ The replicated log accepts such values, but commit messages have more readers th
 """
 
 
-def mask_secrets(command: str) -> str:
+def mask_secrets_in_command(command: str) -> str:
     """Return a command with ``***`` in place of each likely secret."""
     for pattern in _COMMAND_SECRET_PATTERNS:
         command = pattern.sub(r"\1***", command)
@@ -51,7 +51,7 @@ def mask_secrets(command: str) -> str:
 
 def build_batch_check(check: Check, rules: TaskRules, size: int) -> BatchCheck:
     """Return the description of a check that goes into the receipts of a batch of ``size`` merges."""
-    setup, command = mask_secrets(rules.setup or ""), mask_secrets(rules.check)
+    setup, command = mask_secrets_in_command(rules.setup or ""), mask_secrets_in_command(rules.check)
     output = check.output.removeprefix(HASH_PREFIX)
     output_hash = bytes.fromhex(output) if is_hex(output, 64) else b""
     return BatchCheck(check.number, setup, command, check.outcome, bytes.fromhex(check.tree), output_hash, size)
@@ -74,14 +74,14 @@ def build_receipt(
     """
     authors = list(dict.fromkeys([task.owner, *(task.authors or ())]))
     verdicts = {key: each for key, each in task.verdicts.items() if each.verdict == APPROVE}
-    keys, identities = _collect_identities([merger, *authors, *verdicts], registry)
+    keys, identities = _collect_identities_with_issuers([merger, *authors, *verdicts], registry)
     given, kinds = [], []
     for key, verdict in verdicts.items():
         reason_hash, identity = statements.hash_free_text(verdict.reason), identities[keys.index(key)]
         statement = statements.verdict(project, name, task.commit, APPROVE, reason_hash)
         signature = _decode_signature_if_valid(key, statement, verdict.signature or "")
         given.append(ReceiptApproval(keys.index(key), bytes.fromhex(reason_hash.removeprefix(HASH_PREFIX)), signature))
-        roles = identity.roles if has_roles_in(identity, project) else ()
+        roles = identity.roles if do_roles_apply_in_project(identity, project) else ()
         kinds.append(classify_approval(reason_hash, roles, is_author=key in authors))
     submitted = _decode_signature_if_valid(
         task.owner, statements.build_submission_statement(project, name, task.commit), task.signature or ""
@@ -108,16 +108,17 @@ def build_receipt_evidence(task: BoardTask) -> ReceiptEvidence:
     """
     findings = []
     for each in task.findings or ():
-        kept = tuple(map(mask_secrets, each.subjects[:_FINDING_SUBJECTS_PER_RECEIPT_MAX]))
+        kept = tuple(map(mask_secrets_in_command, each.subjects[:_FINDING_SUBJECTS_PER_RECEIPT_MAX]))
         findings.append(Finding(each.kind, kept, each.more + len(each.subjects) - len(kept)))
     return ReceiptEvidence(tuple(findings), task.runs or ())
 
 
 def build_certificate_chain(key: str, registry: IdentityCache) -> tuple[ReceiptIdentity, ...]:
-    """Return the identity of ``key``, followed by the identities of the issuers whose certificates link the key to
-    an admin.
+    """Return the identity of ``key``, followed by the identities of its certificates' issuers.
+
+    Those issuers link the key to an admin.
     """
-    return _collect_identities([key], registry)[1]
+    return _collect_identities_with_issuers([key], registry)[1]
 
 
 def list_uncertified_names(receipt: Receipt) -> list[str]:
@@ -131,15 +132,18 @@ def list_uncertified_names(receipt: Receipt) -> list[str]:
 
 
 def _decode_signature_if_valid(key: str, statement: bytes, signature: str) -> bytes:
-    """Return the hex ``signature`` as bytes if it is a valid signature of ``statement`` by ``key``, and otherwise empty
-    bytes.
+    """Convert the hex ``signature`` to bytes if ``key`` has validly signed ``statement`` with it.
+
+    Otherwise return empty bytes.
 
     The signature is verified here because the board stores it without verifying it.
     """
-    return bytes.fromhex(signature) if statements.verify(key, statement, signature) else b""
+    return bytes.fromhex(signature) if statements.is_statement_signed_by(key, statement, signature) else b""
 
 
-def _collect_identities(named: Sequence[str], registry: IdentityCache) -> tuple[list[str], tuple[ReceiptIdentity, ...]]:
+def _collect_identities_with_issuers(
+    named: Sequence[str], registry: IdentityCache
+) -> tuple[list[str], tuple[ReceiptIdentity, ...]]:
     """Return the ``named`` keys followed by the issuers of their certificates, and the identity of each of those keys.
 
     The first named key is the merger's. If the merger is an admin, its signature on the receipt vouches for the other

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.agents.actions.base import SECRET_REDACTED_NOTICE
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.text import get_secret_scanner
-from cluster.agents.revert.reverter import Reverter, RevertResult
+from cluster.agents.revert.reverter import RevertResult, TaskReverter
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.sandbox import choose_sandbox_mode
 from cluster.runtime.clock import Clock
@@ -25,7 +25,7 @@ _NO_SANDBOX_WARNING = (
 
 
 async def revert_task(
-    home: Home, board: Board, clock: Clock, task: str, reason: str, notify: Callable[[str], None]
+    home: RepositoryHome, board: Board, clock: Clock, task: str, reason: str, notify: Callable[[str], None]
 ) -> RevertResult:
     """Revert the merged ``task``, signing the steps with the key of the ``board``'s client.
 
@@ -36,5 +36,5 @@ async def revert_task(
     workspaces = WorkspaceFactory(
         home, clock, await choose_sandbox_mode(None, SandboxMode.PROTECT, lambda _: notify(_NO_SANDBOX_WARNING))
     )
-    reverter = Reverter(board, board.client.principal, GitMergeRepository(home, clock), workspaces)
-    return await reverter.revert(task, redacted, notify)
+    reverter = TaskReverter(board, board.client.principal, GitMergeRepository(home, clock), workspaces)
+    return await reverter.revert_merged_task(task, redacted, notify)

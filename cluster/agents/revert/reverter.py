@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from cluster.agents.git.command import build_author_variables, git
+from cluster.agents.git.command import build_author_variables, run_git_in_folder
 from cluster.agents.interfaces import AgentIdentity, GateRefusal
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
 from cluster.agents.merging.trial_merges import TrialMerger
@@ -22,12 +22,15 @@ from cluster.agents.policy.commits.model import HistoryCommit
 from cluster.agents.policy.merging.target import (
     DEFAULT_TARGET_BRANCH,
     find_final_work_commit,
-    find_latest_attempt_base,
-    list_start_branches,
+    find_latest_attempt_base_commit,
+    list_attempt_start_branches,
 )
 from cluster.agents.policy.refusals import explain_unaccepted_step
 from cluster.agents.policy.tasks import revert as policy
-from cluster.agents.policy.tasks.unmerged_dependencies import get_delivered_work, may_share_merge_commit
+from cluster.agents.policy.tasks.unmerged_dependencies import (
+    get_pull_request_commit_range,
+    may_merge_commit_include_other_tasks,
+)
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_path_list
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
@@ -74,11 +77,11 @@ class _CommitRange(NamedTuple):
     after: str
 
 
-class _NeedsAgent(Exception):
+class _RevertNeedsAgent(Exception):
     """The revert cannot be made automatically, and needs an agent. The message says why."""
 
 
-class Reverter:
+class TaskReverter:
     """Reverts the merged tasks of one project.
 
     It signs its steps with the key of the client through which it reaches the board.
@@ -88,7 +91,7 @@ class Reverter:
         self._board, self._principal, self._repository, self._workspaces = board, principal, repository, workspaces
         self._submissions = GitRepository(workspaces)
 
-    async def revert(self, name: str, reason: str, notify: Callable[[str], None]) -> RevertResult:
+    async def revert_merged_task(self, name: str, reason: str, notify: Callable[[str], None]) -> RevertResult:
         """Put the revert of a task into the merge queue, or else leave it to agents. ``notify`` receives warnings.
 
         Raises:
@@ -97,7 +100,7 @@ class Reverter:
         """
         current = await self._board.read()
         _require_merged_task(name, current)
-        revert_id = policy.find_revert_id(name, current.tasks)
+        revert_id = policy.find_or_choose_revert_task_id(name, current.tasks)
         earlier = current.tasks.get(revert_id)
         if earlier is None or not earlier.is_finished:
             for warning in policy.format_revert_warnings(name, current.tasks):
@@ -106,14 +109,15 @@ class Reverter:
             return RevertResult(RevertState.MERGED, revert_id, f"{name} is already reverted, by task {revert_id}.")
         result = (
             await self._submit_revert(name, revert_id, current, reason)
-            if earlier is None or self._can_submit_for(earlier)
+            if earlier is None or self._may_submit_for_revert_task(earlier)
             else None
         )
         return result or await self._approve_revert(name, revert_id)
 
-    def _can_submit_for(self, revert: BoardTask) -> bool:
-        """Return whether the revert command may submit work for the existing task ``revert``, because that task is
-        open, dropped, or claimed by the user's own key.
+    def _may_submit_for_revert_task(self, revert: BoardTask) -> bool:
+        """Return whether the revert command may submit work for the existing task ``revert``.
+
+        It may if that task is open, dropped, or claimed by the user's own key.
         """
         if revert.state == TaskState.CLAIMED:
             return revert.owner == self._principal
@@ -128,26 +132,33 @@ class Reverter:
         """
         task, earlier = current.tasks[name], current.tasks.get(revert_id)
         rules = msgspec.structs.replace(current.rules, target=current.rules.target or DEFAULT_TARGET_BRANCH)
-        tip, changes = await self._read_target_tip(name, task, rules), await self._find_commit_range(name, task)
+        tip, changes = (
+            await self._read_target_tip_containing_task(name, task, rules),
+            await self._find_task_commit_range(name, task),
+        )
         title, text = policy.format_revert_title(task), policy.format_revert_instructions(name, task, changes, reason)
-        new = {"id": revert_id, "title": title, "text": text, "source": policy.build_revert_source(name, task)}
-        steps = [] if earlier else [self._draft_step("TASKS_ADDED", tasks=[new])]
+        new = {"id": revert_id, "title": title, "text": text, "source": policy.build_revert_source_field(name, task)}
+        steps = [] if earlier else [self._build_step_draft("TASKS_ADDED", tasks=[new])]
         if earlier and earlier.state == TaskState.DROPPED:
-            steps.append(self._draft_step("TASK_REOPENED", task=revert_id, reason="the revert is wanted after all"))
+            steps.append(
+                self._build_step_draft("TASK_REOPENED", task=revert_id, reason="the revert is wanted after all")
+            )
         author = (await self._board.names()).get(self._principal, "operator")
         try:
             if changes is None:
-                raise _NeedsAgent("its commits cannot be distinguished from others on the target")
+                raise _RevertNeedsAgent("its commits cannot be distinguished from others on the target")
             message = f"{title}\n\nThis reverts task {name}, merged in {task.merged}.\n\nTask: {revert_id}\n"
             commit = await self._write_revert_commit(tip, changes, message, author, rules)
             if commit is None:
                 return await self._drop_unneeded_revert(name, revert_id, earlier)
-            saved = await self._submissions.adopt(commit, rules)
-            submission = await self._submissions.gate(AgentIdentity(author, author), revert_id, saved, title, rules)
+            saved = await self._submissions.adopt_commit_as_work(commit, rules)
+            submission = await self._submissions.run_submission_gate(
+                AgentIdentity(author, author), revert_id, saved, title, rules
+            )
             if isinstance(submission, GateRefusal):
-                raise _NeedsAgent(f"the submission gate refuses the revert: {' '.join(submission.reasons)}")
-        except _NeedsAgent as error:
-            await self._propose_together(steps)
+                raise _RevertNeedsAgent(f"the submission gate refuses the revert: {' '.join(submission.reasons)}")
+        except _RevertNeedsAgent as error:
+            await self._propose_as_one_log_entry(steps)
             message_text = (
                 f"{name} cannot be reverted automatically, because {error}. Task {revert_id} is open for an agent."
             )
@@ -155,18 +166,18 @@ class Reverter:
         # Add and claim the task in one log entry, so that no agent can claim it in between.
         if not earlier or earlier.state != TaskState.CLAIMED:
             steps.append(
-                self._draft_step("TASK_CLAIMED", task=revert_id, agent=author, lease_ms=int(LEASE_SECONDS * 1000))
+                self._build_step_draft("TASK_CLAIMED", task=revert_id, agent=author, lease_ms=int(LEASE_SECONDS * 1000))
             )
-        await self._propose_together(steps)
-        branch = await self._submissions.publish(revert_id, saved, submission, owner=True)
-        _require_accepted(
+        await self._propose_as_one_log_entry(steps)
+        branch = await self._submissions.publish_work_on_branch(revert_id, saved, submission, owner=True)
+        _raise_unless_accepted(
             await self._board.done(revert_id, commit=submission.commit, branch=branch or "", note=submission.size)
         )
         return None
 
     async def _drop_unneeded_revert(self, name: str, revert_id: str, earlier: BoardTask | None) -> RevertResult:
         if earlier and not earlier.is_finished:
-            _require_accepted(await self._board.drop(revert_id, "there is nothing to revert"))
+            _raise_unless_accepted(await self._board.drop(revert_id, "there is nothing to revert"))
         message_text = (
             f"There is nothing to revert: the merge of {name} changed no file, or its changes are already undone."
         )
@@ -183,7 +194,7 @@ class Reverter:
             outcome = await self._board.judge(revert_id, revert.commit, "approve")
             revert = (await self._board.read()).tasks[revert_id]
             if revert.state == TaskState.DONE:  # else a reviewer may have been faster
-                _require_accepted(outcome)
+                _raise_unless_accepted(outcome)
         if revert.state == TaskState.MERGED:
             return RevertResult(RevertState.MERGED, revert_id, f"{name} is reverted, by task {revert_id}.")
         if revert.state == TaskState.ACCEPTED:
@@ -197,65 +208,66 @@ class Reverter:
         )
         return RevertResult(RevertState.LEFT_TO_AGENTS, revert_id, message_text)
 
-    def _draft_step(self, transition: str, **inputs: object) -> Draft:
+    def _build_step_draft(self, transition: str, **inputs: object) -> Draft:
         return Draft(transition, inputs, self._board.project)
 
-    async def _propose_together(self, steps: list[Draft]) -> None:
+    async def _propose_as_one_log_entry(self, steps: list[Draft]) -> None:
         """Propose ``steps`` as one log entry. The entry applies even if the board has changed since it was read."""
         if steps:
             for outcome in await self._board.client.batch(
                 [replace(steps[0], decided_on=GENESIS_STATE_HASH), *steps[1:]]
             ):
-                _require_accepted(outcome)
+                _raise_unless_accepted(outcome)
 
     # --- git ----------------------------------------------------------------------------------------------------------
 
-    async def _read_target_tip(self, name: str, task: BoardTask, rules: TaskRules) -> str:
+    async def _read_target_tip_containing_task(self, name: str, task: BoardTask, rules: TaskRules) -> str:
         """Return the newest commit of the target branch.
 
         Raise ``ValueError`` unless that commit contains the task's merge, or the user's copy of the task's work.
         """
-        repository, branch = self._repository, [*list_start_branches(rules), rules.target][0]
-        tip = (await repository.tips(branch)).get(branch)
+        repository, branch = self._repository, [*list_attempt_start_branches(rules), rules.target][0]
+        tip = (await repository.read_branch_tips(branch)).get(branch)
         if (
             not tip
-            or not await repository.fetch_if_missing(task.merged)
-            or not await repository.contains(tip, find_final_work_commit(task))
+            or not await repository.fetch_commit_if_missing(task.merged)
+            or not await repository.has_ancestor(tip, find_final_work_commit(task))
         ):
             raise ValueError(
-                f"{branch} in {repository.location} lacks {task.merged[:SHORT_COMMIT_DIGITS]}, the merge of {name}. "
+                f"{branch} in {repository.branch_location} lacks {task.merged[:SHORT_COMMIT_DIGITS]}, "
+                f"the merge of {name}. "
                 "Run this in the "
                 "project's repository, when `swoosh queue` shows that the target is up to date"
             )
         return tip
 
-    async def _find_commit_range(self, name: str, task: BoardTask) -> _CommitRange | None:
+    async def _find_task_commit_range(self, name: str, task: BoardTask) -> _CommitRange | None:
         """Return the range of commits on the target branch that holds the work of ``task``, or None if the range
         cannot be determined.
         """
         repository = self._repository
-        if may_share_merge_commit(task):
-            work = get_delivered_work(name, task)
+        if may_merge_commit_include_other_tasks(task):
+            work = get_pull_request_commit_range(name, task)
             return (
                 _CommitRange(work.base, work.head)
-                if work.base and await repository.fetch_if_missing(work.head)
+                if work.base and await repository.fetch_commit_if_missing(work.head)
                 else None
             )
         (merge,) = await repository.history(task.merged, most=1)
         if not merge.parents:
             return None
-        has_submission = await repository.fetch_if_missing(task.commit)
-        if has_submission and await repository.contains(task.merged, task.commit):
-            if len(merge.parents) > 1 and not await repository.contains(merge.parents[0], task.commit):
+        has_submission = await repository.fetch_commit_if_missing(task.commit)
+        if has_submission and await repository.has_ancestor(task.merged, task.commit):
+            if len(merge.parents) > 1 and not await repository.has_ancestor(merge.parents[0], task.commit):
                 return _CommitRange(merge.parents[0], merge.id)
             return await self._find_submitted_commits(
                 name, task
             )  # a fast-forward, or it was on the target before its merge
         if len(merge.parents) > 1:
             return _CommitRange(merge.parents[0], merge.id)
-        return await self._find_copied_commits(task, merge) if has_submission else None
+        return await self._find_squashed_or_rebased_commits(task, merge) if has_submission else None
 
-    async def _find_copied_commits(self, task: BoardTask, last: HistoryCommit) -> _CommitRange | None:
+    async def _find_squashed_or_rebased_commits(self, task: BoardTask, last: HistoryCommit) -> _CommitRange | None:
         """Return the range of commits, ending at ``last``, that a forge has made by squashing or rebasing a
         submission.
         """
@@ -276,9 +288,9 @@ class Reverter:
 
         Use the commits since the base of the task's last attempt, or else the commits whose messages name the task.
         """
-        if (base := find_latest_attempt_base(task)) and await self._repository.fetch_if_missing(base):
+        if (base := find_latest_attempt_base_commit(task)) and await self._repository.fetch_commit_if_missing(base):
             return _CommitRange(
-                await git(self._workspaces.home.git_folder, "merge-base", base, task.commit), task.commit
+                await run_git_in_folder(self._workspaces.home.git_folder, "merge-base", base, task.commit), task.commit
             )
         for commit in reversed(await self._repository.history(task.commit, most=_HISTORY_COMMITS_MAX)):
             if f"Task: {name}" not in commit.message.splitlines() or len(commit.parents) > 1:
@@ -294,13 +306,15 @@ class Reverter:
             _NeedsAgent: the revert conflicts with later changes.
         """
         async with TrialMerger(self._workspaces) as merges:
-            undone = await merges.apply(tip, changes.after, changes.before, rules, runs_tools=True)
+            undone = await merges.cherry_pick_change(tip, changes.after, changes.before, rules, runs_tools=True)
         if isinstance(undone, MergeConflict):
-            raise _NeedsAgent(f"later work has changed the same lines in {format_path_list(undone.files)}")
-        if undone.tree == await self._repository.tree(tip):
+            raise _RevertNeedsAgent(f"later work has changed the same lines in {format_path_list(undone.files)}")
+        if undone.tree == await self._repository.read_tree_id(tip):
             return None
         arguments = ("commit-tree", undone.tree, "-p", tip)
-        return await git(self._workspaces.home.git_folder, *arguments, send=message, **build_author_variables(author))
+        return await run_git_in_folder(
+            self._workspaces.home.git_folder, *arguments, send=message, **build_author_variables(author)
+        )
 
 
 def _require_merged_task(name: str, board: BoardSnapshot) -> None:
@@ -321,6 +335,6 @@ def _list_commit_subjects(commits: list[HistoryCommit]) -> list[str]:
     return [each.subject for each in commits]
 
 
-def _require_accepted(outcome: Outcome) -> None:
+def _raise_unless_accepted(outcome: Outcome) -> None:
     if not isinstance(outcome, Accepted):
         raise ValueError(explain_unaccepted_step(outcome))

@@ -1,5 +1,6 @@
-"""Works out which commands and folders an agent may use for one job, and describes that access at the end of the
-agent's prompt.
+"""Works out which commands and folders an agent may use for one job.
+
+It also describes that access at the end of the agent's prompt.
 """
 
 from __future__ import annotations
@@ -7,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from cluster.agents.adapters.base import AgentAccess
+from cluster.agents.adapters.base import AgentAccessGrant
 from cluster.agents.git.command import Git
 from cluster.agents.interfaces import AgentJob, ShellAccess, Workspace
 from cluster.agents.policy.attempts.permissions import LOCAL_GIT_COMMANDS
@@ -16,7 +17,7 @@ from cluster.agents.policy.text import format_name_list
 from swoosh.state import AttemptRole
 
 
-def choose_offered_shell_access(check: str, *, is_untrusted: bool, allows_commands: bool) -> ShellAccess:
+def choose_granted_shell_access(check: str, *, is_untrusted: bool, allows_commands: bool) -> ShellAccess:
     """Return the level of shell access that SWOOSH grants to an agent for a task.
 
     The agent program's own defaults, and the flags that the user has added to it, may lead to different access.
@@ -26,7 +27,7 @@ def choose_offered_shell_access(check: str, *, is_untrusted: bool, allows_comman
     return ShellAccess.ANY if allows_commands else ShellAccess.TOOLS
 
 
-async def build_agent_access(shell: ShellAccess, checkout: Path | None, workspace: Workspace) -> AgentAccess:
+async def build_agent_access(shell: ShellAccess, checkout: Path | None, workspace: Workspace) -> AgentAccessGrant:
     """Determine the commands, folders and variables that an agent may use in ``workspace``.
 
     The project's tools are detected from the user's ``checkout``, so that an agent's work cannot add allowed tools.
@@ -37,7 +38,9 @@ async def build_agent_access(shell: ShellAccess, checkout: Path | None, workspac
             *list_usual_command_prefixes(await _list_tracked_files(Git(checkout)) if checkout else []),
             *LOCAL_GIT_COMMANDS,
         )
-    return AgentAccess(shell, workspace.folder, checkout, tools, tuple(workspace.caches), workspace.offline_variables)
+    return AgentAccessGrant(
+        shell, workspace.folder, checkout, tools, tuple(workspace.caches), workspace.offline_variables
+    )
 
 
 async def _list_tracked_files(git: Git) -> list[str]:
@@ -45,12 +48,12 @@ async def _list_tracked_files(git: Git) -> list[str]:
 
     A bare repository has no index, so list the files of HEAD instead, or nothing if there is no commit yet.
     """
-    if (paths := await git.read_entries("ls-files", "-z")) or not await git.resolve("HEAD"):
+    if (paths := await git.read_nul_terminated_entries("ls-files", "-z")) or not await git.resolve_revision("HEAD"):
         return paths
-    return await git.read_entries("ls-tree", "-r", "-z", "--name-only", "HEAD")
+    return await git.read_nul_terminated_entries("ls-tree", "-r", "-z", "--name-only", "HEAD")
 
 
-def format_access_notes(
+def format_access_prompt_paragraphs(
     job: AgentJob, shell: ShellAccess, tools: Sequence[str], replaced_settings: Sequence[str]
 ) -> Iterator[str]:
     """Yield the prompt's paragraphs that say which commands an agent with the access ``shell`` may run.

@@ -20,15 +20,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial, reduce
 
-from cluster.agents.evidence.examiner import ExaminationFailure, ExaminedWork, SubmissionExaminer
+from cluster.agents.evidence.examiner import ExaminedWork, FailureCausedByWork, SubmissionExaminer
 from cluster.agents.evidence.policy import conclusions
 from cluster.agents.evidence.policy.diff import ClassifiedDiff
-from cluster.agents.git.remote import ContentRefused, NotPushed, PushWithheld
+from cluster.agents.git.remote import PushBlockedByScan, PushContentRefused, PushNotCompleted
 from cluster.agents.interfaces import (
     AgentExecution,
     AgentIdentity,
-    ForgeHistory,
     GateRefusal,
+    PullRequestHistory,
     Repository,
     SavedWork,
     SetupFailed,
@@ -38,22 +38,22 @@ from cluster.agents.interfaces import (
     Workspace,
 )
 from cluster.agents.policy.attempts import outcomes, supervision
-from cluster.agents.policy.attempts.permissions import advise_on_denied_commands, is_untrusted_task
+from cluster.agents.policy.attempts.permissions import format_denied_command_advice, is_untrusted_task
 from cluster.agents.policy.commits.message_body import format_commit_body
 from cluster.agents.policy.ecosystems.source_files import list_previously_ignored_sources, list_still_missing_sources
-from cluster.agents.policy.refusals import explain_unaccepted_step, is_chart_too_old
+from cluster.agents.policy.refusals import explain_unaccepted_step, is_refused_by_old_statechart
 from cluster.agents.policy.scheduling import scheduler
 from cluster.agents.policy.submissions.findings import format_finding
-from cluster.agents.policy.submissions.gate_rules import limit_board_notes
+from cluster.agents.policy.submissions.gate_rules import fit_notes_to_board_limits
 from cluster.agents.policy.tasks.unmerged_dependencies import (
     LISTED_DEPENDENCIES_MAX,
     PullRequestCommitRange,
-    list_delivered_dependency_work,
+    list_dependency_commit_ranges,
     list_unmerged_dependencies,
 )
-from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, sanitize_head, to_one_line
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, sanitize_text_beginning, to_one_line
 from cluster.agents.runner.connection import AgentConnection
-from cluster.agents.runner.requests import RequestRelay
+from cluster.agents.runner.requests import AgentRequestRelay
 from cluster.agents.runner.supervisor import SUPERVISION_POLL_SECONDS
 from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER, is_refused_by_guard
 from swoosh import budgets, limits
@@ -99,7 +99,7 @@ class ClaimLost(StepNotAccepted):
         return cls(Refused(Code.GUARD_REJECTED, (reason,)))
 
 
-class MessageUnread(StepNotAccepted):
+class UnreadMessageError(StepNotAccepted):
     """Signals that the board refuses a submission because the agent has not received a person's newest message about
     the task.
 
@@ -117,7 +117,7 @@ class PublishedWork:
 
     saved: SavedWork
     branch: str | None
-    not_pushed: NotPushed | None = None
+    not_pushed: PushNotCompleted | None = None
 
 
 class TaskAttempt:
@@ -139,7 +139,7 @@ class TaskAttempt:
         self.workspace: Workspace | None = None
         self.executions: list[AgentExecution] = []
         """The runs of the agent's program that SWOOSH has started: the first one, and its follow-ups."""
-        self.requests = RequestRelay(connection, name)
+        self.requests = AgentRequestRelay(connection, name)
         self.messages = 0
         """The number of the last message that the agent has had."""
         self._reported_usage, self._reported_messages = Usage(), 0
@@ -156,13 +156,13 @@ class TaskAttempt:
         self._wrote_earlier = False
 
     @classmethod
-    async def claim(
+    async def claim_and_start(
         cls, agent: AgentIdentity, connection: AgentConnection, repository: Repository, name: str
     ) -> TaskAttempt:
         """Claim a task, and return the new attempt."""
         return cls(agent, connection, repository, name, await _claim_task(agent, connection, name))
 
-    async def claim_again(self) -> None:
+    async def reclaim_after_lease_expiry(self) -> None:
         """Claim the task again after the claim's lease has expired, provided that nobody else has claimed it.
 
         The workspace stays as it is.
@@ -178,7 +178,9 @@ class TaskAttempt:
     def progress(self) -> supervision.RunningAttempt:
         """Return the attempt's current usage, messages and pending request, which the supervision policy reads."""
         usage = sum_execution_usage(self.executions)
-        return supervision.RunningAttempt(self.name, self.number, usage, self.messages, self.requests.pending_number)
+        return supervision.RunningAttempt(
+            self.name, self.number, usage, self.messages, self.requests.pending_request_number
+        )
 
     async def open_workspace(self) -> Workspace:
         """Create the attempt's workspace, with any earlier work on the task.
@@ -186,10 +188,10 @@ class TaskAttempt:
         Leave out earlier work that a reset of the target branch has discarded.
         """
         self.wrote = self._wrote_earlier
-        await self._wait_for_stopped_work()
+        await self._wait_for_previous_agent_to_save()
         queue, rules = (await self._connection.read_snapshot()).queue, self.board.rules
-        bases = (*self._list_earlier_bases(), *(queue.following.replaced if queue.following else ()))
-        history = self._build_forge_history()
+        bases = (*self._list_earlier_base_commits(), *(queue.following.replaced if queue.following else ()))
+        history = self._collect_pull_request_history()
         self.workspace = await self._connection.call_with_retries(
             lambda: self._repository.open(self._agent, self.name, self.number, rules, queue.discarded, history, bases)
         )
@@ -197,26 +199,26 @@ class TaskAttempt:
         self.summary = self.summary or (self.workspace.resumed and self.task.earlier_summary) or ""
         return self.workspace
 
-    async def reopen_on_latest_target(self, saved: SavedWork) -> Workspace:
+    async def move_work_to_latest_target(self, saved: SavedWork) -> Workspace:
         """Move the ``saved`` work to a new workspace on the target branch's newest commit, with any conflicts
         marked in the files.
         """
-        await self.publish(saved)
+        await self.publish_on_task_branch(saved)
         self.earlier_bases.append(saved.base)
         self._wrote_earlier = self.wrote
-        await self.close_workspace()
+        await self.delete_workspace_if_published()
         self._saved = self._published = None
         return await self.open_workspace()
 
-    def _build_forge_history(self) -> ForgeHistory | None:
-        """Collect what the workspace must know about the task's pull request and about its dependencies at the forge.
+    def _collect_pull_request_history(self) -> PullRequestHistory | None:
+        """Collect the facts about the task's pull request and its dependencies that the workspace needs.
 
         Return None if the task has no pull request and the project does not use pull requests. Leave out a dependency's
-        merge about which a person has already been asked, since a squash may have brought in its work.
+        merge if a person has already been asked about it, since a squash may have brought in its work.
         """
-        task, rules, delivered = self.task, self.board.rules, get_delivered_commit(self.task)
+        task, rules, delivered = self.task, self.board.rules, get_last_pushed_pull_commit(self.task)
         if not rules.delivery:
-            return ForgeHistory(delivered) if delivered else None
+            return PullRequestHistory(delivered) if delivered else None
         asked = " ".join(each.question for each in task.answers or ())  # a question names the merge by its commit
         before = {name: self.board.tasks[name] for name in task.after}
         merges = {
@@ -224,9 +226,9 @@ class TaskAttempt:
             for name, other in before.items()
             if other.state == TaskState.MERGED and other.merged[:SHORT_COMMIT_DIGITS] not in asked
         }
-        return ForgeHistory(
+        return PullRequestHistory(
             delivered,
-            self._list_earlier_bases(),
+            self._list_earlier_base_commits(),
             merges,
             self._list_unmerged_dependencies() if rules.delivery.stacks else (),
         )
@@ -242,21 +244,21 @@ class TaskAttempt:
             raise UnusableDependencies(
                 f"it builds on {format_name_list(missing, LISTED_DEPENDENCIES_MAX)}, which is in no open pull request"
             )
-        return list_delivered_dependency_work(dependencies, tasks)
+        return list_dependency_commit_ranges(dependencies, tasks)
 
     def build_blocked_ending(self, error: UnusableDependencies) -> Ending:
         """Build the "blocked" outcome of an attempt that cannot begin because of unusable dependencies.
 
         No agent has run, and the task waits until the next merge.
         """
-        return Ending(AttemptOutcome.BLOCKED, sanitize_head(str(error)), until_merges=self.merges + 1)
+        return Ending(AttemptOutcome.BLOCKED, sanitize_text_beginning(str(error)), until_merges=self.merges + 1)
 
-    def _list_earlier_bases(self) -> tuple[str, ...]:
+    def _list_earlier_base_commits(self) -> tuple[str, ...]:
         """Return the known commits on which earlier work on the task began."""
         bases = {each.base for each in self.task.attempts or () if each.role == AttemptRole.WORK}
         return tuple(sorted(each for each in {*bases, *self.earlier_bases, self.task.base} if each))
 
-    async def _wait_for_stopped_work(self) -> None:
+    async def _wait_for_previous_agent_to_save(self) -> None:
         """If the task's previous attempt was just stopped, wait briefly until its agent has saved its work.
 
         That agent may run on another machine.
@@ -265,18 +267,20 @@ class TaskAttempt:
         deadline = (
             connection.clock.monotonic() + supervision.STOPPED_WORK_SAVE_WAIT_MS / 1000
         )  # this machine's date may be wrong
-        while supervision.must_wait_for_stopped_work(task, connection.principal, connection.now_ms):
+        while supervision.must_wait_for_previous_agent_to_save(task, connection.principal, connection.now_ms):
             if connection.clock.monotonic() > deadline:
                 return
             await connection.clock.sleep(SUPERVISION_POLL_SECONDS)
             task = (await connection.read_board()).tasks[self.name]
 
     async def send_heartbeat(self, note: str = "") -> None:
-        """Renew the claim's lease, report the attempt's usage and the messages read so far, and show ``note``
-        beside the task on the board.
+        """Send a heartbeat, which renews the claim's lease.
+
+        It also reports the attempt's usage and the messages read so far, and shows ``note`` beside the task on the
+        board.
         """
         connection, usage, messages = self._connection, sum_execution_usage(self.executions), self.messages
-        withdraws = self.requests.is_withdrawn
+        withdraws = self.requests.is_request_withdrawn
         renew = partial(connection.board.renew, self.name, usage=usage, messages=messages, withdraws=withdraws)
         outcome = await connection.propose_step_with_text(
             lambda text, key: renew(seconds=connection.lease, note=text, idem_key=key), note
@@ -293,7 +297,7 @@ class TaskAttempt:
         That is so if the agent has read a new message, has withdrawn a request, or has unreported usage that matters
         for a budget.
         """
-        if self.messages > self._reported_messages or self.requests.is_withdrawn:
+        if self.messages > self._reported_messages or self.requests.is_request_withdrawn:
             return True
         unreported = budgets.growth(self._reported_usage, sum_execution_usage(self.executions))
         return supervision.is_usage_report_due(
@@ -306,7 +310,7 @@ class TaskAttempt:
         """Store everything in the workspace on refs of the user's repository. Return None if there is no workspace."""
         if self.workspace is not None:
             self._saved, self.wrote = None, True
-            self._saved = await self.workspace.save()
+            self._saved = await self.workspace.save_work()
             self.wrote = self._wrote_earlier or self._saved.changed or bool(self._saved.strays)
         return self._saved
 
@@ -338,10 +342,12 @@ class TaskAttempt:
         pushed = resumed.pushed if resumed else None
         body = format_commit_body(self.task, "" if self.summary == title else self.summary)
         return await self._connection.call_with_retries(
-            lambda: self._repository.gate(self._agent, self.name, saved, title, self.board.rules, pushed, body)
+            lambda: self._repository.run_submission_gate(
+                self._agent, self.name, saved, title, self.board.rules, pushed, body
+            )
         )
 
-    def build_examined_work(self, saved: SavedWork, submission: Submission) -> ExaminedWork:
+    def describe_work_for_testing(self, saved: SavedWork, submission: Submission) -> ExaminedWork:
         """Describe the work to be tested, using the newest rules and acceptance command."""
         board = self._connection.latest_snapshot.board
         diff, acceptance = ClassifiedDiff(submission.files, board.rules), board.tasks[self.name].acceptance or None
@@ -349,39 +355,45 @@ class TaskAttempt:
             submission.base or saved.base, submission.commit or saved.base, diff, board.rules, acceptance
         )
 
-    async def test_submission(
+    async def run_checks_on_submission(
         self, examiner: SubmissionExaminer, saved: SavedWork, submission: Submission
-    ) -> Submission | ExaminationFailure:
-        """Run the project's check and the task's acceptance command on ``submission``, and return the submission with
-        the resulting findings and test runs.
+    ) -> Submission | FailureCausedByWork:
+        """Run the project's check and the task's acceptance command on ``submission``.
 
-        Return the failure instead if either command fails.
+        Return the submission with the resulting findings and test runs. If either command fails, return the failure
+        instead.
         """
-        work = self.build_examined_work(saved, submission)
-        results = await examiner.examine(work)
-        if isinstance(results, ExaminationFailure):
+        work = self.describe_work_for_testing(saved, submission)
+        results = await examiner.run_pre_review_tests(work)
+        if isinstance(results, FailureCausedByWork):
             return results
-        own = conclusions.find_attempt_findings(
+        own = conclusions.derive_attempt_findings(
             self.summary, self.denied, self._list_ignored_sources(saved, work.diff.paths)
         )
-        evidence = conclusions.build_evidence(
+        evidence = conclusions.build_submission_evidence(
             self._connection.latest_snapshot.board.tasks[self.name], work.diff, results, own
         )
-        return replace(submission, holds=limit_board_notes((*evidence.holds, *submission.holds)), evidence=evidence)
+        return replace(
+            submission, holds=fit_notes_to_board_limits((*evidence.holds, *submission.holds)), evidence=evidence
+        )
 
-    def add_failure_hints(self, reason: str, saved: SavedWork, submission: Submission | None = None) -> str:
+    def append_possible_failure_causes(
+        self, reason: str, saved: SavedWork, submission: Submission | None = None
+    ) -> str:
         """Return the reason for a failure, followed by its possible causes: ignored source files and denied
         commands.
         """
         ignored = (
-            self._list_ignored_sources(saved, self.build_examined_work(saved, submission).diff.paths)
+            self._list_ignored_sources(saved, self.describe_work_for_testing(saved, submission).diff.paths)
             if submission
             else saved.ignored
         )
-        found = conclusions.find_attempt_findings("", self.denied, ignored)
+        found = conclusions.derive_attempt_findings("", self.denied, ignored)
         lines = [reason, *(f"Note that {format_finding(each, 3)}" for each in found)]
         if self.denied:  # the next agent reads this too
-            lines.append(f"For the user: {advise_on_denied_commands(is_untrusted_task(self.task, self.board.tasks))}")
+            lines.append(
+                f"For the user: {format_denied_command_advice(is_untrusted_task(self.task, self.board.tasks))}"
+            )
         return "\n".join(lines)[: limits.TEXT_CHARS_MAX]
 
     def _list_ignored_sources(self, saved: SavedWork, changed: Sequence[str]) -> list[str]:
@@ -390,7 +402,7 @@ class TaskAttempt:
         earlier = list_previously_ignored_sources(self.task, resumed.ignored) if resumed else []
         return sorted({*saved.ignored, *list_still_missing_sources(earlier, changed)})
 
-    async def count_failed_try(self, reason: str) -> bool:
+    async def record_failed_try_keeping_claim(self, reason: str) -> bool:
         """Record a failed try of the task on the board while keeping the claim, so that the agent can fix its work.
 
         Return False if the board refuses, because the task has no further try or because the statechart is too old for
@@ -399,16 +411,16 @@ class TaskAttempt:
         send_back = partial(self._connection.board.send_back, self.name)
         outcome = await self._connection.propose_step_with_text(lambda text, key: send_back(text, idem_key=key), reason)
         if is_refused_by_guard(outcome, "task_held") or not (
-            is_chart_too_old(outcome) or is_refused_by_guard(outcome, "another_try_left")
+            is_refused_by_old_statechart(outcome) or is_refused_by_guard(outcome, "another_try_left")
         ):
             raise_unless_accepted(outcome)
         return isinstance(outcome, Accepted)
 
-    async def publish(self, saved: SavedWork, submission: Submission | None = None) -> str | None:
+    async def publish_on_task_branch(self, saved: SavedWork, submission: Submission | None = None) -> str | None:
         """Put the ``saved`` work on the task's branch, and return the branch's name, or None if nothing was pushed.
 
         Raises:
-            ContentRefused: The remote refuses the commits of ``submission``.
+            PushContentRefused: The remote refuses the commits of ``submission``.
         """
         await self.send_heartbeat()
         branch = await self._publish_to_repository(saved, submission, owner=True)
@@ -432,42 +444,47 @@ class TaskAttempt:
             self.name, self.task
         )  # its request may have been found since
         rework, protected = (
-            get_delivered_commit(latest) is not None,
+            get_last_pushed_pull_commit(latest) is not None,
             self._connection.latest_snapshot.board.rules.protected or (),
         )
-        publish = partial(self._repository.publish, owner=owner, rework=rework, protected=protected)
+        publish = partial(self._repository.publish_work_on_branch, owner=owner, rework=rework, protected=protected)
         try:
             self._published = PublishedWork(
                 saved, await self._connection.call_with_retries(lambda: publish(self.name, saved, submission))
             )
-        except NotPushed as error:
-            if submission and isinstance(error, ContentRefused):
+        except PushNotCompleted as error:
+            if submission and isinstance(error, PushContentRefused):
                 raise
             self._published = PublishedWork(saved, None, error)
         return self._published.branch
 
     @property
     def unpushed_reason(self) -> str | None:
-        """This is a message that says on which machine the attempt's work stays and why it was not pushed, or None
-        unless the last push failed or was withheld.
+        """This message says on which machine the attempt's work stays, and why it was not pushed.
+
+        It is None unless the last push failed or was withheld.
         """
         error = self._published.not_pushed if self._published else None
         if error is None:
             return None
         return f"the work is not pushed, and stays on {self._repository.machine}: {to_one_line(error.reason)}"
 
-    def _apply_push_failure(self, work: Submission) -> tuple[Submission, Unpushed | None]:
+    def _add_push_failure_to_submission(self, work: Submission) -> tuple[Submission, Unpushed | None]:
         """Add the result of a withheld or refused push to the submission ``work``.
 
-        Return the submission with any holds from the push scan, and the details of the missing push for the board, or
-        None if the work was pushed.
+        Return a pair. The first value is the submission, with any reasons from the push scan why a person must approve
+        it. The second describes the missing push for the board, or is None if the work was pushed.
         """
         error = self._published.not_pushed if self._published and work.commit else None
         if error is None:
             return work, None
-        cause = PushCause.WITHHELD if isinstance(error, PushWithheld) else PushCause.REFUSED
-        holds = limit_board_notes((*work.holds, *error.findings)) if isinstance(error, PushWithheld) else work.holds
-        reason = sanitize_head(error.reason, limits.TEXT_CHARS_MAX)
+        cause = PushCause.WITHHELD if isinstance(error, PushBlockedByScan) else PushCause.REFUSED
+        holds = (
+            fit_notes_to_board_limits((*work.holds, *error.findings))
+            if isinstance(error, PushBlockedByScan)
+            else work.holds
+        )
+        reason = sanitize_text_beginning(error.reason, limits.TEXT_CHARS_MAX)
         return replace(work, holds=holds), Unpushed(self._repository.machine, cause.value, reason)
 
     @property
@@ -475,7 +492,7 @@ class TaskAttempt:
         """Return whether everything in the workspace, as it was last saved, is on a branch."""
         return self.workspace is None or (self._published is not None and self._published.saved == self._saved)
 
-    async def close_workspace(self) -> None:
+    async def delete_workspace_if_published(self) -> None:
         """Delete the attempt's workspace, unless the workspace holds work that is not on a branch.
 
         Such a workspace is left for ``Repository.recover``, which later saves and deletes it.
@@ -493,10 +510,10 @@ class TaskAttempt:
         repository.
 
         Raises:
-            MessageUnread: A message has arrived that the agent has not received.
+            UnreadMessageError: A message has arrived that the agent has not received.
         """
-        work, unpushed = self._apply_push_failure(submission or Submission(commit="", size=""))
-        board, step, report = self._connection.board, self._connection.propose_step, self._build_report()
+        work, unpushed = self._add_push_failure_to_submission(submission or Submission(commit="", size=""))
+        board, step, report = self._connection.board, self._connection.propose_step, self._build_attempt_report()
         done = partial(board.done, self.name, commit=work.commit, branch=branch or "", evidence=evidence, report=report)
         done, found = partial(done, runs=work.evidence.runs, base=work.base, change=work.change), work.evidence.findings
         in_full = partial(done, note=note, holds=work.holds, remarks=work.remarks, findings=found, unpushed=unpushed)
@@ -511,20 +528,22 @@ class TaskAttempt:
             )
         if isinstance(outcome, Refused) and outcome.code == Code.INPUTS_INVALID and work.holds:
             reason = f"{work.holds[0]}; it cannot be held for a person's approval: {explain_unaccepted_step(outcome)}"
-            await self.give_back(outcomes.build_failed_ending(reason))
+            await self.return_task_to_board(outcomes.build_failed_ending(reason))
             raise StepNotAccepted(Refused(outcome.code, (reason,)))
         if isinstance(outcome, Refused) and is_refused_by_guard(outcome, "messages_read"):
-            raise MessageUnread(outcome)
+            raise UnreadMessageError(outcome)
         raise_unless_accepted(outcome)
 
-    async def give_back(self, ending: Ending) -> None:
+    async def return_task_to_board(self, ending: Ending) -> None:
         """Return the task to the board without a submission, and record how the attempt ended."""
         board, take = self._connection.board, self._connection.propose_step_with_text
         if (why := self.unpushed_reason) and ending.outcome != AttemptOutcome.QUESTION:
-            ending = ending._replace(reason=sanitize_head(f"{ending.reason}\nNote that {why}", limits.TEXT_CHARS_MAX))
+            ending = ending._replace(
+                reason=sanitize_text_beginning(f"{ending.reason}\nNote that {why}", limits.TEXT_CHARS_MAX)
+            )
         outcome = await take(
             lambda text, key: board.end_attempt(
-                self.name, ending._replace(reason=text), self._build_report(), idem_key=key
+                self.name, ending._replace(reason=text), self._build_attempt_report(), idem_key=key
             ),
             ending.reason,
         )
@@ -537,17 +556,23 @@ class TaskAttempt:
         """
         cause = AttemptCause.SLEEP if slept else ""
         ending = Ending(AttemptOutcome.INTERRUPTED, "the agent had lost its claim", cause)
-        await record_attempt(
-            self._connection, self._agent, self.name, AttemptRole.WORK, self.started_ms, ending, self._build_report()
+        await record_attempt_without_state_change(
+            self._connection,
+            self._agent,
+            self.name,
+            AttemptRole.WORK,
+            self.started_ms,
+            ending,
+            self._build_attempt_report(),
         )
 
-    def _build_report(self) -> Report:
+    def _build_attempt_report(self) -> Report:
         base = self.workspace.base if self.workspace else ""
         report = Report(self.number, base, self.merges, self.wrote, messages=self.messages, kind=self._agent.kind)
         return add_execution_results_to_report(self.executions, report)
 
 
-def get_delivered_commit(task: BoardTask) -> str | None:
+def get_last_pushed_pull_commit(task: BoardTask) -> str | None:
     """Return the commit that SWOOSH last pushed to the task's pull request.
 
     Return None if the task has no pull request, or if the pull request is merged.
@@ -573,7 +598,7 @@ def add_execution_results_to_report(executions: Sequence[AgentExecution], report
     return report._replace(usage=sum_execution_usage(executions), transcript=transcript)
 
 
-async def record_attempt(
+async def record_attempt_without_state_change(
     connection: AgentConnection,
     agent: AgentIdentity,
     task: str,

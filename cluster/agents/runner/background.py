@@ -1,8 +1,8 @@
-"""Builds the parts of a prompt that come from outside its task: the task's goal, summaries of finished tasks, and
-answers for the whole project.
+"""Builds the parts of a prompt that come from outside its task.
 
-Each of these three parts has a length limit, so together they add at most 20,000 characters of others' text. That text
-is quoted, and text from a task that a stranger wrote is left out.
+These are the task's goal, summaries of finished tasks, and answers for the whole project. Each part has a length limit,
+so together they add at most 20,000 characters of others' text. That text is quoted, and text from a task that a
+stranger wrote is left out.
 """
 
 from __future__ import annotations
@@ -24,21 +24,21 @@ _SEARCHED_DEPENDENCIES_MAX = 200
 """Only this many of a task's nearest dependencies are searched for summaries to put into its prompt."""
 
 
-def format_worker_background(task: BoardTask, tasks: Mapping[str, BoardTask], rules: TaskRules) -> list[str]:
+def format_task_context_paragraphs(task: BoardTask, tasks: Mapping[str, BoardTask], rules: TaskRules) -> list[str]:
     """Return the prompt's paragraphs about the context of ``task``: its goal, its plan, its expected files, its
     dependencies, and answers for the whole project.
     """
     before = [*_format_dependency_summaries(task, tasks), *_format_dropped_dependencies(task, tasks)]
     return [
         *_format_parent_goal(task, tasks),
-        *_format_plan_note(task),
+        *_format_plan_file_instruction(task),
         *_format_expected_files(task),
         *before,
-        *format_project_answers(rules, task),
+        *format_project_wide_answers(rules, task),
     ]
 
 
-def format_project_answers(rules: TaskRules, task: BoardTask) -> Iterator[str]:
+def format_project_wide_answers(rules: TaskRules, task: BoardTask) -> Iterator[str]:
     """Yield the prompt's paragraphs with the answers that people have given for the whole project.
 
     Skip answers that ``task`` already has itself, and shorten the longest texts to fit a limit.
@@ -51,7 +51,7 @@ def format_project_answers(rules: TaskRules, task: BoardTask) -> Iterator[str]:
     ]
     if shared:
         yield "A person has answered these questions of agents for the whole project. Follow the answers that apply."
-        texts = _quote_within_limit(
+        texts = _quote_texts_within_limit(
             [text for each in shared for text in (each.question, each.answer)], ANSWERS_CHARS_MAX
         )
         for question, answer in zip(texts[::2], texts[1::2], strict=True):
@@ -62,11 +62,11 @@ def _format_parent_goal(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iter
     goal = tasks.get(task.part_of) if task.part_of else None
     if goal is not None and not (goal.outside or goal.removed):
         whole = goal.text if is_title_repeated_in_text(goal) else f"{goal.title}\n{goal.text}"
-        (text,) = _quote_within_limit([whole.strip()], GOAL_CHARS_MAX)
+        (text,) = _quote_texts_within_limit([whole.strip()], GOAL_CHARS_MAX)
         yield f"This task is one part of the following goal. Other tasks do the other parts, so do only yours.\n{text}"
 
 
-def _format_plan_note(task: BoardTask) -> Iterator[str]:
+def _format_plan_file_instruction(task: BoardTask) -> Iterator[str]:
     """Yield the prompt's paragraph that tells the agent not to tick off items in the task's plan file.
 
     Agents like to tick items off, and ticks on neighbouring lines conflict when they are merged.
@@ -96,7 +96,7 @@ def _format_dependency_summaries(task: BoardTask, tasks: Mapping[str, BoardTask]
         texts = [
             f"{to_short_line(tasks[name].title, _TITLE_CHARS_MAX)}\n{tasks[name].note.strip()}" for name in summarized
         ]
-        for name, text in zip(summarized, _quote_within_limit(texts, SUMMARIES_CHARS_MAX), strict=True):
+        for name, text in zip(summarized, _quote_texts_within_limit(texts, SUMMARIES_CHARS_MAX), strict=True):
             yield f"The task {name}:\n{text}"
 
 
@@ -129,7 +129,7 @@ def _walk_dependencies(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Itera
         waiting += further
 
 
-def _quote_within_limit(texts: Sequence[str], chars_max: int) -> list[str]:
+def _quote_texts_within_limit(texts: Sequence[str], chars_max: int) -> list[str]:
     """Format the texts as quotations. If these exceed ``chars_max`` characters together, truncate the longest."""
     chars = chars_max
     while sum(map(len, found := [format_as_quotation(text, chars) for text in texts])) > chars_max:

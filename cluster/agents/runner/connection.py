@@ -7,8 +7,8 @@ from typing import TypeVar
 
 from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.interfaces import RemoteUnavailable
-from cluster.agents.steps import propose_with_text
-from cluster.runtime.backoff import Backoff
+from cluster.agents.steps import propose_with_text_or_placeholder
+from cluster.runtime.backoff import ExponentialBackoff
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, Client, Outcome, Refused, Rejected, Unavailable, Unknown
 from swoosh.client.board_view import BoardCache
@@ -63,7 +63,7 @@ class AgentConnection:
         self.clock, self.lease, self._waiting = clock, lease, waiting
 
     @property
-    def heartbeat_seconds(self) -> float:
+    def heartbeat_interval_seconds(self) -> float:
         """Return the interval between two heartbeats."""
         return min(HEARTBEAT_SECONDS_MAX, self.lease / 3)
 
@@ -108,7 +108,9 @@ class AgentConnection:
 
         ``take`` sends the step, and receives the text and the idempotency key.
         """
-        return await propose_with_text(lambda allowed: self.propose_step(lambda key: take(allowed, key)), text)
+        return await propose_with_text_or_placeholder(
+            lambda allowed: self.propose_step(lambda key: take(allowed, key)), text
+        )
 
     async def call_with_retries(self, call: Callable[[], Awaitable[T]]) -> T:
         """Await ``call``, a request to the cluster or the git remote, and return its response.
@@ -120,7 +122,7 @@ class AgentConnection:
         """
         if self._waiting is None:
             return await call()
-        pauses = Backoff(1.0, self.heartbeat_seconds)
+        pauses = ExponentialBackoff(1.0, self.heartbeat_interval_seconds)
         while True:
             try:
                 answer = await call()
@@ -134,14 +136,14 @@ class AgentConnection:
             except RemoteUnavailable as error:
                 why = f"the remote: {error}"
             self._waiting(f"waits for {why}")
-            await self.clock.sleep(pauses.next_pause_seconds())
+            await self.clock.sleep(pauses.advance_and_get_pause_seconds())
 
 
 def _is_final_refusal(answer: Outcome) -> bool:
-    """Return whether ``answer`` is a refusal that a retry cannot overcome until somebody changes the request or the
-    board.
+    """Return whether ``answer`` is a refusal that retrying cannot overcome.
 
-    A refusal because the project is in quarantine is only temporary.
+    Such a refusal stands until somebody changes the request or the board. A refusal because the project is in
+    quarantine is only temporary.
     """
     if not isinstance(answer, Refused) or (answer.code == Code.QUARANTINED and not answer.findings):
         return False

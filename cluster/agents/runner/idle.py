@@ -17,7 +17,7 @@ IDLE_POLL_SECONDS = 60.0
 AgentT = TypeVar("AgentT")
 
 
-class IdleAgents(Generic[AgentT]):
+class IdleAgentQueue(Generic[AgentT]):
     """Holds the idle agents of one pool and role, in the order in which they became idle."""
 
     def __init__(self, clock: Clock) -> None:
@@ -41,7 +41,7 @@ class IdleAgents(Generic[AgentT]):
         if self._needs_a_read:
             return
         woken = self._resting[agent] = asyncio.get_running_loop().create_future()
-        self._wake_first_within(min(seconds, IDLE_POLL_SECONDS))
+        self._schedule_wakeup_within(min(seconds, IDLE_POLL_SECONDS))
         try:
             await woken
         finally:
@@ -49,31 +49,33 @@ class IdleAgents(Generic[AgentT]):
             if not self._resting:
                 self._stop_timer()
 
-    def wake(self, agent: AgentT) -> None:
+    def wake_agent(self, agent: AgentT) -> None:
         """Wake a waiting agent."""
         woken = self._resting.pop(agent)
         if not woken.cancelled():
             woken.set_result(None)
 
-    def wake_first(self) -> None:
+    def wake_longest_idle_agent(self) -> None:
         """Wake the agent that has been idle longest, so that it reads the board.
 
         If no agent is idle, the next agent that is about to wait reads the board instead.
         """
         if self._resting and not self._needs_a_read:
-            self.wake(next(iter(self._resting)))
+            self.wake_agent(next(iter(self._resting)))
         self._needs_a_read = True
 
-    def mark_read_started(self) -> None:
-        """Note that an agent begins to read the board, which satisfies all earlier calls of ``wake_first``."""
+    def mark_board_read_started(self) -> None:
+        """Note that an agent begins to read the board. This satisfies all earlier calls of
+        ``wake_longest_idle_agent``.
+        """
         self._needs_a_read = False
 
-    def wake_all(self) -> None:
+    def wake_all_agents(self) -> None:
         """Wake every idle agent."""
         for agent in self.agents:
-            self.wake(agent)
+            self.wake_agent(agent)
 
-    def _wake_first_within(self, seconds: float) -> None:
+    def _schedule_wakeup_within(self, seconds: float) -> None:
         due = self._clock.monotonic() + seconds
         if due < self._due:
             self._stop_timer()
@@ -81,9 +83,9 @@ class IdleAgents(Generic[AgentT]):
 
     def _on_timer(self) -> None:
         self._stop_timer()
-        self.wake_first()
+        self.wake_longest_idle_agent()
         if self._resting:
-            self._wake_first_within(IDLE_POLL_SECONDS)
+            self._schedule_wakeup_within(IDLE_POLL_SECONDS)
 
     def _stop_timer(self) -> None:
         if self._timer is not None:

@@ -17,15 +17,19 @@ from cluster.agents.adapters.conversation import (
     format_person_messages,
     open_conversation,
 )
-from cluster.agents.adapters.denials import DenialCollector
+from cluster.agents.adapters.denials import DeniedCommandCollector
 from cluster.agents.adapters.events import AgentEvent, AnswerEvent, NoteEvent, PersonMessage, PromptEvent, RequestEvent
 from cluster.agents.adapters.structured import AgentEventReader, add_usages, replace_with_new_file
 from cluster.agents.interfaces import AgentJob, PreparedCommand, ShellAccess, Workspace
 from cluster.agents.policy.runs import CommandEndCause, FinishedAgentRun
 from cluster.agents.policy.text import sanitize_text, to_one_line, to_short_line
-from cluster.agents.runner.access import build_agent_access, choose_offered_shell_access, format_access_notes
+from cluster.agents.runner.access import (
+    build_agent_access,
+    choose_granted_shell_access,
+    format_access_prompt_paragraphs,
+)
 from cluster.agents.runner.run_budget import RunBudget
-from cluster.agents.runner.supervisor import WorkStopped, supervise
+from cluster.agents.runner.supervisor import WorkStopped, await_unless_stopped
 from cluster.agents.transcripts import files
 from cluster.agents.transcripts.scrubbing import build_transcript_scrubber
 from cluster.agents.transcripts.writer import TranscriptWriter
@@ -49,7 +53,7 @@ _RESTART_NOTE = "You have already worked on this task, and the files in this fol
 
 
 @dataclass(frozen=True, slots=True)
-class ProcessLauncher:
+class AgentProcessLauncher:
     """Starts the agent program that ``adapter`` describes, and keeps its transcripts in the folder ``logs``.
 
     A run is stopped after ``seconds``, or after ``silence`` seconds without output. ``show`` receives the agent's name
@@ -74,32 +78,33 @@ class ProcessLauncher:
         """This is the name of the agent program, such as ``claude``, after which its agents are named."""
         return self.adapter.name
 
-    def shell(self, check: str, *, is_untrusted: bool) -> ShellAccess:
-        """Return the level of shell access that the agent gets for a task, which determines the programs that it
-        can run.
+    def resolve_shell_access(self, check: str, *, is_untrusted: bool) -> ShellAccess:
+        """Return the level of shell access that the agent gets for a task.
+
+        It determines which programs the agent can run.
         """
         return self.adapter.resolve_shell_access(
-            choose_offered_shell_access(check, is_untrusted=is_untrusted, allows_commands=self.allows_commands)
+            choose_granted_shell_access(check, is_untrusted=is_untrusted, allows_commands=self.allows_commands)
         )
 
-    def prepare(self, job: AgentJob, workspace: Workspace) -> ProcessExecution:
+    def prepare_agent_run(self, job: AgentJob, workspace: Workspace) -> AgentProcessExecution:
         """Create an execution for the job, without starting it."""
-        return ProcessExecution(self, job, workspace)
+        return AgentProcessExecution(self, job, workspace)
 
 
-class ProcessExecution:
+class AgentProcessExecution:
     """Manages one run of an agent's program.
 
     The program is restarted if it cannot resume its session, or if it exits without reading a person's message that was
     already passed to it. All starts of the program share one time limit.
     """
 
-    def __init__(self, launcher: ProcessLauncher, job: AgentJob, workspace: Workspace) -> None:
+    def __init__(self, launcher: AgentProcessLauncher, job: AgentJob, workspace: Workspace) -> None:
         self._launcher, self._job, self._workspace = launcher, job, workspace
         self.transcript = files.get_raw_output_path(launcher.logs, job.log_name)
         self._scrubber = build_transcript_scrubber(launcher.logs)
         self._writer: TranscriptWriter | None = None
-        self._reader = launcher.adapter.create_reader()
+        self._reader = launcher.adapter.create_output_reader()
         self._used, self._seconds = Usage(), 0.0
         """The usage of the earlier starts of the program, and how long those that have ended took."""
         self._request: AgentInputRequest | None = None
@@ -109,7 +114,7 @@ class ProcessExecution:
         self._last_number = 0
         self._unread: list[str] = []
         """The accepted messages without which the program has ended by itself."""
-        self._denials: list[DenialCollector] = []
+        self._denials: list[DeniedCommandCollector] = []
         """Those of each start of the program."""
 
     @property
@@ -127,7 +132,7 @@ class ProcessExecution:
         """Return the hash of the program's output, once the run is over."""
         return files.hash_raw_output(self.transcript)
 
-    def tell(self, text: str) -> bool:
+    def send_person_message(self, text: str) -> bool:
         """Pass a person's message to the running program. Return False if it does not accept messages at this time."""
         if not (isinstance(self._reader, Conversation) and self._reader.send_message(text)):
             return False
@@ -164,10 +169,12 @@ class ProcessExecution:
         """
         if (budget := self._launcher.budget) is None:
             return await self._run_with_transcript()
-        if stop := budget.find_stop_reason():
+        if stop := budget.find_reason_to_stop_runs():
             raise WorkStopped(stop)
-        with budget.count_usage(self):
-            return await supervise(self._launcher.clock, self._run_with_transcript(), budget.find_stop_reason)
+        with budget.track_execution_usage(self):
+            return await await_unless_stopped(
+                self._launcher.clock, self._run_with_transcript(), budget.find_reason_to_stop_runs
+            )
 
     async def _run_with_transcript(self) -> FinishedAgentRun:
         launcher, job = self._launcher, self._job
@@ -185,17 +192,17 @@ class ProcessExecution:
         for name, content in job.attachments.items():
             _write_attachment(self._workspace.folder, name, content)
         try:
-            run, prompt = await self._start_or_resume(job.prompt, is_follow_up=job.is_follow_up), job.prompt
+            run, prompt = await self._start_or_resume_session(job.prompt, is_follow_up=job.is_follow_up), job.prompt
             while run.succeeded and self._unread:
                 prompt += f"\n\n{_RESTART_NOTE} {format_person_messages(*self._unread)}\n"
-                run = await self._start_or_resume(prompt, is_follow_up=True)
+                run = await self._start_or_resume_session(prompt, is_follow_up=True)
             if not (run.exit.succeeded or run.unanswered):
                 self._record_event(NoteEvent(f"The program {run.exit}."))
-            return self._scrub_run(run)
+            return self._redact_run_secrets(run)
         finally:
             writer.close()
 
-    async def _start_or_resume(self, prompt: str, *, is_follow_up: bool) -> FinishedAgentRun:
+    async def _start_or_resume_session(self, prompt: str, *, is_follow_up: bool) -> FinishedAgentRun:
         """Run the agent's program with ``prompt``, and return the result.
 
         If ``is_follow_up`` is set, resume the agent's last session if possible, and otherwise start a new session.
@@ -216,28 +223,30 @@ class ProcessExecution:
     async def _run_program_once(self, adapter: AgentAdapter, prompt: str, *, append: bool) -> FinishedAgentRun:
         """Start the program once, and wait for it to exit."""
         launcher, job, workspace = self._launcher, self._job, self._workspace
-        reader, file = adapter.create_reader(), workspace.scratch / "task.md"
+        reader, file = adapter.create_output_reader(), workspace.scratch_folder / "task.md"
         self._used, self._reader, self._requests_before = self.usage, reader, self._last_number
-        output = process.OutputFile(self.transcript, self._handle_output_line, append=append)
-        argument = _fit_into_argument(prompt, file)
-        self._denials.append(DenialCollector())
-        offered = choose_offered_shell_access(
+        output = process.CommandOutputFile(self.transcript, self._handle_output_line, append=append)
+        argument = _make_safe_for_command_argument(prompt, file)
+        self._denials.append(DeniedCommandCollector())
+        offered = choose_granted_shell_access(
             job.check, is_untrusted=job.is_untrusted, allows_commands=launcher.allows_commands
         )
         access = await build_agent_access(offered, launcher.checkout, workspace)
-        invocation = adapter.build_invocation(job, workspace.scratch, argument, access)
+        invocation = adapter.build_invocation(job, workspace.scratch_folder, argument, access)
         additions = (
-            *format_access_notes(job, adapter.resolve_shell_access(offered), access.tools, workspace.replaced_settings),
+            *format_access_prompt_paragraphs(
+                job, adapter.resolve_shell_access(offered), access.tools, workspace.replaced_settings
+            ),
             invocation.note,
         )
         prompt += "".join(f"\n{each}\n" for each in additions if each)
         replace_with_new_file(file, prompt)
         self._record_event(PromptEvent(prompt))
         command = self._build_sandboxed_command(invocation, _build_job_variables(job, argument, file))
-        context = ConversationContext(job, prompt, access, workspace.scratch, launcher.clock, self._record_event)
+        context = ConversationContext(job, prompt, access, workspace.scratch_folder, launcher.clock, self._record_event)
         try:
             async with open_conversation(reader, context) as pipes:
-                with _undo_insertions(workspace.folder, invocation.insertions):
+                with _remove_inserted_texts_on_exit(workspace.folder, invocation.insertions):
                     ended = await process.run_command(
                         command,
                         output=output,
@@ -274,8 +283,8 @@ class ProcessExecution:
         account = launcher.adapter.detect_account(launcher.checkout) or BillingAccount()
         hidden, removed = list[Path](), set(account.declined)
         if launcher.allows_commands:
-            hidden += cloud_credentials.list_hidden_paths(account.clouds)
-            removed.update(cloud_credentials.list_hidden_variables(account.clouds))
+            hidden += cloud_credentials.list_credential_paths_to_hide(account.clouds)
+            removed.update(cloud_credentials.list_credential_variables_to_hide(account.clouds))
         command = self._workspace.command(invocation.words, writable=invocation.writable, hidden=hidden)
         inherited = {name: value for name, value in command.environment.items() if name not in removed}
         return replace(command, environment={**inherited, **invocation.variables, **variables})
@@ -309,15 +318,15 @@ class ProcessExecution:
         Mark any omission, since a person grants permission based on this text.
         """
         text = text[: 8 * limits.TEXT_CHARS_MAX].replace("\r\n", "\n").replace("\r", "\\r").replace("\x1b", "\\e")
-        text, is_cut = sanitize_text(self._scrubber.scrub(text)).strip(), len(text) > chars
+        text, is_cut = sanitize_text(self._scrubber.redact_secrets(text)).strip(), len(text) > chars
         return text[: chars - len(_TRUNCATION_MARK)] + _TRUNCATION_MARK if is_cut or len(text) > chars else text
 
-    def _scrub_run(self, run: FinishedAgentRun) -> FinishedAgentRun:
+    def _redact_run_secrets(self, run: FinishedAgentRun) -> FinishedAgentRun:
         """Remove secrets from those texts of the run that may reach the board."""
-        scrub, unavailable = self._scrubber.scrub, run.unavailable
+        scrub, unavailable = self._scrubber.redact_secrets, run.unavailable
         return replace(
             run,
-            denied=tuple(to_short_line(scrub(command)) for each in self._denials for command in each.commands),
+            denied=tuple(to_short_line(scrub(command)) for each in self._denials for command in each.denied_commands),
             reply=scrub(run.reply),
             error=run.error and scrub(run.error),
             unavailable=unavailable and replace(unavailable, message=scrub(unavailable.message)),
@@ -345,11 +354,11 @@ def _build_job_variables(job: AgentJob, prompt: str, file: Path) -> dict[str, st
         "SWOOSH_TASK": prompt,
         "SWOOSH_TASK_FILE": str(file),
         "SWOOSH_TASK_ID": job.task,
-        "SWOOSH_TASK_TITLE": _fit_into_argument(job.title, file),
+        "SWOOSH_TASK_TITLE": _make_safe_for_command_argument(job.title, file),
     }
 
 
-def _fit_into_argument(text: str, file: Path) -> str:
+def _make_safe_for_command_argument(text: str, file: Path) -> str:
     """Make a text usable as an argument or an environment variable: remove zero bytes, and truncate it if it is too
     long.
     """
@@ -374,9 +383,9 @@ def _write_attachment(folder: Path, name: str, content: str) -> None:
 
 
 @contextmanager
-def _undo_insertions(folder: Path, insertions: Mapping[str, str]) -> Iterator[None]:
-    """After the ``with`` block, remove the texts that the agent's program has inserted into files of the workspace
-    ``folder``.
+def _remove_inserted_texts_on_exit(folder: Path, insertions: Mapping[str, str]) -> Iterator[None]:
+    """Remove texts that the agent's program inserts into files of the workspace ``folder``, once the ``with`` block
+    ends.
 
     ``insertions`` maps each file name to its text. A file that already contained the text before the block is left
     alone.

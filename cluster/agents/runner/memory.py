@@ -40,7 +40,10 @@ class AttemptMemoryUsage:
     used: int = 0
     peak: int = 0
     is_typical: bool = False
-    """Says that the attempt completed a whole task or review, so later ones can be expected to use as much memory."""
+    """Is true if the attempt completed a whole task or review.
+
+    Later attempts can then be expected to use as much memory.
+    """
 
 
 class MemoryTracker:
@@ -60,18 +63,18 @@ class MemoryTracker:
         """Return why another attempt of this program must wait for memory, or None if it fits."""
         kinds = {(program, role), *((each.program, each.role) for each in self._running)}
         expected = {kind: self._estimate_peak_bytes(*kind) for kind in kinds}
-        shares = [policy.AttemptMemory(each.used, expected[each.program, each.role]) for each in self._running]
+        shares = [policy.UsedAndExpectedMemory(each.used, expected[each.program, each.role]) for each in self._running]
         return policy.explain_memory_shortage(
             expected[program, role], shares, system.measure_available_memory(), self._limit
         )
 
     @property
-    def is_exhausted(self) -> bool:
+    def is_machine_low_on_memory(self) -> bool:
         """Return whether the machine has so little free memory that a program may have failed for that reason."""
         return system.measure_available_memory() < policy.RESERVED_MEMORY_BYTES
 
     @contextmanager
-    def measure_attempt(self, program: str, role: AttemptRole) -> Iterator[AttemptMemoryUsage]:
+    def track_attempt_memory(self, program: str, role: AttemptRole) -> Iterator[AttemptMemoryUsage]:
         """Track the memory of all commands that run inside the ``with`` block as one attempt of ``program``."""
         with process.track_command_pids() as commands:
             self._running.append(attempt := AttemptMemoryUsage(program, role, commands))
@@ -83,15 +86,15 @@ class MemoryTracker:
                 if attempt.peak > (0 if attempt.is_typical else self._estimate_peak_bytes(program, role)):
                     self._record_peak(attempt)
 
-    async def sample_periodically(self, clock: Clock) -> None:
+    async def sample_memory_periodically(self, clock: Clock) -> None:
         """Measure the memory of the running attempts at regular intervals, until this coroutine is cancelled."""
         while await self._has_begun.wait():
             while self._running:
                 await clock.sleep(SAMPLE_SECONDS if self._limit is None else SAMPLE_SECONDS_WITH_LIMIT)
-                self.sample_once()
+                self.sample_memory_once()
             self._has_begun.clear()
 
-    def sample_once(self) -> None:
+    def sample_memory_once(self) -> None:
         """Measure the current memory use of the running attempts once, and update their peaks."""
         trees = system.measure_process_tree_memory({pid for attempt in self._running for pid in attempt.commands})
         for attempt in self._running:

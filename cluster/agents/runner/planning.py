@@ -20,7 +20,7 @@ from cluster.agents.policy.plans.proposals import ParsedProposal
 from cluster.agents.policy.runs import AgentUnavailability, FinishedAgentRun
 from cluster.agents.policy.text import format_count_with_noun
 from cluster.agents.runner import planning_prompt
-from cluster.agents.runner.attempt import MessageUnread, StepNotAccepted, TaskAttempt, raise_unless_accepted
+from cluster.agents.runner.attempt import StepNotAccepted, TaskAttempt, UnreadMessageError, raise_unless_accepted
 from cluster.agents.runner.prompts import FollowUpRun
 from cluster.agents.steps import is_refused_by_guard
 from swoosh.client import Refused
@@ -98,7 +98,7 @@ class PlanningAttempt(TaskAttempt):
             self.name, snapshot.board, labels, shell, follow_up, faults, member
         )
 
-    async def evaluate_run(
+    async def evaluate_planning_run(
         self, run: FinishedAgentRun, *, slept: bool
     ) -> Submission | InvalidProposal | Ending | AgentUnavailability:
         """Read the tasks that the agent has proposed in ``run``, and decide how the attempt goes on.
@@ -111,7 +111,7 @@ class PlanningAttempt(TaskAttempt):
         # The agent is asked for a missing file. But a command that fails without writing one may be at fault itself.
         changed = data is not None or run.succeeded
         about = AttemptCircumstances(self.name, snapshot.board, self.merges, changed, slept, len(self.executions) > 1)
-        if not isinstance(result := outcomes.decide_work_outcome(run, about), ReadyForSubmissionGate):
+        if not isinstance(result := outcomes.decide_worker_run_outcome(run, about), ReadyForSubmissionGate):
             self._proposal = ParsedProposal((), [])
             return result
         labels = proposals.list_pool_label_sets(snapshot, self._connection.now_ms)
@@ -122,7 +122,7 @@ class PlanningAttempt(TaskAttempt):
         return InvalidProposal(self._error_summary)
 
     @property
-    def final_failure(self) -> Ending | None:
+    def failure_after_last_correction(self) -> Ending | None:
         """This is the attempt's failure if its proposal is still invalid after all allowed corrections, and
         otherwise None.
         """
@@ -141,18 +141,18 @@ class PlanningAttempt(TaskAttempt):
         """Submit the proposed tasks to the board, identified as ``plan:N``, where N is the number of this attempt.
 
         Raises:
-            MessageUnread: A message has arrived that the agent has not received.
+            UnreadMessageError: A message has arrived that the agent has not received.
             ProposalRefused: The board has refused the tasks, and the next run must correct them.
         """
         board, tasks, name = self._connection.board, self._proposal.tasks, f"plan:{self.number}"
         outcome = await self._connection.propose_step_with_text(
             lambda said, key: board.done(
-                self.name, evidence=name, note=said, proposal=tasks, report=self._build_report(), idem_key=key
+                self.name, evidence=name, note=said, proposal=tasks, report=self._build_attempt_report(), idem_key=key
             ),
             note,
         )
         if isinstance(outcome, Refused) and is_refused_by_guard(outcome, "messages_read"):
-            raise MessageUnread(outcome)
+            raise UnreadMessageError(outcome)
         if isinstance(outcome, Refused) and (outcome.findings or is_refused_by_guard(outcome, "proposal_fits")):
             faults = (_FORBIDDEN_TEXT_ERROR,) if outcome.findings else outcome.reasons or (str(outcome),)
             self._proposal, self._faulty = ParsedProposal(tasks, list(faults)), self._faulty + 1

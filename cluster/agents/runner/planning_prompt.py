@@ -67,7 +67,7 @@ def build_planning_prompt(
     fields = [_format_label_instructions(label_sets)]
     if member and board.council:
         example["role"] = board.council.members[-1].role
-        fields.insert(0, role_prompt.describe_role_field(member, board.council))
+        fields.insert(0, role_prompt.format_role_field_instructions(member, board.council))
     job = _PLANNING_INSTRUCTIONS.format(
         most=limits.PROPOSED_TASKS_MAX,
         file=proposals.PROPOSAL_JSON_FILE,
@@ -77,12 +77,12 @@ def build_planning_prompt(
     )
     parts = [
         prompts.describe_task_with_history(task).rstrip(),
-        *background.format_project_answers(board.rules, task),
-        *role_prompt.format_planner_role(member),
+        *background.format_project_wide_answers(board.rules, task),
+        *role_prompt.format_planner_role_paragraphs(member),
         "\n".join((job, *fields)),
         *_format_project_context(name, board, shell),
         *_format_earlier_proposal(task),
-        *(_format_follow_up(task, follow_up, faults) if follow_up else ()),
+        *(_format_follow_up_run_paragraphs(task, follow_up, faults) if follow_up else ()),
         _CLOSING_INSTRUCTIONS,
     ]
     return "\n\n".join(parts) + "\n"
@@ -128,7 +128,9 @@ def _format_earlier_proposal(task: BoardTask) -> Iterator[str]:
         yield proposals.format_proposal_json(task.goal.proposal)
 
 
-def _format_follow_up(task: BoardTask, follow_up: prompts.FollowUpRun, faults: Sequence[str]) -> Iterator[str]:
+def _format_follow_up_run_paragraphs(
+    task: BoardTask, follow_up: prompts.FollowUpRun, faults: Sequence[str]
+) -> Iterator[str]:
     yield "You have already worked on this plan, and the folder is as you left it."
     if follow_up.ending:
         yield f"You ended with: {to_one_line(follow_up.ending.reason)}"

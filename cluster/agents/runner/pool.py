@@ -27,30 +27,30 @@ from cluster.agents.evidence.examiner import SubmissionExaminer
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.interfaces import AgentIdentity, Launcher, Repository
 from cluster.agents.policy.attempts import pool as policy
-from cluster.agents.policy.attempts.availability import AgentRunCircumstances, CommandAvailability
+from cluster.agents.policy.attempts.availability import AgentCommandAvailability, AgentRunCircumstances
 from cluster.agents.policy.attempts.pool import (
-    AgentSituation,
-    AgentWait,
+    AgentDecisionInputs,
     FinishWorking,
     QuitEarly,
     StayIdle,
     TakeTask,
+    WaitAndRetry,
     WaitForMemory,
 )
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.runs import AgentUnavailability
 from cluster.agents.policy.scheduling import scheduler
 from cluster.agents.policy.scheduling.review_limits import ReviewRetryState
-from cluster.agents.policy.scheduling.routing import PresentWorkers, build_own_worker_pool, find_present_pools
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools, build_local_worker_pool, find_present_pools
 from cluster.agents.policy.status.task_wording import format_until_time
 from cluster.agents.policy.text import to_short_line
 from cluster.agents.runner.connection import AgentConnection, SharedBoardView
-from cluster.agents.runner.idle import IDLE_POLL_SECONDS, IdleAgents
+from cluster.agents.runner.idle import IDLE_POLL_SECONDS, IdleAgentQueue
 from cluster.agents.runner.memory import MemoryTracker
 from cluster.agents.runner.run_budget import RunBudget
 from cluster.agents.runner.status import AgentActivity, AgentStatus
 from cluster.agents.runner.supervisor import SUPERVISION_POLL_SECONDS, run_in_background
-from cluster.runtime.clock import Clock, WakeupSignal, wait_until_deadline
+from cluster.runtime.clock import Clock, WakeupSignal, wait_for_future_or_deadline
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends
 from swoosh.client import Client, ClientError, Rejected
@@ -72,7 +72,7 @@ The run's report shows the whole detail text, which must have room for the advic
 
 
 @dataclass(frozen=True, slots=True)
-class GoalRestriction:
+class SingleGoalRestriction:
     """Restricts workers to planning the single goal ``name``, on the files of ``commit``."""
 
     name: str
@@ -97,7 +97,7 @@ class PoolOptions:
     lease: float = 60.0
     once: bool = False
     until_done: bool = False
-    only_goal: GoalRestriction | None = None
+    only_goal: SingleGoalRestriction | None = None
     labels: tuple[str, ...] = ()
     memory: int | None = None
     run_budget: Budget | None = None
@@ -105,7 +105,7 @@ class PoolOptions:
     check_seconds: float = CHECK_SECONDS
 
 
-class TurnOutcome(Enum):
+class AgentTurnOutcome(Enum):
     """Says what came of an agent's turn at a task: it submitted, did not submit, or never started."""
 
     SUBMITTED = auto()
@@ -155,16 +155,19 @@ class SharedPoolState:
                     self.handle_transition(event.transition)
             await asyncio.Event().wait()  # without news, the board is still read now and then
 
-        await run_until_first_ends(watch(), self._keep_view_current(client, project, clock))
+        await run_until_first_ends(watch(), self._keep_board_view_current(client, project, clock))
 
     def handle_transition(self, transition: str) -> None:
         """React to a ``transition`` on the board.
 
-        Wake idle agents if it may have made work available, and have the board read again if it affects running agents.
+        If it may have made work available, wake the idle agents. If it affects running agents, have the board read
+        again.
         """
         if policy.can_change_available_tasks(transition, self._offers):
             self._wake_idle_agents()
-        if policy.affects_running_agents(transition, self.view.latest.board.rules if self.view.latest else TaskRules()):
+        if policy.does_transition_affect_running_agents(
+            transition, self.view.latest.board.rules if self.view.latest else TaskRules()
+        ):
             self._outdated.set()
 
     def handle_council_role_change(self) -> None:
@@ -172,16 +175,16 @@ class SharedPoolState:
         self._offers = None
         self._wake_idle_agents()
         for pool in self.pools:
-            pool.wake_announcers()
+            pool.wake_presence_announcers()
 
     def _wake_idle_agents(self) -> None:
         previous_news, self.news = self.news, asyncio.get_running_loop().create_future()
         previous_news.set_result(None)
         for pool in self.pools:
             for idle in pool.idle.values():
-                idle.wake_first()
+                idle.wake_longest_idle_agent()
 
-    async def _keep_view_current(self, client: Client, project: str, clock: Clock) -> None:
+    async def _keep_board_view_current(self, client: Client, project: str, clock: Clock) -> None:
         """Keep the shared view of the board up to date while any agent is working on a task, until this coroutine is
         cancelled.
 
@@ -189,7 +192,7 @@ class SharedPoolState:
         """
         while True:
             async with run_in_background(self._outdated.wait()) as is_outdated:
-                await wait_until_deadline(clock, clock.monotonic() + BOARD_REFRESH_SECONDS, is_outdated)
+                await wait_for_future_or_deadline(clock, clock.monotonic() + BOARD_REFRESH_SECONDS, is_outdated)
             self._outdated.clear()
             if self._chosen:
                 try:
@@ -202,7 +205,7 @@ class SharedPoolState:
         """Wake the agents that wait for memory, so that they check again."""
         for pool in self.pools:
             for role in pool.queued:
-                pool.idle[role].wake_first()
+                pool.idle[role].wake_longest_idle_agent()
 
     def get_available_work(self, board: BoardSnapshot) -> scheduler.AvailableWork:
         """Return the tasks and reviews that ``board`` offers to agents. The result is cached for the latest board."""
@@ -212,11 +215,13 @@ class SharedPoolState:
             self._offers = scheduler.AvailableWork(board, workers, has_reviewers=bool(reviewers))
         return self._offers
 
-    def get_present_workers(self) -> PresentWorkers:
+    def get_present_workers(self) -> PresentWorkerPools:
         """Return the workers that are present: those that have announced themselves, and those of this process."""
-        own = (build_own_worker_pool(pool.options.labels) for pool in self.pools if pool.size[AttemptRole.WORK])
-        seated = (build_own_worker_pool((*self.pools[0].options.labels, *member.labels)) for member in self.members)
-        return PresentWorkers.from_announced_pools(
+        own = (build_local_worker_pool(pool.options.labels) for pool in self.pools if pool.size[AttemptRole.WORK])
+        seated = (
+            build_local_worker_pool((*self.pools[0].options.labels, *member.task_labels)) for member in self.members
+        )
+        return PresentWorkerPools.from_announced_pools(
             self._announced_pools, self.pools[0].clock.wall_us() // 1000, *own, *seated
         )
 
@@ -232,8 +237,9 @@ class SharedPoolState:
         return [name for name, claims, task in chosen if task and (task.state, task.claims) == (TaskState.OPEN, claims)]
 
     def count_agents_on_task(self, role: AttemptRole, task: str, board: BoardSnapshot) -> int:
-        """Return how many of this process's agents with the given ``role`` have chosen ``task`` since the task was
-        last claimed.
+        """Count this process's agents with the given ``role`` that have chosen ``task``.
+
+        Count only those that chose it since it was last claimed.
         """
         return self._chosen[role, task, board.tasks[task].claims]
 
@@ -244,9 +250,9 @@ class SharedPoolState:
         """
         return (agent.role, task, agent.connection.principal) in self._chosen_by_key
 
-    def has_reached_run_limit(self, role: AttemptRole) -> bool:
-        """Return whether as many agents with the given ``role`` are busy as ``runs_max`` allows, so that no further
-        agent may begin.
+    def has_reached_concurrency_limit(self, role: AttemptRole) -> bool:
+        """Return whether no further agent with the given ``role`` may begin, because ``runs_max`` of them are
+        already busy.
         """
         return role in self.runs_max and sum(pool.busy[role] for pool in self.pools) >= self.runs_max[role]
 
@@ -268,7 +274,7 @@ class SharedPoolState:
             agent.pool.busy[agent.role] -= 1
             for pool in self.pools:
                 if pool is not agent.pool:  # its agents may have passed over the task; this agent looks for its own
-                    pool.idle[agent.role].wake_first()
+                    pool.idle[agent.role].wake_longest_idle_agent()
 
 
 class LocalAgentPool:
@@ -297,25 +303,25 @@ class LocalAgentPool:
         self.examiner = examiner
         self.launcher, self.repository, self.options = launcher, repository, options
         self.clock, self.entropy, self.say, self.observe, self.reserve = clock, entropy, say, observe, reserve
-        self.availability = {role: CommandAvailability() for role in AttemptRole}
+        self.availability = {role: AgentCommandAvailability() for role in AttemptRole}
         self.size: Counter[AttemptRole] = Counter()
         self.busy: Counter[AttemptRole] = Counter()
         """How many of its agents in each role are at a task."""
-        self.idle = {role: IdleAgents[PoolAgent](clock) for role in AttemptRole}
+        self.idle = {role: IdleAgentQueue[PoolAgent](clock) for role in AttemptRole}
         self.announcer_signals: list[WakeupSignal] = []
         """These are woken when its agents may have started, paused, gone on, ended or got another role."""
         self.shared = shared or SharedPoolState()
         self.shared.pools.append(self)
         self.retries: dict[tuple[str, int], ReviewRetryState] = {}
         """For the submissions on which its reviewers came to no verdict, by task and attempt."""
-        self.announced: dict[AttemptRole, AgentWait] = {}
+        self.announced: dict[AttemptRole, WaitAndRetry] = {}
         """For each role, the reason to wait that the user was told last, unless one of its agents has gone on since."""
         self.queued: set[AttemptRole] = set()
         """The roles in which its agents wait for memory."""
         self.reminder_due = -inf
         """From when on the user is told of that again."""
 
-    def wake_announcers(self) -> None:
+    def wake_presence_announcers(self) -> None:
         """Wake the tasks that announce this pool's presence on the board, so that they report any change.
 
         The announcers of both roles are woken, since a cooldown of the workers may apply to the reviewers too.
@@ -358,7 +364,7 @@ class PoolAgent(ABC):
         """These are the agent's labels as a worker: the labels that the user has given, and the label of its
         council role, if it has such a role.
         """
-        return (*self.pool.options.labels, *(self.member.labels if self.member else ()))
+        return (*self.pool.options.labels, *(self.member.task_labels if self.member else ()))
 
     @abstractmethod
     def list_candidate_tasks(self, board: BoardSnapshot) -> Iterable[str]:
@@ -369,20 +375,21 @@ class PoolAgent(ABC):
         return 1
 
     def compute_idle_timeout(self, board: BoardSnapshot) -> float:
-        """Return after how many seconds an idle agent may be able to take a task even though the board has not
-        changed.
+        """Return how many seconds an idle agent may wait before it looks for work again.
+
+        After that time, it may be able to take a task even though the board has not changed.
         """
         return IDLE_POLL_SECONDS
 
     @abstractmethod
-    async def attempt_task(self, task: str, board: BoardSnapshot) -> TurnOutcome:
+    async def attempt_task(self, task: str, board: BoardSnapshot) -> AgentTurnOutcome:
         """Make an attempt at the task, unless another agent is faster."""
 
     async def run(self) -> bool:
         """Take one task after another until the agent ends or is cancelled.
 
-        Return True if the agent ended as the user asked, such as with all work done, and False if it had to stop early
-        or its single attempt submitted nothing.
+        Return True if the agent ended as the user asked, for example with all work done. Return False if it had to stop
+        early, or if its single attempt submitted nothing.
         """
         self.update_status(AgentActivity.IDLE)
         self.pool.shared.running.append(self)
@@ -394,49 +401,49 @@ class PoolAgent(ABC):
         finally:
             self.pool.shared.running.remove(self)
             self.pool.queued.discard(self.role)
-            self.pool.wake_announcers()
-            self._idle.wake_all()  # they may have to end for the same reason
+            self.pool.wake_presence_announcers()
+            self._idle.wake_all_agents()  # they may have to end for the same reason
             if self._status.activity is not AgentActivity.STOPPED:
                 self.update_status(AgentActivity.STOPPED)
 
     async def _run_decision_loop(self) -> bool:
         pool, clock = self.pool, self.pool.clock
         while True:
-            pool.wake_announcers()
-            self._idle.mark_read_started()
+            pool.wake_presence_announcers()
+            self._idle.mark_board_read_started()
             news, snapshot = pool.shared.news, await self.connection.read_snapshot()
-            decision = policy.decide_agent_action(self._build_situation(snapshot))
+            decision = policy.decide_agent_action(self._collect_decision_inputs(snapshot))
             if self.role in pool.queued and not isinstance(decision, WaitForMemory):
                 pool.queued.remove(self.role)
                 pool.shared.wake_agents_waiting_for_memory()  # they may have let this agent go first
             match decision:
                 case TakeTask(tasks):
                     result = await self._pick_and_attempt_task(tasks, snapshot.board, news)
-                    if pool.options.once and result is not TurnOutcome.NOT_STARTED:
-                        return result is TurnOutcome.SUBMITTED
+                    if pool.options.once and result is not AgentTurnOutcome.NOT_STARTED:
+                        return result is AgentTurnOutcome.SUBMITTED
                 case StayIdle():
                     await self._wait_for_work(snapshot.board)
                 case WaitForMemory(reason):
                     await self._wait_for_memory(reason, snapshot.board)
-                case AgentWait() as wait:
+                case WaitAndRetry() as wait:
                     await self._pause_and_report_reason(wait, snapshot.board)
                 case QuitEarly(cause, reason):
                     self._report_stopped(reason, cause)
                     return False
                 case FinishWorking(grace, hold):
-                    self._idle.wake_all()
-                    if grace and await wait_until_deadline(clock, clock.monotonic() + grace, news):
+                    self._idle.wake_all_agents()
+                    if grace and await wait_for_future_or_deadline(clock, clock.monotonic() + grace, news):
                         continue
                     if hold:
                         self._report_stopped(hold.reason, hold.cause)
                     return True
 
-    def _build_situation(self, snapshot: FullBoardSnapshot) -> AgentSituation:
+    def _collect_decision_inputs(self, snapshot: FullBoardSnapshot) -> AgentDecisionInputs:
         pool, candidates = (
             self.pool,
             policy.pick_candidate_tasks(self._iter_available_tasks(snapshot.board), self._beaten),
         )
-        return AgentSituation(
+        return AgentDecisionInputs(
             snapshot=snapshot,
             workers=pool.shared.get_present_workers(),
             now_ms=self.connection.now_ms,
@@ -448,7 +455,7 @@ class PoolAgent(ABC):
             once=pool.options.once,
             until_done=pool.options.until_done and all(member.is_settled for member in pool.shared.members),
             no_room=self._explain_memory_wait() if candidates else None,
-            run_hold=pool.shared.budget.find_hold_reason() if pool.shared.budget else None,
+            run_hold=pool.shared.budget.find_reason_to_block_new_runs() if pool.shared.budget else None,
         )
 
     def _explain_memory_wait(self) -> str | None:
@@ -464,26 +471,26 @@ class PoolAgent(ABC):
 
     async def _pick_and_attempt_task(
         self, tasks: Sequence[str], board: BoardSnapshot, news: asyncio.Future[None]
-    ) -> TurnOutcome:
+    ) -> AgentTurnOutcome:
         pool, task = self.pool, self._pick_random_task(tasks, board)
         pool.announced.pop(self.role, None)
         with pool.shared.mark_task_chosen(self, task, board):
             self._wake_next_agent(board)
             result = await self._attempt_and_measure_memory(task, board)
-        self._beaten = self._beaten + 1 if result is TurnOutcome.NOT_STARTED else 0
+        self._beaten = self._beaten + 1 if result is AgentTurnOutcome.NOT_STARTED else 0
         if self._beaten:
             seconds = policy.compute_claim_backoff_seconds(self._beaten, pool.entropy.random())
-            await wait_until_deadline(pool.clock, pool.clock.monotonic() + seconds, news)
+            await wait_for_future_or_deadline(pool.clock, pool.clock.monotonic() + seconds, news)
         return result
 
-    async def _attempt_and_measure_memory(self, task: str, board: BoardSnapshot) -> TurnOutcome:
+    async def _attempt_and_measure_memory(self, task: str, board: BoardSnapshot) -> AgentTurnOutcome:
         shared = self.pool.shared
         if shared.memory is None:
             return await self.attempt_task(task, board)
         try:
-            with shared.memory.measure_attempt(self.pool.launcher.name, self.role) as measurement:
+            with shared.memory.track_attempt_memory(self.pool.launcher.name, self.role) as measurement:
                 result = await self.attempt_task(task, board)
-                measurement.is_typical = result is TurnOutcome.SUBMITTED and not board.tasks[task].goal
+                measurement.is_typical = result is AgentTurnOutcome.SUBMITTED and not board.tasks[task].goal
                 return result
         finally:
             shared.wake_agents_waiting_for_memory()
@@ -496,17 +503,20 @@ class PoolAgent(ABC):
             return tasks[0]
         shared = self.pool.shared
         among = (
-            shared.get_available_work(board).exclude_overlapping_tasks(tasks, shared.list_chosen_open_tasks(board))
+            shared.get_available_work(board).exclude_tasks_with_file_overlap(
+                tasks, shared.list_chosen_open_tasks(board)
+            )
             or tasks
         )
         return among[int(self.pool.entropy.random() * len(among))]
 
     def _iter_available_tasks(self, board: BoardSnapshot) -> Iterator[str]:
-        """Yield the tasks that this agent could take, best first, skipping tasks that enough other agents in this
-        process have already chosen.
+        """Yield the tasks that this agent could take, best first.
+
+        Skip a task if enough other agents of this process have already chosen it.
         """
         shared = self.pool.shared
-        if shared.has_reached_run_limit(self.role) or (self.member and self.member.role is None):
+        if shared.has_reached_concurrency_limit(self.role) or (self.member and self.member.role is None):
             return
         for task in self.availability.order_problem_tasks_last(self.list_candidate_tasks(board)):
             has_place = shared.count_agents_on_task(self.role, task, board) < self.count_agents_needed(task, board)
@@ -517,7 +527,7 @@ class PoolAgent(ABC):
         """Wake the first idle agent that has an available task on ``board``."""
         for other in self._idle.agents:
             if any(other._iter_available_tasks(board)):
-                self._idle.wake(other)
+                self._idle.wake_agent(other)
                 return
             if other._status.activity is not AgentActivity.IDLE or other._status.detail:
                 other.update_status(AgentActivity.IDLE)
@@ -548,7 +558,7 @@ class PoolAgent(ABC):
                 agent.update_status(AgentActivity.IDLE, detail=detail)
         await self._idle.wait_until_woken(self, policy.SHORTAGE_RECHECK_SECONDS)
 
-    async def _pause_and_report_reason(self, wait: AgentWait, board: BoardSnapshot) -> None:
+    async def _pause_and_report_reason(self, wait: WaitAndRetry, board: BoardSnapshot) -> None:
         """Pause this agent as ``wait`` says.
 
         Print the reason once for the whole pool, and show it as the status of all idle agents that it affects.
@@ -566,17 +576,18 @@ class PoolAgent(ABC):
                 agent.update_status(AgentActivity.PAUSED, detail=detail, cause=wait.cause)
         await self._idle.wait_until_woken(self, wait.seconds)
 
-    def record_run_outcome(self, task: str, began_ms: int, result: Ending | AgentUnavailability) -> Ending:
-        """Update the availability of the agent's command with the ``result`` of a run, and return how the attempt
-        at ``task`` ends.
+    def record_run_and_decide_ending(self, task: str, began_ms: int, result: Ending | AgentUnavailability) -> Ending:
+        """Record the ``result`` of a run, which updates the availability of the agent's command.
+
+        Return the outcome of the attempt at ``task``.
         """
         memory = self.pool.shared.memory
-        is_short = bool(self.pool.repository.shortage() or (memory and memory.is_exhausted))
+        is_short = bool(self.pool.repository.shortage() or (memory and memory.is_machine_low_on_memory))
         run = AgentRunCircumstances(began_ms, self.connection.now_ms, self.pool.size[self.role], is_short)
         for role, other in self.pool.availability.items():
             if role is not self.role:
-                other.record_other_role_run(result, run)
-        return self.availability.record_run_result(task, result, run)
+                other.start_cooldown_for_other_role_error(result, run)
+        return self.availability.record_run_and_decide_ending(task, result, run)
 
     async def await_with_stop_timeout(self, work: Awaitable[object]) -> bool:
         """Await ``work``, a call to the cluster or the git remote, for at most ``STOP_TIMEOUT_SECONDS``.
@@ -585,7 +596,7 @@ class PoolAgent(ABC):
         """
         doing, clock = asyncio.ensure_future(work), self.pool.clock
         try:
-            if in_time := await wait_until_deadline(clock, clock.monotonic() + STOP_TIMEOUT_SECONDS, doing):
+            if in_time := await wait_for_future_or_deadline(clock, clock.monotonic() + STOP_TIMEOUT_SECONDS, doing):
                 doing.result()
             return in_time
         finally:

@@ -1,10 +1,12 @@
-"""Announces on the board which agents this process runs, so that other processes can leave tasks to them and see which
-agents are missing.
+"""Announces on the board which agents this process runs.
+
+Other processes can then leave tasks to these agents, and see which agents are missing.
 
 The agents of each pool and role are announced at their start, when they pause or continue, every ``RENEW_SECONDS``, and
 when they leave. A member of a council has one key, and therefore makes only one announcement, for its workers.
 
-Agents can work without an announcement. So a refusal is ignored, such as that of a cluster with statechart 4.
+Agents can work without an announcement. So a refusal is ignored. A cluster with statechart 4, for example, refuses
+announcements.
 """
 
 from __future__ import annotations
@@ -14,7 +16,7 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 
 from cluster.agents.councils.policy import seats
-from cluster.agents.policy.attempts.pool import PoolPresence, decide_pool_presence
+from cluster.agents.policy.attempts.pool import PoolPresenceStatus, decide_pool_presence
 from cluster.agents.runner.pool import PoolAgent
 from cluster.runtime.clock import WakeupSignal, run_with_timeout
 from cluster.runtime.together import cancel_and_wait
@@ -38,7 +40,7 @@ LEAVE_TIMEOUT_SECONDS = 2.0
 
 
 @asynccontextmanager
-async def announce_agents(agents: Sequence[PoolAgent]) -> AsyncIterator[None]:
+async def keep_agents_announced(agents: Sequence[PoolAgent]) -> AsyncIterator[None]:
     """Keep the presence of ``agents`` announced on the board for the duration of the ``with`` block.
 
     Skip agents that are restricted to planning a single goal.
@@ -48,7 +50,7 @@ async def announce_agents(agents: Sequence[PoolAgent]) -> AsyncIterator[None]:
         if agent.pool.options.only_goal is None and not (agent.member and agent.role is AttemptRole.REVIEW):
             teams.setdefault((agent.pool, agent.role, agent.member), []).append(agent)
     announcers = [_PresenceAnnouncer(team) for team in teams.values()]
-    following = [asyncio.ensure_future(each.announce_changes()) for each in announcers]
+    following = [asyncio.ensure_future(each.announce_presence_changes()) for each in announcers]
     try:
         yield
     finally:
@@ -64,7 +66,7 @@ class _PresenceAnnouncer:
 
     def __init__(self, agents: Sequence[PoolAgent]) -> None:
         self._agents, self._first, self._pool = agents, agents[0], agents[0].pool
-        self._told: PoolPresence | None = PoolPresence.GONE
+        self._told: PoolPresenceStatus | None = PoolPresenceStatus.GONE
         """What the board was told last. None if it is unknown whether that has arrived."""
         self._told_labels = self._first.labels
         self._due_ms = 0
@@ -78,11 +80,11 @@ class _PresenceAnnouncer:
         self._changed = WakeupSignal()
         self._pool.announcer_signals.append(self._changed)
 
-    async def announce_changes(self) -> None:
+    async def announce_presence_changes(self) -> None:
         """Announce each change of the agents' presence until cancelled."""
         while True:
             state = self._compute_presence()
-            if state is PoolPresence.GONE and not self._is_listed:
+            if state is PoolPresenceStatus.GONE and not self._is_listed:
                 self._told = state
             elif not self._is_announcement_current() or self._first.connection.now_ms >= self._due_ms:
                 await self._send_announcement(state)
@@ -96,27 +98,27 @@ class _PresenceAnnouncer:
         if self._is_listed:
             with suppress(TimeoutError):
                 await run_with_timeout(
-                    self._pool.clock, LEAVE_TIMEOUT_SECONDS, self._send_announcement(PoolPresence.GONE)
+                    self._pool.clock, LEAVE_TIMEOUT_SECONDS, self._send_announcement(PoolPresenceStatus.GONE)
                 )
 
     def _is_announcement_current(self) -> bool:
         return self._told is self._compute_presence() and (
-            self._told is PoolPresence.GONE or self._told_labels == self._first.labels
+            self._told is PoolPresenceStatus.GONE or self._told_labels == self._first.labels
         )
 
     def _count_running_agents(self) -> int:
         return len(set(self._agents).intersection(self._pool.shared.running))
 
-    def _compute_presence(self) -> PoolPresence:
+    def _compute_presence(self) -> PoolPresenceStatus:
         cooldown, now_ms = self._first.availability.cooldown, self._first.connection.now_ms
         shortage, budget = self._pool.repository.shortage(), self._pool.shared.budget
-        if self._first.member and budget and (hold := budget.find_hold_reason()):
+        if self._first.member and budget and (hold := budget.find_reason_to_block_new_runs()):
             shortage = hold.reason  # or the cycle would wait for the member until its deadline
         return decide_pool_presence(
             self._count_running_agents(), cooldown, shortage, now_ms, is_member=bool(self._first.member)
         )
 
-    async def _send_announcement(self, state: PoolPresence) -> None:
+    async def _send_announcement(self, state: PoolPresenceStatus) -> None:
         first, was_listed = self._first, self._is_listed
         self._told, self._due_ms, self._is_listed = (
             None,
@@ -128,12 +130,12 @@ class _PresenceAnnouncer:
             outcome = await first.connection.board.announce(
                 self._pool.launcher.name,
                 first.role,
-                seconds=0 if state is PoolPresence.GONE else self._valid_seconds,
+                seconds=0 if state is PoolPresenceStatus.GONE else self._valid_seconds,
                 size=self._count_running_agents(),
                 labels=first.labels if first.role is AttemptRole.WORK else (),
-                available=state is PoolPresence.AVAILABLE,
+                available=state is PoolPresenceStatus.AVAILABLE,
             )
             if isinstance(outcome, Refused):
                 self._told, self._is_listed = None if outcome.retryable or first.member else state, was_listed
             elif not isinstance(outcome, Unknown):
-                self._told, self._is_listed = state, state is not PoolPresence.GONE
+                self._told, self._is_listed = state, state is not PoolPresenceStatus.GONE

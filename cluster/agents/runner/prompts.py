@@ -123,12 +123,13 @@ class FollowUpRun(NamedTuple):
 
 
 def describe_task_with_history(task: BoardTask) -> str:
-    """Describe ``task`` with its earlier attempts, review comments and messages, in wording that suits any reader,
-    not only a worker.
+    """Describe ``task`` with its earlier attempts, review comments and messages.
+
+    The wording suits any reader, and not only a worker.
     """
     return _join_paragraphs(
         _format_task_description(task),
-        _format_earlier_reasons(task, everything=True),
+        _format_earlier_return_reasons(task, everything=True),
         _format_review_comments(task, _GENERAL_COMMENT_ADVICE),
         _format_task_messages(task),
     )
@@ -165,11 +166,11 @@ def build_worker_prompt(
         _WORKSPACE_INSTRUCTIONS,
         _TEST_INSTRUCTIONS,
         *_format_pull_request_notes(task, board.rules),
-        _format_further_work_rule(task, board, _ADD_TASK_COMMAND if shell is ShellAccess.ANY else None),
+        _format_follow_up_task_permission(task, board, _ADD_TASK_COMMAND if shell is ShellAccess.ANY else None),
         endings,
     ]
     now = (
-        _format_follow_up(task, follow_up, resumed)
+        _format_follow_up_run_paragraphs(task, follow_up, resumed)
         if follow_up
         else [*_format_resumed_work(task, resumed), *_format_task_messages(task)]
     )
@@ -177,7 +178,7 @@ def build_worker_prompt(
         task = replace(task, reasons=tuple(each for each in task.reasons if not problem.startswith(each)))
     history = [
         *role,
-        *_format_worker_history(task, board),
+        *_format_project_and_attempt_history(task, board),
         *_format_previous_summary(summary if resumed or follow_up else ""),
     ]
     return AgentPrompt(
@@ -211,7 +212,7 @@ def needs_only_conflict_resolution(task: BoardTask, resumed: ResumedWork | None,
     if not ended or ended[-1].outcome != AttemptOutcome.CONFLICT:
         return False
     return all(
-        each.startswith(ended[-1].reason) for each in _list_relevant_reasons(task)[-1:]
+        each.startswith(ended[-1].reason) for each in _list_relevant_return_reasons(task)[-1:]
     )  # a retry may have added a hint
 
 
@@ -255,11 +256,11 @@ def build_mcp_prompt(name: str, board: BoardSnapshot, resumed: ResumedWork | Non
         _MCP_SESSION_INSTRUCTIONS.format(folder=folder),
         _TEST_INSTRUCTIONS,
         *delivery,
-        _format_further_work_rule(task, board, "`add_task`"),
+        _format_follow_up_task_permission(task, board, "`add_task`"),
     ]
     summary = _format_previous_summary((resumed and task.earlier_summary) or "")
     history = (
-        _format_worker_history(task, board),
+        _format_project_and_attempt_history(task, board),
         summary,
         _format_resumed_work(task, resumed),
         _format_task_messages(task),
@@ -325,9 +326,9 @@ def build_review_prompt(
         )
     parts += _format_test_evidence(task)
     history = (
-        background.format_project_answers(rules, task),
+        background.format_project_wide_answers(rules, task),
         _format_task_messages(task),
-        _format_earlier_reasons(task),
+        _format_earlier_return_reasons(task),
         _format_review_comments(task, _COMMENT_ADVICE_FOR_REVIEWER),
     )
     return AgentPrompt(
@@ -344,10 +345,10 @@ def build_review_prompt(
 
 
 def _format_changes_since_approval(approved: SubmissionDiff, change: SubmissionDiff) -> list[str]:
-    """Return the prompt's paragraphs that show how the submission ``change`` differs from the previously ``approved``
-    submission.
+    """Return the prompt's paragraphs about what has changed since an earlier approval.
 
-    Return an empty list if the differences are too long to help.
+    They compare ``change``, the current submission, with the previously ``approved`` one. Return an empty list if the
+    differences are too long to help.
     """
     found = compute_interdiff(approved.diff, change.diff)
     if found is None or sum(map(len, found)) > DIFF_CHARS_MAX:
@@ -377,7 +378,7 @@ def _format_test_evidence(task: BoardTask) -> Iterator[str]:
             "SWOOSH has tested this submission, so you need not repeat a run that has a result. New tests and an"
             " acceptance command are expected to fail without the work."
         )
-        yield _format_bullet_list(findings.format_evidence_runs(task.runs))
+        yield _format_bullet_list(findings.format_test_runs(task.runs))
     if points := list(map(str, list_review_concerns(task))):
         yield (
             "Look at these points with care. Each is a fault only if the task does not call for it. Names and quoted"
@@ -441,7 +442,9 @@ def _format_task_messages(task: BoardTask, up_to: int | None = None) -> Iterator
             yield f"A person has sent this message about the task:\n{format_as_quotation(each.text)}"
 
 
-def _format_follow_up(task: BoardTask, follow_up: FollowUpRun, resumed: ResumedWork | None) -> Iterator[str]:
+def _format_follow_up_run_paragraphs(
+    task: BoardTask, follow_up: FollowUpRun, resumed: ResumedWork | None
+) -> Iterator[str]:
     yield from _format_task_messages(task, follow_up.read)
     if follow_up.is_conflict:
         yield from _format_resumed_work(task, resumed)
@@ -462,14 +465,14 @@ def _format_follow_up(task: BoardTask, follow_up: FollowUpRun, resumed: ResumedW
     yield "That is new to you. Act on it, keep what is still right of your work, and finish the task."
 
 
-def _format_worker_history(task: BoardTask, board: BoardSnapshot) -> list[str]:
+def _format_project_and_attempt_history(task: BoardTask, board: BoardSnapshot) -> list[str]:
     """Return paragraphs that tell a worker about the project and about earlier attempts."""
     attempts = [
-        *_format_earlier_reasons(task),
+        *_format_earlier_return_reasons(task),
         *_format_review_comments(task, _COMMENT_ADVICE_FOR_WORKER),
         *_format_incompatible_tasks(task, board.tasks),
     ]
-    return [*background.format_worker_background(task, board.tasks, board.rules), *attempts]
+    return [*background.format_task_context_paragraphs(task, board.tasks, board.rules), *attempts]
 
 
 def _format_pull_request_notes(task: BoardTask, rules: TaskRules) -> Iterator[str]:
@@ -479,7 +482,7 @@ def _format_pull_request_notes(task: BoardTask, rules: TaskRules) -> Iterator[st
         yield _PULL_REQUEST_FEEDBACK_INSTRUCTIONS
 
 
-def _format_further_work_rule(task: BoardTask, board: BoardSnapshot, tool: str | None) -> str:
+def _format_follow_up_task_permission(task: BoardTask, board: BoardSnapshot, tool: str | None) -> str:
     """Format the prompt's sentence that tells the agent whether it may add follow-up tasks.
 
     ``tool`` names the command or tool with which the agent can add tasks, or is None if the agent may lack such a tool.
@@ -494,7 +497,7 @@ def _format_further_work_rule(task: BoardTask, board: BoardSnapshot, tool: str |
     return f"If the project needs further work that no task covers, you may add a task with {tool}.{limit}"
 
 
-def _find_commented_rejection(task: BoardTask) -> PastVerdict | None:
+def _find_last_rejection_with_comments(task: BoardTask) -> PastVerdict | None:
     """Return the latest rejection with line comments, unless a later submission has passed its review."""
     last_words = {each.attempt: each for each in task.past_verdicts or ()}
     if task.state == TaskState.DONE:
@@ -504,7 +507,7 @@ def _find_commented_rejection(task: BoardTask) -> PastVerdict | None:
 
 
 def _format_review_comments(task: BoardTask, advice: str) -> Iterator[str]:
-    rejection = _find_commented_rejection(task)
+    rejection = _find_last_rejection_with_comments(task)
     if rejection is None:
         return
     yield (
@@ -531,7 +534,7 @@ def _format_line_comment(comment: LineComment, chars: int) -> str:
     return f"On {place}:\n{code}The comment:\n{format_as_quotation(comment.text, chars)}"
 
 
-def _list_relevant_reasons(task: BoardTask) -> list[str]:
+def _list_relevant_return_reasons(task: BoardTask) -> list[str]:
     """Return the reasons why the task's earlier attempts ended.
 
     Omit usage limits and interruptions, which an agent need not know about.
@@ -540,17 +543,17 @@ def _list_relevant_reasons(task: BoardTask) -> list[str]:
     return [each for each in task.reasons if each[:REASON_CHARS_KEPT] not in noise]
 
 
-def _format_earlier_reasons(task: BoardTask, *, everything: bool = False) -> Iterator[str]:
-    if reasons := task.reasons if everything else _list_relevant_reasons(task):
+def _format_earlier_return_reasons(task: BoardTask, *, everything: bool = False) -> Iterator[str]:
+    if reasons := task.reasons if everything else _list_relevant_return_reasons(task):
         yield "Earlier attempts ended for these reasons, the newest last:"
         yield _format_bullet_list(reasons[-REASONS_MAX:])
 
 
 def _format_incompatible_tasks(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
-    """Yield the prompt's paragraphs about the other tasks together with which the work on ``task`` has failed the
-    check.
+    """Yield the prompt's paragraphs about incompatible tasks.
 
-    Leave out task texts that strangers wrote.
+    Another task is incompatible if the work on ``task`` has failed the check together with it. Leave out task texts
+    that strangers wrote.
     """
     for name in [name for name in task.fails_with or () if name in tasks][-FAILS_WITH_MAX:]:
         other = tasks[name]
@@ -602,10 +605,9 @@ def _format_conflict_list(resumed: ResumedWork) -> Iterator[str]:
 
 
 def _format_possible_dependencies(name: str, board: BoardSnapshot) -> str:
-    """Format a bullet list of the unfinished tasks that the agent of the task ``name`` could name as missing
-    dependencies.
+    """Format a bullet list of unfinished tasks for the agent of the task ``name``.
 
-    Leave out titles that strangers wrote.
+    The agent could name these tasks as missing dependencies. Leave out titles that strangers wrote.
     """
     later = {name, *list_all_waiting_dependents(name, board.tasks)}
     others = (other for other in board.unfinished if other not in later and not board.tasks[other].goal)

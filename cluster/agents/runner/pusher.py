@@ -1,8 +1,8 @@
-"""Pushes the submissions that are only on this machine, once an operator allows the push or the remote stops refusing
-it.
+"""Pushes the submissions that are only on this machine.
 
-No agent runs for such a push. Everything that the pusher needs is on the board and in the repository, so a restart
-loses nothing, and several pushers may run on one machine.
+It does so once an operator allows the push, or the remote stops refusing it. No agent runs for such a push. Everything
+that the pusher needs is on the board and in the repository, so a restart loses nothing, and several pushers may run on
+one machine.
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ from collections.abc import Callable
 from contextlib import suppress
 from math import inf
 
-from cluster.agents.git.remote import AccessRefused, ContentRefused, PushWithheld
+from cluster.agents.git.remote import PushBlockedByScan, PushContentRefused, RemoteAccessRefused
 from cluster.agents.interfaces import Repository, RepositoryError
 from cluster.agents.policy.submissions.pushes import PushScanOptions
 from cluster.agents.policy.submissions.unpushed import RETRY_SECONDS, RETRY_SECONDS_MAX, is_push_due
 from cluster.agents.policy.text import to_one_line
-from cluster.agents.runner.attempt import get_delivered_commit
-from cluster.agents.steps import propose_with_text
-from cluster.runtime.backoff import Backoff
+from cluster.agents.runner.attempt import get_last_pushed_pull_commit
+from cluster.agents.steps import propose_with_text_or_placeholder
+from cluster.runtime.backoff import ExponentialBackoff
 from cluster.runtime.clock import Clock, WakeupSignal
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Accepted, Board, ClientError
@@ -55,14 +55,14 @@ class SubmissionPusher:
             await self._clock.sleep(RETRY_SECONDS_MAX)
 
     async def _run_push_loop(self) -> None:
-        pauses = Backoff(RETRY_SECONDS, RETRY_SECONDS_MAX)
+        pauses = ExponentialBackoff(RETRY_SECONDS, RETRY_SECONDS_MAX)
         while True:
             self._has_news, seconds = False, RETRY_SECONDS_MAX
             if await self.push_due_submissions():
                 pauses.reset()
             else:
                 await self._clock.sleep(RETRY_SECONDS)  # however busy the board is
-                seconds = pauses.next_pause_seconds() - RETRY_SECONDS
+                seconds = pauses.advance_and_get_pause_seconds() - RETRY_SECONDS
             if not self._has_news:
                 await self._bell.wait_for_wakeup(self._clock, seconds)
 
@@ -79,20 +79,24 @@ class SubmissionPusher:
             for name in sorted(due, key=lambda name: self._tried.get(name, -inf)):
                 board = await self._board.read()  # an earlier push may have taken long
                 self._tried[name] = self._clock.monotonic()
-                if is_push_due(task := board.tasks[name]) and not await self._try_push(name, task, board.rules):
+                if is_push_due(task := board.tasks[name]) and not await self._try_push_submission(
+                    name, task, board.rules
+                ):
                     return False
             return True
         return False
 
-    async def _try_push(self, name: str, task: BoardTask, rules: TaskRules) -> bool:
+    async def _try_push_submission(self, name: str, task: BoardTask, rules: TaskRules) -> bool:
         """Try to push the submission of the task ``name``. Return True if this machine need not try that push again."""
         cleared = task.commit if task.is_push_allowed else task.base
         scan = PushScanOptions(rules.protected or (), [cleared] if cleared else [])
         try:
-            branch = await self._repository.push(name, task.commit, scan, rework=get_delivered_commit(task) is not None)
-        except (ContentRefused, PushWithheld) as error:
+            branch = await self._repository.push_delayed_submission(
+                name, task.commit, scan, rework=get_last_pushed_pull_commit(task) is not None
+            )
+        except (PushContentRefused, PushBlockedByScan) as error:
             return await self._report_push_failure(name, task, error.reason, failed=True)
-        except AccessRefused as error:
+        except RemoteAccessRefused as error:
             if task.unpushed and error.reason != task.unpushed.reason:
                 await self._report_push_failure(name, task, error.reason, failed=False)
             return False
@@ -103,7 +107,7 @@ class SubmissionPusher:
         return is_recorded
 
     async def _report_push_failure(self, name: str, task: BoardTask, reason: str, *, failed: bool) -> bool:
-        outcome = await propose_with_text(
+        outcome = await propose_with_text_or_placeholder(
             lambda text: self._board.push_failed(name, task.commit, text, failed=failed), reason
         )
         self._say(f"The work on {name} cannot be pushed: {to_one_line(reason)}")

@@ -22,11 +22,13 @@ class _PublishedRequest:
     shown: AgentInputRequest
 
 
-class RequestRelay:
-    """Relays the requests of an agent's program during one attempt at ``task`` to the board, and people's answers back.
+class AgentRequestRelay:
+    """Puts the requests of an agent's program on the board, and passes people's answers back.
 
-    The relay translates request numbers, because a program numbers the requests of its own run, while the board numbers
-    those of all runs.
+    It serves one attempt at ``task``.
+
+    The relay translates request numbers. A program numbers the requests of its own run, while the board numbers those
+    of all runs.
     """
 
     def __init__(self, connection: AgentConnection, task: str) -> None:
@@ -36,12 +38,12 @@ class RequestRelay:
         self._count = 0
 
     @property
-    def pending_number(self) -> int | None:
+    def pending_request_number(self) -> int | None:
         """Return the board's number for the request whose answer has not been passed on yet, if there is one."""
         return self._count if self._open else None
 
     @property
-    def is_withdrawn(self) -> bool:
+    def is_request_withdrawn(self) -> bool:
         """Return whether the agent's program has stopped waiting for the answer to its pending request.
 
         The attempt's next heartbeat reports the withdrawal to the board.
@@ -61,7 +63,7 @@ class RequestRelay:
         if request is None or self._seen == (execution, request.number):
             return
         self._seen, self._open = (execution, request.number), None
-        for shown in agent_requests.iter_redacted_requests(request):
+        for shown in agent_requests.iter_redacted_request_versions(request):
             outcome = await self._connection.propose_step(partial(self._propose_request, shown))
             if isinstance(outcome, Accepted):
                 self._open, self._count = _PublishedRequest(execution, request, shown), self._count + 1
@@ -75,7 +77,7 @@ class RequestRelay:
         if asked := self._open:
             self._open = None
             asked.execution.answer(
-                asked.request.number, agent_requests.translate_answer_for_agent(asked.request, asked.shown, answer)
+                asked.request.number, agent_requests.map_answer_to_original_choice(asked.request, asked.shown, answer)
             )
 
     async def _propose_request(self, shown: AgentInputRequest, key: str | None) -> Outcome:

@@ -22,11 +22,15 @@ from cluster.agents.policy.runs import AgentUnavailability, FinishedAgentRun
 from cluster.agents.policy.scheduling.review_limits import ReviewRetryState
 from cluster.agents.policy.submissions.interdiff import find_previously_approved_commit
 from cluster.agents.runner import prompts, role_prompt
-from cluster.agents.runner.attempt import add_execution_results_to_report, record_attempt, sum_execution_usage
-from cluster.agents.runner.pool import LocalAgentPool, PoolAgent, TurnOutcome
-from cluster.agents.runner.sleep import SleepDetector
+from cluster.agents.runner.attempt import (
+    add_execution_results_to_report,
+    record_attempt_without_state_change,
+    sum_execution_usage,
+)
+from cluster.agents.runner.pool import AgentTurnOutcome, LocalAgentPool, PoolAgent
+from cluster.agents.runner.sleep import MachineSleepDetector
 from cluster.agents.runner.status import AgentActivity
-from cluster.agents.runner.supervisor import WorkStopped, supervise
+from cluster.agents.runner.supervisor import WorkStopped, await_unless_stopped
 from cluster.agents.steps import is_refused_by_guard
 from cluster.agents.transcripts.files import build_transcript_name
 from swoosh.client import Accepted, Client, ClientError
@@ -94,17 +98,17 @@ class Reviewer(PoolAgent):
         """
         return max(1, board.rules.approvals - len(board.tasks[task].verdicts))
 
-    async def attempt_task(self, task: str, board: BoardSnapshot) -> TurnOutcome:
+    async def attempt_task(self, task: str, board: BoardSnapshot) -> AgentTurnOutcome:
         """Review a submission, unless enough other agents are already reviewing it."""
         with self.pool.reserve(task, self.count_agents_needed(task, board)) as is_free:
             if not is_free:
-                return TurnOutcome.NOT_STARTED
+                return AgentTurnOutcome.NOT_STARTED
             snapshot = await self.connection.read_snapshot()  # another reviewer may have just freed the place
             board = snapshot.board
-            if task not in self.list_candidate_tasks(board) or supervision.find_work_hold(
+            if task not in self.list_candidate_tasks(board) or supervision.find_pause_or_budget_hold(
                 snapshot, self.connection.now_ms
             ):
-                return TurnOutcome.NOT_STARTED
+                return AgentTurnOutcome.NOT_STARTED
             in_words = self._get_retry_state((task, board.tasks[task].claims)).in_words
             review = _ReviewState(task, board.tasks[task], board.rules, self.connection.now_ms, in_words)
             try:
@@ -115,17 +119,17 @@ class Reviewer(PoolAgent):
                     await self.await_with_stop_timeout(self._record_review(review, stopped))
                 raise
 
-    async def _perform_review(self, review: _ReviewState) -> TurnOutcome:
+    async def _perform_review(self, review: _ReviewState) -> AgentTurnOutcome:
         name, task = review.name, review.task
         try:
             change = await self._load_submission_diff(review)
             if change is not None and self.identity.public_name in change.authors:
                 self._own_work.add(review.submission_key)
-                return TurnOutcome.NOT_STARTED
+                return AgentTurnOutcome.NOT_STARTED
             self.say(f"looks at {name}: {text.to_one_line(task.title)}")
             self.update_status(AgentActivity.REVIEWING, name, "prepares its workspace")
             review.approved = await self._load_approved_diff(review)
-            result = await self._obtain_verdict(review, change)
+            result = await self._run_review_and_read_verdict(review, change)
         except WorkStopped as stopped:
             if stopped.ending.cause == AttemptCause.STOPPED:
                 return await self._finish_as_too_late(review, stopped.ending.reason)
@@ -139,14 +143,16 @@ class Reviewer(PoolAgent):
             )
         if isinstance(result, ReviewerApproval | ReviewerRejection):
             return await self._send_verdict(review, result)
-        return await self._finish_without_verdict(review, self.record_run_outcome(name, review.began_ms, result))
+        return await self._finish_without_verdict(
+            review, self.record_run_and_decide_ending(name, review.began_ms, result)
+        )
 
     async def _load_submission_diff(self, review: _ReviewState) -> SubmissionDiff | None:
         task = review.task
         if not task.commit:
             return None
         return await self.connection.call_with_retries(
-            lambda: self.pool.repository.change(task.commit, task.branch, review.rules)
+            lambda: self.pool.repository.read_submission_diff(task.commit, task.branch, review.rules)
         )
 
     async def _load_approved_diff(self, review: _ReviewState) -> SubmissionDiff | None:
@@ -157,26 +163,26 @@ class Reviewer(PoolAgent):
         """
         if commit := find_previously_approved_commit(review.task):
             with suppress(RepositoryError):
-                return await self.pool.repository.change(commit, "", review.rules)
+                return await self.pool.repository.read_submission_diff(commit, "", review.rules)
         return None
 
-    async def _obtain_verdict(
+    async def _run_review_and_read_verdict(
         self, review: _ReviewState, change: SubmissionDiff | None
     ) -> ReviewerApproval | ReviewerRejection | Ending | AgentUnavailability:
         """Run the review command on the submission, and interpret its result."""
-        with SleepDetector(self.pool.clock, self.connection.heartbeat_seconds) as detector:
+        with MachineSleepDetector(self.pool.clock, self.connection.heartbeat_interval_seconds) as detector:
             run = await self._run_review_command(review, change, review.task.commit or None)
             slept = detector.has_slept
-        review.in_words |= outcomes.is_conversational(run)
-        is_doubtful = run.unavailable or (outcomes.has_failed_immediately(run) and text.sanitize_tail(run.reply))
+        review.in_words |= outcomes.replies_in_natural_language(run)
+        is_doubtful = run.unavailable or (outcomes.has_failed_immediately(run) and text.sanitize_last_lines(run.reply))
         if change is not None and not review.in_words and is_doubtful:
             without = await self._run_review_command(review, change, change.since, suffix=".without")
-            is_same_error = outcomes.has_failed_immediately(without) and text.sanitize_tail(
+            is_same_error = outcomes.has_failed_immediately(without) and text.sanitize_last_lines(
                 without.reply
-            ) == text.sanitize_tail(run.reply)
+            ) == text.sanitize_last_lines(run.reply)
             if is_same_error or (run.unavailable and without.unavailable):
-                return outcomes.derive_unavailability(run)  # it fails in the same way without the submission
-        return outcomes.decide_review_outcome(run, conversational=review.in_words, slept=slept)
+                return outcomes.derive_agent_unavailability(run)  # it fails in the same way without the submission
+        return outcomes.decide_reviewer_run_outcome(run, conversational=review.in_words, slept=slept)
 
     async def _run_review_command(
         self, review: _ReviewState, change: SubmissionDiff | None, commit: str | None, suffix: str = ""
@@ -184,7 +190,10 @@ class Reviewer(PoolAgent):
         """Run the reviewer's command in a new workspace with the files of ``commit``."""
         name, task, rules, launcher = review.name, review.task, review.rules, self.pool.launcher
         untrusted = is_untrusted_task(task, self.connection.latest_snapshot.board.tasks)
-        shell, role = launcher.shell(rules.check, is_untrusted=untrusted), role_prompt.format_reviewer_role(self.member)
+        shell, role = (
+            launcher.resolve_shell_access(rules.check, is_untrusted=untrusted),
+            role_prompt.format_reviewer_role_paragraphs(self.member),
+        )
         prompt = prompts.build_review_prompt(task, change, rules, shell, review.approved, role)
         log = build_transcript_name(name, task.claims, self.identity.public_name) + suffix
         job = AgentJob(
@@ -194,12 +203,14 @@ class Reviewer(PoolAgent):
         opening = self.connection.call_with_retries(
             lambda: self.pool.repository.open_review(self.identity, name, commit, rules)
         )
-        workspace = await supervise(self.pool.clock, opening, partial(self._find_stop_reason, review))
+        workspace = await await_unless_stopped(self.pool.clock, opening, partial(self._find_stop_reason, review))
         try:
             if stop := self._find_stop_reason(review):
                 raise WorkStopped(stop)
-            review.executions.append(launcher.prepare(job, workspace))
-            return await supervise(self.pool.clock, review.executions[-1].run(), partial(self._poll_execution, review))
+            review.executions.append(launcher.prepare_agent_run(job, workspace))
+            return await await_unless_stopped(
+                self.pool.clock, review.executions[-1].run(), partial(self._supervise_running_review, review)
+            )
         finally:
             with suppress(RepositoryError):  # the next start of an agent tries again
                 await workspace.remove()
@@ -207,11 +218,11 @@ class Reviewer(PoolAgent):
     def _find_stop_reason(self, review: _ReviewState) -> supervision.StopRunOrder | None:
         connection = self.connection
         running = supervision.RunningAttempt(*review.submission_key, sum_execution_usage(review.executions))
-        return supervision.decide_review_stop(
+        return supervision.decide_whether_to_stop_review(
             connection.latest_snapshot, running, connection.principal, connection.now_ms
         )
 
-    def _poll_execution(self, review: _ReviewState) -> supervision.StopRunOrder | None:
+    def _supervise_running_review(self, review: _ReviewState) -> supervision.StopRunOrder | None:
         """Show what the reviewer's program is doing, and return an order to stop it, or None.
 
         Give the program's requests a default answer, since a review has no claim and therefore cannot ask a person.
@@ -223,7 +234,9 @@ class Reviewer(PoolAgent):
             self.update_status(AgentActivity.REVIEWING, review.name, execution.activity)
         return self._find_stop_reason(review)
 
-    async def _send_verdict(self, review: _ReviewState, verdict: ReviewerApproval | ReviewerRejection) -> TurnOutcome:
+    async def _send_verdict(
+        self, review: _ReviewState, verdict: ReviewerApproval | ReviewerRejection
+    ) -> AgentTurnOutcome:
         name, work = review.name, review.task.commit or review.task.evidence
         word, reason = (REJECT, verdict.reason) if isinstance(verdict, ReviewerRejection) else (APPROVE, "")
         outcome = await self.connection.propose_step_with_text(
@@ -237,22 +250,22 @@ class Reviewer(PoolAgent):
             review, outcomes.build_failed_ending(f"its verdict was refused: {outcome}")
         )
 
-    async def _finish_as_too_late(self, review: _ReviewState, why: str) -> TurnOutcome:
+    async def _finish_as_too_late(self, review: _ReviewState, why: str) -> AgentTurnOutcome:
         self.say(f"was too late for {review.name}: {why}")
         await self._record_review(review, Ending(AttemptOutcome.INTERRUPTED, why))
-        return TurnOutcome.SUBMITTED
+        return AgentTurnOutcome.SUBMITTED
 
     async def _finish_with_verdict(
         self, review: _ReviewState, verdict: ReviewerApproval | ReviewerRejection
-    ) -> TurnOutcome:
+    ) -> AgentTurnOutcome:
         word, why = (REJECT, f": {verdict.reason}") if isinstance(verdict, ReviewerRejection) else (APPROVE, "")
         self.say(f"{word}s {review.name}{why}")
         self.pool.retries.pop(review.submission_key, None)
         ending = Ending(AttemptOutcome.SUBMITTED, word)
-        await self._record_review(review, self.record_run_outcome(review.name, review.began_ms, ending))
-        return TurnOutcome.SUBMITTED
+        await self._record_review(review, self.record_run_and_decide_ending(review.name, review.began_ms, ending))
+        return AgentTurnOutcome.SUBMITTED
 
-    async def _finish_without_verdict(self, review: _ReviewState, ending: Ending) -> TurnOutcome:
+    async def _finish_without_verdict(self, review: _ReviewState, ending: Ending) -> AgentTurnOutcome:
         retry, now = self._get_retry_state(review.submission_key), self.pool.clock.monotonic()
         self.pool.retries[review.submission_key] = retry.with_review_outcome(
             ending.outcome, review.rules, now, in_words=review.in_words
@@ -260,10 +273,12 @@ class Reviewer(PoolAgent):
         where = f" (all output: {review.executions[0].transcript})" if review.executions else ""
         self.say(f"has no verdict on {review.name}: {ending.reason}{where}")
         await self._record_review(review, ending)
-        return TurnOutcome.NOT_SUBMITTED
+        return AgentTurnOutcome.NOT_SUBMITTED
 
     async def _record_review(self, review: _ReviewState, ending: Ending) -> None:
         report = add_execution_results_to_report(
             review.executions, Report(review.task.claims, review.task.commit, wrote=False)
         )
-        await record_attempt(self.connection, self.identity, review.name, self.role, review.began_ms, ending, report)
+        await record_attempt_without_state_change(
+            self.connection, self.identity, review.name, self.role, review.began_ms, ending, report
+        )

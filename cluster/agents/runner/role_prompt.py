@@ -13,7 +13,7 @@ _ROLE_DESCRIPTION_CHARS_MAX = 600
 """The planner's prompt includes at most this many characters of the description of each council role."""
 
 
-def format_worker_role(member: LocalCouncilMember | None) -> list[str]:
+def format_worker_role_paragraphs(member: LocalCouncilMember | None) -> list[str]:
     """Return the prompt's paragraphs about the council role of ``member``, who works on a task.
 
     Return an empty list if ``member`` is None.
@@ -21,22 +21,23 @@ def format_worker_role(member: LocalCouncilMember | None) -> list[str]:
     return _format_role_introduction(member, "Do the task as somebody in that role would. Another member reviews it.")
 
 
-def format_reviewer_role(member: LocalCouncilMember | None) -> list[str]:
+def format_reviewer_role_paragraphs(member: LocalCouncilMember | None) -> list[str]:
     """Return the prompt's paragraphs about the council role of ``member``, who reviews a submission."""
     advice = "Review with the care of that role, but reject only for a fault, and not for work that is another task's."
     return _format_role_introduction(member, advice)
 
 
-def format_planner_role(member: LocalCouncilMember | None) -> list[str]:
+def format_planner_role_paragraphs(member: LocalCouncilMember | None) -> list[str]:
     """Return the prompt's paragraphs about the council role of ``member``, who owns the Design Brief and therefore
     plans the tasks.
     """
     return _format_role_introduction(member, "You own the brief, so you plan for the whole council.")
 
 
-def describe_role_field(member: LocalCouncilMember, council: BoardCouncil) -> str:
-    """Return the planning prompt's instructions for the ``role`` field of a proposed task, listing the council
-    roles that have a member.
+def format_role_field_instructions(member: LocalCouncilMember, council: BoardCouncil) -> str:
+    """Return the planning prompt's instructions for the ``role`` field of a proposed task.
+
+    They list the council roles that have a member.
     """
     lines = [
         "- `role`: the member of the council who does the task. Choose the role that fits best. Not every role needs a"

@@ -1,8 +1,7 @@
-"""Implements `--run-budget`, which limits the tokens and cost of all agents of one process, from the process's start to
-its end.
+"""Implements `--run-budget`, which limits the tokens and cost of all agents of one process.
 
-This budget is not a rule of the board. So it needs no rights, applies while the cluster is unavailable, and resets at
-the next start.
+The budget covers the time from the process's start to its end. It is not a rule of the board. So it needs no rights,
+applies while the cluster is unavailable, and resets at the next start.
 """
 
 from __future__ import annotations
@@ -12,7 +11,7 @@ from contextlib import contextmanager
 from functools import reduce
 
 from cluster.agents.interfaces import AgentExecution
-from cluster.agents.policy.attempts.supervision import BUDGET_STOP_GRACE_SECONDS, StopRunOrder, WorkHold
+from cluster.agents.policy.attempts.supervision import BUDGET_STOP_GRACE_SECONDS, PauseOrBudgetHold, StopRunOrder
 from swoosh import budgets
 from swoosh.state import AttemptCause, Budget, Usage
 
@@ -25,7 +24,7 @@ class RunBudget:
         self._running: list[AgentExecution] = []
 
     @contextmanager
-    def count_usage(self, execution: AgentExecution) -> Iterator[None]:
+    def track_execution_usage(self, execution: AgentExecution) -> Iterator[None]:
         """Count the usage of ``execution`` against the budget, both while the ``with`` block runs it and after it
         has ended.
         """
@@ -36,14 +35,16 @@ class RunBudget:
             self._running.remove(execution)
             self._ended = budgets.add_usage(self._ended, execution.usage)
 
-    def find_hold_reason(self) -> WorkHold | None:
-        """Return the reason why no agent may start a new run because the budget is spent, or None while some of the
-        budget is left.
-        """
+    def find_reason_to_block_new_runs(self) -> PauseOrBudgetHold | None:
+        """Return why no agent may start a new run if the budget is spent. Return None while some of it is left."""
         advice = "start them again to go on with a new --run-budget"
-        return WorkHold(AttemptCause.BUDGET, f"{stop.reason}; {advice}") if (stop := self.find_stop_reason()) else None
+        return (
+            PauseOrBudgetHold(AttemptCause.BUDGET, f"{stop.reason}; {advice}")
+            if (stop := self.find_reason_to_stop_runs())
+            else None
+        )
 
-    def find_stop_reason(self) -> StopRunOrder | None:
+    def find_reason_to_stop_runs(self) -> StopRunOrder | None:
         """Return why the running programs must stop, or None while some of the budget is left."""
         used = reduce(budgets.add_usage, (each.usage for each in self._running), self._ended)
         spent = budgets.describe_spent_run_budget(self._budget, used)

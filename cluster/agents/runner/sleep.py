@@ -13,7 +13,7 @@ A shorter delay may only mean that the machine is busy.
 """
 
 
-class SleepDetector:
+class MachineSleepDetector:
     """Detects whether the machine has slept during the ``with`` block.
 
     It runs a repeating timer, and assumes that the machine has slept if the timer fires much too late.

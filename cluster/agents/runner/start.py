@@ -12,18 +12,18 @@ from pathlib import Path
 
 from cluster.agents import names
 from cluster.agents.connecting import open_repository_client
-from cluster.agents.councils.seats import LocalCouncilMember, SeatKeeper
+from cluster.agents.councils.seats import CouncilSeatKeeper, LocalCouncilMember
 from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.examiner import SubmissionExaminer
-from cluster.agents.git.branches import Branches
-from cluster.agents.home import Home
+from cluster.agents.git.branches import SharedBranches
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import AgentIdentity, SandboxMode
 from cluster.agents.names import ReservedName
 from cluster.agents.policy.rules import compute_reviewer_count
-from cluster.agents.runner.launcher import ProcessLauncher
+from cluster.agents.runner.launcher import AgentProcessLauncher
 from cluster.agents.runner.memory import MemoryTracker
 from cluster.agents.runner.pool import LocalAgentPool, PoolAgent, PoolOptions, SharedPoolState
-from cluster.agents.runner.presence import announce_agents
+from cluster.agents.runner.presence import keep_agents_announced
 from cluster.agents.runner.pusher import SubmissionPusher
 from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.runner.run_budget import RunBudget
@@ -33,7 +33,7 @@ from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
-from cluster.runtime.together import cancel_and_wait, run_and_cancel_in_order
+from cluster.runtime.together import cancel_and_wait, run_until_first_ends_then_cancel_in_order
 from swoosh.client import Board, Client, ClientError, Policy, Unavailable
 from swoosh.state import AttemptRole
 
@@ -52,7 +52,7 @@ class AgentTeam:
     with the repository's own key, and no new key is registered.
     """
 
-    launcher: ProcessLauncher
+    launcher: AgentProcessLauncher
     role: AttemptRole
     count: int
     name: str | None = None
@@ -61,7 +61,7 @@ class AgentTeam:
 
 
 async def run_agents(
-    home: Home,
+    home: RepositoryHome,
     teams: Sequence[AgentTeam],
     options: PoolOptions,
     sandbox: SandboxMode,
@@ -83,10 +83,10 @@ async def run_agents(
     """
     if home.is_workspace:
         raise PermissionError(f"{home.top} is a workspace; start agents in the repository that it was made from")
-    member, clock = home.membership(), SystemClock()
-    await Branches(
+    member, clock = home.read_membership(), SystemClock()
+    await SharedBranches(
         home.git_folder, home.remote
-    ).default_branch()  # at work, agents would wait for a remote that does not exist
+    ).find_default_branch()  # at work, agents would wait for a remote that does not exist
     workspaces = WorkspaceFactory(home, clock, sandbox)
     repository = GitRepository(workspaces)
     examiner = SubmissionExaminer(GitEvidenceChecker(workspaces, options.check_seconds), options.evidence)
@@ -103,14 +103,14 @@ async def run_agents(
     }
     async with AsyncExitStack() as stack:
         person = await stack.enter_async_context(
-            open_repository_client(home, home.key(), Policy(budget=CONNECT_TIMEOUT_SECONDS))
+            open_repository_client(home, home.load_signing_key(), Policy(budget=CONNECT_TIMEOUT_SECONDS))
         )
         try:
             board = (await shared.view.read(person, member.project)).board
         except Unavailable:
             where = f"the cluster of {home.top} does not answer at {', '.join(member.endpoints)}"
             raise Unavailable(f"{where}; start it with `swoosh up`") from None
-        watching = (shared.relay_board_changes(person, member.project, clock), memory.sample_periodically(clock))
+        watching = (shared.relay_board_changes(person, member.project, clock), memory.sample_memory_periodically(clock))
         stack.push_async_callback(cancel_and_wait, [asyncio.ensure_future(each) for each in watching])
         starter, agents = _TeamStarter(home, person, stack), list[list[PoolAgent]]()
         for team in teams:
@@ -121,14 +121,14 @@ async def run_agents(
             else:
                 agents.append(await starter.start_team(team, pools[team.launcher]))
         everybody = [agent for team in agents for agent in team]
-        for sentence in await repository.recover([agent.identity for agent in everybody]):
+        for sentence in await repository.recover_abandoned_workspaces([agent.identity for agent in everybody]):
             say(sentence)
         if home.remote and everybody:
             pusher = SubmissionPusher(everybody[0].connection.board, repository, clock, say)
             stack.push_async_callback(cancel_and_wait, [asyncio.ensure_future(pusher.run())])
-        async with announce_agents(everybody):
+        async with keep_agents_announced(everybody):
             working = asyncio.ensure_future(_run_teams(agents, options))
-            await run_and_cancel_in_order(working, *(keeper.run() for keeper in starter.seat_keepers))
+            await run_until_first_ends_then_cancel_in_order(working, *(keeper.run() for keeper in starter.seat_keepers))
             return working.result()
 
 
@@ -139,18 +139,18 @@ class _TeamStarter:
     ``stack`` releases the names and clients on exit. ``person`` is the user's client, which registers new keys.
     """
 
-    home: Home
+    home: RepositoryHome
     person: Client
     stack: AsyncExitStack
-    seat_keepers: list[SeatKeeper] = field(default_factory=list)
+    seat_keepers: list[CouncilSeatKeeper] = field(default_factory=list)
 
     async def start_team(self, team: AgentTeam, pool: LocalAgentPool) -> list[PoolAgent]:
         """Create and return the agents of ``team`` for a project without a council. Each agent has its own key."""
         if team.seat or team.uses_home_key:
             raise ValueError("the project has no council, so there is no role to take; `swoosh up --council` makes one")
-        kind, project = Reviewer if team.role is AttemptRole.REVIEW else Worker, self.home.membership().project
+        kind, project = Reviewer if team.role is AttemptRole.REVIEW else Worker, self.home.read_membership().project
         joining = (
-            register_and_announce(self.home, name, team.launcher.name, self.person)
+            register_and_announce_agent(self.home, name, team.launcher.name, self.person)
             for name in self._hold_names_until_exit(_reserve_agent_names(self.home, team))
         )
         joined = [await self.stack.enter_async_context(each) for each in joining]
@@ -161,20 +161,20 @@ class _TeamStarter:
     ) -> list[list[PoolAgent]]:
         """Create the workers and the reviewers that form one council member, and return the two lists of agents.
 
-        Also append the ``SeatKeeper`` that maintains the member's seat to ``seat_keepers``.
+        Also append the ``CouncilSeatKeeper`` that maintains the member's seat to ``seat_keepers``.
         """
         if team.role is AttemptRole.REVIEW:
             raise ValueError("the project has a council, whose members both work and review; leave out --review")
-        own, client = await self._join_as_member(team)
-        member, project = LocalCouncilMember(own.public_name, team.seat), self.home.membership().project
+        own, client = await self._join_as_council_member(team)
+        member, project = LocalCouncilMember(own.public_name, team.seat), self.home.read_membership().project
         board = Board(client, project, pool.shared.view.board)
         self.seat_keepers.append(
-            SeatKeeper(member, board, pool.clock, pool.say, pool.shared.handle_council_role_change)
+            CouncilSeatKeeper(member, board, pool.clock, pool.say, pool.shared.handle_council_role_change)
         )
 
         def create(kind: type[Worker | Reviewer], prefix: str, count: int) -> Iterator[PoolAgent]:
             for name in self._hold_names_until_exit(
-                names.reserve_numbered_names(self.home.folder / "agents", prefix, count) if count else []
+                names.reserve_numbered_agent_names(self.home.folder / "agents", prefix, count) if count else []
             ):
                 public_name = own.public_name + name.text.removeprefix(own.name)
                 identity = replace(own, name=name.text, public_name=public_name, lock=name.lock)
@@ -182,7 +182,7 @@ class _TeamStarter:
 
         return [list(create(Worker, own.name, team.count)), list(create(Reviewer, f"{own.name}-review", reviewers))]
 
-    async def _join_as_member(self, team: AgentTeam) -> tuple[AgentIdentity, Client]:
+    async def _join_as_council_member(self, team: AgentTeam) -> tuple[AgentIdentity, Client]:
         """Reserve the name of a council member, and return the member's identity and client.
 
         The member is named after its council role if possible, so that it has the same key, and therefore its seat,
@@ -192,9 +192,9 @@ class _TeamStarter:
         if not team.uses_home_key:
             (name,) = self._hold_names_until_exit(_reserve_agent_names(self.home, named))
             return await self.stack.enter_async_context(
-                register_and_announce(self.home, name, team.launcher.name, self.person)
+                register_and_announce_agent(self.home, name, team.launcher.name, self.person)
             )
-        board, key_file = Board(self.person, self.home.membership().project), Path(self.home.membership().key)
+        board, key_file = Board(self.person, self.home.read_membership().project), Path(self.home.read_membership().key)
         public_name = (await board.names())[self.person.principal]
         (name,) = self._hold_names_until_exit(
             _reserve_agent_names(self.home, replace(named, name=names.to_agent_name(public_name)))
@@ -210,28 +210,28 @@ class _TeamStarter:
         return reserved
 
 
-def _reserve_agent_names(home: Home, team: AgentTeam) -> list[ReservedName]:
+def _reserve_agent_names(home: RepositoryHome, team: AgentTeam) -> list[ReservedName]:
     folder = home.folder / "agents"
     if team.name and team.count == 1:
-        return [names.reserve_name(folder, team.name)]
+        return [names.reserve_agent_name(folder, team.name)]
     word = team.name or team.launcher.name + ("-review" if team.role is AttemptRole.REVIEW else "")
-    return names.reserve_numbered_names(folder, word, team.count) if team.count else []
+    return names.reserve_numbered_agent_names(folder, word, team.count) if team.count else []
 
 
 @asynccontextmanager
-async def register_and_announce(
-    home: Home, name: ReservedName, kind: str, person: Client, policy: Policy | None = None
+async def register_and_announce_agent(
+    home: RepositoryHome, name: ReservedName, kind: str, person: Client, policy: Policy | None = None
 ) -> AsyncIterator[tuple[AgentIdentity, Client]]:
     """Register the agent ``name`` in the cluster if it is new, and announce it as present during the ``with`` block.
 
     Yield the agent's identity and a client that signs with the agent's key.
     """
-    member = home.membership()
+    member = home.read_membership()
     key, public_name = await home.register_agent(name.text, person, member.project)
     async with open_repository_client(home, key, policy) as client:
         announcing = asyncio.ensure_future(_announce_presence(client, public_name))
         try:
-            yield AgentIdentity(name.text, public_name, home.agent_key_file(name.text), name.lock, kind), client
+            yield AgentIdentity(name.text, public_name, home.get_agent_key_path(name.text), name.lock, kind), client
         finally:
             await cancel_and_wait([announcing])
 
@@ -268,7 +268,7 @@ def _reserve_review_slot(folder: Path, task: str, places: int) -> Iterator[bool]
     """
     for number in range(places):
         path = folder / f"{task}.{number}"
-        lock = names.try_lock(path)
+        lock = names.try_lock_file(path)
         if lock is not None:
             try:
                 yield True

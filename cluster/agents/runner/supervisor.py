@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager
 from typing import TypeVar
 
 from cluster.agents.policy.attempts.supervision import StopRunOrder
-from cluster.runtime.clock import Clock, wait_until_deadline
+from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 
 SUPERVISION_POLL_SECONDS = 0.5
 """At this interval, a running attempt polls its agent's program and the latest snapshot of the board."""
@@ -28,7 +28,7 @@ class WorkStopped(Exception):
         self.ending = stop.ending
 
 
-async def supervise(clock: Clock, work: Awaitable[T], look: Callable[[], StopRunOrder | None]) -> T:
+async def await_unless_stopped(clock: Clock, work: Awaitable[T], look: Callable[[], StopRunOrder | None]) -> T:
     """Await ``work`` and return its result. Meanwhile, call ``look`` repeatedly to ask whether the work must stop.
 
     If ``look`` raises an exception, cancel the work.
@@ -38,7 +38,7 @@ async def supervise(clock: Clock, work: Awaitable[T], look: Callable[[], StopRun
     """
     since: float | None = None
     async with run_in_background(work) as doing:
-        while not await wait_until_deadline(clock, clock.monotonic() + SUPERVISION_POLL_SECONDS, doing):
+        while not await wait_for_future_or_deadline(clock, clock.monotonic() + SUPERVISION_POLL_SECONDS, doing):
             if (stop := look()) is None:
                 since = None
                 continue

@@ -17,13 +17,13 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
-from cluster.agents.evidence.examiner import ExaminationFailure
-from cluster.agents.git.remote import ContentRefused
+from cluster.agents.evidence.examiner import FailureCausedByWork
+from cluster.agents.git.remote import PushContentRefused
 from cluster.agents.interfaces import (
     NO_CHANGE_SUBMISSION,
     AgentJob,
+    DependencyMergeMissing,
     GateRefusal,
-    MergeMissing,
     RepositoryError,
     SavedWork,
     Submission,
@@ -37,17 +37,22 @@ from cluster.agents.policy.attempts.replies import UNCHANGED_EVIDENCE_PREFIX, pa
 from cluster.agents.policy.attempts.summaries import choose_task_summary
 from cluster.agents.policy.attempts.supervision import AttemptClaimLost, ForwardAnswer, ForwardMessages, StopRunOrder
 from cluster.agents.policy.runs import AgentUnavailability, FinishedAgentRun
-from cluster.agents.policy.scheduling.routing import build_own_worker_pool
+from cluster.agents.policy.scheduling.routing import build_local_worker_pool
 from cluster.agents.policy.submissions import findings
 from cluster.agents.runner import prompts, role_prompt
-from cluster.agents.runner.attempt import ClaimLost, MessageUnread, StepNotAccepted, TaskAttempt
+from cluster.agents.runner.attempt import ClaimLost, StepNotAccepted, TaskAttempt, UnreadMessageError
 from cluster.agents.runner.planning import InvalidProposal, PlanningAttempt, ProposalRefused
-from cluster.agents.runner.pool import PoolAgent, TurnOutcome
-from cluster.agents.runner.sleep import SleepDetector
+from cluster.agents.runner.pool import AgentTurnOutcome, PoolAgent
+from cluster.agents.runner.sleep import MachineSleepDetector
 from cluster.agents.runner.status import AgentActivity
-from cluster.agents.runner.supervisor import SUPERVISION_POLL_SECONDS, WorkStopped, run_in_background, supervise
+from cluster.agents.runner.supervisor import (
+    SUPERVISION_POLL_SECONDS,
+    WorkStopped,
+    await_unless_stopped,
+    run_in_background,
+)
 from cluster.agents.transcripts.files import build_transcript_name
-from cluster.runtime.clock import wait_until_deadline
+from cluster.runtime.clock import wait_for_future_or_deadline
 from swoosh.client import ClientError
 from swoosh.client.tasks import BoardSnapshot, Ending
 from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, FindingKind, TaskState
@@ -112,12 +117,12 @@ class Worker(PoolAgent):
             return [name for name in (*claimed, *board.ready) if name == only.name]
         if claimed:
             return claimed
-        own = build_own_worker_pool(self.labels, self.identity.kind, size)
+        own = build_local_worker_pool(self.labels, self.identity.kind, size)
         names = offers.iter_tasks_for_pool(own, pool.shared.list_chosen_open_tasks(board), principal=principal)
         return (
             names
             if pool.options.once
-            else offers.limit_tasks_to_keep_workers_free(names, own, max(1, size - pool.busy[self.role]))
+            else offers.reserve_workers_for_upcoming_tasks(names, own, max(1, size - pool.busy[self.role]))
         )
 
     def compute_idle_timeout(self, board: BoardSnapshot) -> float:
@@ -126,35 +131,35 @@ class Worker(PoolAgent):
         If it stays free for a task that is about to become ready, wake it when that task is no longer worth waiting
         for.
         """
-        until_ms = self.pool.shared.get_available_work(board).upcoming_deadline_ms
+        until_ms = self.pool.shared.get_available_work(board).next_recheck_time_ms
         return (
             super().compute_idle_timeout(board) if until_ms is None else (until_ms - self.connection.now_ms + 1) / 1000
         )
 
-    async def attempt_task(self, task: str, board: BoardSnapshot) -> TurnOutcome:
+    async def attempt_task(self, task: str, board: BoardSnapshot) -> AgentTurnOutcome:
         """Claim a task and work on it."""
         parts, began_ms = (self.identity, self.connection, self.pool.repository, task), self.connection.now_ms
         try:
             if board.tasks[task].state == TaskState.CLAIMED:
-                await TaskAttempt(*parts, board).give_back(
+                await TaskAttempt(*parts, board).return_task_to_board(
                     outcomes.build_interrupted_ending(AttemptCause.LEASE, "the agent was restarted")
                 )
-                return TurnOutcome.NOT_STARTED
-            attempt = await (PlanningAttempt if board.tasks[task].goal else TaskAttempt).claim(*parts)
+                return AgentTurnOutcome.NOT_STARTED
+            attempt = await (PlanningAttempt if board.tasks[task].goal else TaskAttempt).claim_and_start(*parts)
         except ClaimLost:
-            return TurnOutcome.NOT_STARTED
+            return AgentTurnOutcome.NOT_STARTED
         except StepNotAccepted as error:
             self.say(f"cannot take {task}: {error}")
             self._cool_down_after_refusal(error, began_ms)
-            return TurnOutcome.NOT_STARTED
+            return AgentTurnOutcome.NOT_STARTED
         self.say(f"works on {task}: {text.to_one_line(attempt.task.title)}")
         self.update_status(AgentActivity.WORKING, task, "prepares its workspace")
-        with SleepDetector(self.pool.clock, self.connection.heartbeat_seconds) as detector:
+        with MachineSleepDetector(self.pool.clock, self.connection.heartbeat_interval_seconds) as detector:
             try:
-                return await self._complete_attempt(attempt, detector)
+                return await self._run_and_report_attempt(attempt, detector)
             except StepNotAccepted as error:
                 await self._abandon_attempt(attempt, error, slept=detector.has_slept)
-                return TurnOutcome.NOT_SUBMITTED
+                return AgentTurnOutcome.NOT_SUBMITTED
             except BaseException as error:
                 await self._interrupt_attempt(attempt, error)
                 raise
@@ -162,21 +167,21 @@ class Worker(PoolAgent):
                 if why := attempt.unpushed_reason:
                     self.say(f"keeps its work on {task}: {why}")
                 try:
-                    await attempt.close_workspace()
+                    await attempt.delete_workspace_if_published()
                 except RepositoryError as error:
                     self.say(f"could not delete its workspace: {error}")
 
-    async def _complete_attempt(self, attempt: TaskAttempt, detector: SleepDetector) -> TurnOutcome:
+    async def _run_and_report_attempt(self, attempt: TaskAttempt, detector: MachineSleepDetector) -> AgentTurnOutcome:
         """Work on a claimed task, and report the outcome to the board."""
         task = attempt.name
         while isinstance(
-            result := await self._run_with_heartbeats(attempt, self._run_and_publish(attempt, detector)),
+            result := await self._run_with_heartbeats(attempt, self._run_agent_and_publish_work(attempt, detector)),
             _PublishedSubmission,
         ):
-            self.availability.record_started_run(task, attempt.started_ms, succeeded=True)
+            self.availability.record_available_run(task, attempt.started_ms, succeeded=True)
             try:
                 await attempt.submit(*result)
-            except (MessageUnread, ProposalRefused):
+            except (UnreadMessageError, ProposalRefused):
                 await self.connection.read_board()  # the follow-up must know what has changed
                 continue
             approval_note = "".join(f"; it needs your approval: {hold}" for hold in result.submission.holds[:1])
@@ -187,15 +192,15 @@ class Worker(PoolAgent):
                     or each.kind == FindingKind.DENIED_COMMANDS
                 ):
                     self.say(f"has a finding about {task}: {findings.format_finding(each, 3)}")
-            return TurnOutcome.SUBMITTED
-        ending = self.record_run_outcome(task, attempt.started_ms, result)
-        await attempt.give_back(ending)
+            return AgentTurnOutcome.SUBMITTED
+        ending = self.record_run_and_decide_ending(task, attempt.started_ms, result)
+        await attempt.return_task_to_board(ending)
         where = f" (all output: {attempt.executions[0].transcript})" if attempt.executions else ""
         self.say(f"{_OUTCOME_MESSAGES[ending.outcome].format(task=task)}: {ending.reason}{where}")
-        return TurnOutcome.NOT_SUBMITTED
+        return AgentTurnOutcome.NOT_SUBMITTED
 
-    async def _run_and_publish(
-        self, attempt: TaskAttempt, detector: SleepDetector
+    async def _run_agent_and_publish_work(
+        self, attempt: TaskAttempt, detector: MachineSleepDetector
     ) -> _PublishedSubmission | Ending | AgentUnavailability:
         """Run the agent's command for ``attempt``, and put the resulting work on a branch, whatever the outcome of
         the run.
@@ -203,24 +208,26 @@ class Worker(PoolAgent):
         try:
             if isinstance(attempt, PlanningAttempt):
                 return await self._plan_goal(attempt, detector)
-            return await self._run_with_follow_ups(attempt, detector)
+            return await self._run_agent_with_follow_ups(attempt, detector)
         except WorkStopped as stopped:
             self.update_status(AgentActivity.WORKING, attempt.name, "saves its work")
-            await self._save_and_publish(attempt)
+            await self._save_and_publish_unfinished_work(attempt)
             return stopped.ending
         except UnusableDependencies as error:
             return attempt.build_blocked_ending(error)
-        except MergeMissing as error:
+        except DependencyMergeMissing as error:
             return outcomes.build_question_ending(str(error))
         except (RepositoryError, OSError) as error:
-            await self._save_and_publish(attempt)
+            await self._save_and_publish_unfinished_work(attempt)
             return AgentUnavailability(AttemptCause.MACHINE, str(error))
 
-    async def _run_with_follow_ups(
-        self, attempt: TaskAttempt, detector: SleepDetector
+    async def _run_agent_with_follow_ups(
+        self, attempt: TaskAttempt, detector: MachineSleepDetector
     ) -> _PublishedSubmission | Ending | AgentUnavailability:
         if attempt.workspace is None:
-            await supervise(self.pool.clock, attempt.open_workspace(), partial(self._find_stop_reason, attempt))
+            await await_unless_stopped(
+                self.pool.clock, attempt.open_workspace(), partial(self._find_stop_reason, attempt)
+            )
         before: Ending | _ReworkRequest | None = None
         while True:
             run = await self._run_agent_once(attempt, before)
@@ -230,13 +237,13 @@ class Worker(PoolAgent):
             changed, is_follow_up = attempt.wrote or saved.rewritten, len(attempt.executions) > 1
             board = await self.connection.read_board()
             about = AttemptCircumstances(attempt.name, board, attempt.merges, changed, detector.has_slept, is_follow_up)
-            result = outcomes.decide_work_outcome(run, about)
-            if self._needs_follow_up(attempt, result):
+            result = outcomes.decide_worker_run_outcome(run, about)
+            if self._needs_rerun_for_missed_message(attempt, result):
                 before = result if isinstance(result, Ending) else None
             elif not isinstance(result, ReadyForSubmissionGate):
-                await attempt.publish(saved)
+                await attempt.publish_on_task_branch(saved)
                 if isinstance(result, Ending) and result.outcome in (AttemptOutcome.FAILED, AttemptOutcome.BLOCKED):
-                    return result._replace(reason=attempt.add_failure_hints(result.reason, saved))
+                    return result._replace(reason=attempt.append_possible_failure_causes(result.reason, saved))
                 return result
             elif isinstance(handed_in := await self._prepare_submission(attempt, saved), _ReworkRequest):
                 self.say(f"goes on with {attempt.name}: {handed_in.problem.splitlines()[0].removesuffix(':')}")
@@ -254,38 +261,41 @@ class Worker(PoolAgent):
         attempt's failure.
         """
         completing = attempt.update_lock_files(saved)
-        completed = await supervise(self.pool.clock, completing, partial(self._raise_if_claim_lost, attempt))
+        completed = await await_unless_stopped(self.pool.clock, completing, partial(self._raise_if_claim_lost, attempt))
         if isinstance(completed, GateRefusal):
-            return await self._send_back_or_fail(attempt, saved, "\n".join(completed.reasons))
+            return await self._request_rework_or_fail(attempt, saved, "\n".join(completed.reasons))
         saved = completed
         is_unchanged = not (attempt.wrote or saved.rewritten) and saved.snapshot == saved.base
         inspected = NO_CHANGE_SUBMISSION if is_unchanged else await attempt.run_submission_gate(saved, attempt.subject)
         if isinstance(inspected, GateRefusal):
-            await attempt.publish(saved)
+            await attempt.publish_on_task_branch(saved)
             return outcomes.build_failed_ending("\n".join(inspected.reasons))
         examiner = self.pool.examiner
         may_resolve = len(attempt.earlier_bases) < CONFLICT_RESOLUTIONS_MAX and self._may_run_again(attempt)
-        if may_resolve and await examiner.find_conflicts(attempt.build_examined_work(saved, inspected)):
-            return await self._move_onto_target(attempt, saved)
+        if may_resolve and await examiner.find_conflicts(attempt.describe_work_for_testing(saved, inspected)):
+            return await self._move_work_onto_target(attempt, saved)
         self.update_status(AgentActivity.WORKING, attempt.name, "tests its work")
-        if examiner.will_run_check(attempt.build_examined_work(saved, inspected)):
+        if examiner.will_run_check(attempt.describe_work_for_testing(saved, inspected)):
             self.say(f"tests its work on {attempt.name}")
-        testing = attempt.test_submission(examiner, saved, inspected)
-        tested = await supervise(self.pool.clock, testing, partial(self._raise_if_claim_lost, attempt))
-        if isinstance(tested, ExaminationFailure):
-            return await self._send_back_or_fail(
-                attempt, saved, attempt.add_failure_hints(tested.reason, saved, inspected)
+        testing = attempt.run_checks_on_submission(examiner, saved, inspected)
+        tested = await await_unless_stopped(self.pool.clock, testing, partial(self._raise_if_claim_lost, attempt))
+        if isinstance(tested, FailureCausedByWork):
+            return await self._request_rework_or_fail(
+                attempt, saved, attempt.append_possible_failure_causes(tested.reason, saved, inspected)
             )
         if is_unchanged:
             return _PublishedSubmission(
-                tested, await attempt.publish(saved), attempt.summary, UNCHANGED_EVIDENCE_PREFIX + saved.base
+                tested,
+                await attempt.publish_on_task_branch(saved),
+                attempt.summary,
+                UNCHANGED_EVIDENCE_PREFIX + saved.base,
             )
         try:
-            return _PublishedSubmission(tested, await attempt.publish(saved, tested), attempt.summary)
-        except ContentRefused as error:
-            return await self._send_back_or_fail(attempt, saved, error.reason)
+            return _PublishedSubmission(tested, await attempt.publish_on_task_branch(saved, tested), attempt.summary)
+        except PushContentRefused as error:
+            return await self._request_rework_or_fail(attempt, saved, error.reason)
 
-    async def _move_onto_target(
+    async def _move_work_onto_target(
         self, attempt: TaskAttempt, saved: SavedWork
     ) -> _PublishedSubmission | _ReworkRequest | Ending:
         """Move work that no longer merges onto the newest commit of the target branch.
@@ -293,7 +303,7 @@ class Worker(PoolAgent):
         Return a request for rework if conflicts remain, which the agent must resolve. Otherwise continue preparing the
         submission.
         """
-        workspace = await attempt.reopen_on_latest_target(saved)
+        workspace = await attempt.move_work_to_latest_target(saved)
         if workspace.resumed and workspace.resumed.conflicts:
             files = text.format_path_list(workspace.resumed.conflicts)
             return _ReworkRequest(f"the work conflicts with what was merged meanwhile, in {files}", is_conflict=True)
@@ -301,19 +311,21 @@ class Worker(PoolAgent):
         assert moved is not None, "the workspace is open"
         return await self._prepare_submission(attempt, moved)
 
-    async def _send_back_or_fail(self, attempt: TaskAttempt, saved: SavedWork, reason: str) -> _ReworkRequest | Ending:
+    async def _request_rework_or_fail(
+        self, attempt: TaskAttempt, saved: SavedWork, reason: str
+    ) -> _ReworkRequest | Ending:
         """Handle finished work that has failed for ``reason``.
 
         If the agent may run again and the task has another try, count a failed try and return a request for rework.
         Otherwise end the attempt as failed.
         """
-        if self._may_run_again(attempt) and await attempt.count_failed_try(reason):
+        if self._may_run_again(attempt) and await attempt.record_failed_try_keeping_claim(reason):
             return _ReworkRequest(reason)
-        await attempt.publish(saved)
+        await attempt.publish_on_task_branch(saved)
         return outcomes.build_failed_ending(reason)
 
     async def _plan_goal(
-        self, attempt: PlanningAttempt, detector: SleepDetector
+        self, attempt: PlanningAttempt, detector: MachineSleepDetector
     ) -> _PublishedSubmission | Ending | AgentUnavailability:
         """Run the agent's command to plan a goal, repeating the run until the proposed tasks are valid or the
         attempt ends in another way.
@@ -321,16 +333,18 @@ class Worker(PoolAgent):
         if attempt.workspace is None:
             only = self.pool.options.only_goal
             attempt.commit = only.commit if only else None
-            await supervise(self.pool.clock, attempt.open_workspace(), partial(self._find_stop_reason, attempt))
+            await await_unless_stopped(
+                self.pool.clock, attempt.open_workspace(), partial(self._find_stop_reason, attempt)
+            )
         before: Ending | None = None
-        while not (failure := attempt.final_failure):
+        while not (failure := attempt.failure_after_last_correction):
             run = await self._run_agent_once(attempt, before)
-            result = await attempt.evaluate_run(run, slept=detector.has_slept)
+            result = await attempt.evaluate_planning_run(run, slept=detector.has_slept)
             if isinstance(result, Submission):
                 return _PublishedSubmission(result, None, attempt.summary)
             if isinstance(result, InvalidProposal):
                 self.say(f"has a plan for {attempt.name} that is not valid: {result.summary}")
-            elif not self._needs_follow_up(attempt, result):
+            elif not self._needs_rerun_for_missed_message(attempt, result):
                 return result
             before = result if isinstance(result, Ending) else None
         return failure
@@ -341,18 +355,18 @@ class Worker(PoolAgent):
         ``before`` is the outcome of the previous run or the reason why its work was sent back, or None if there is
         neither.
         """
-        if stop := self._find_stop_reason(attempt) or supervision.check_follow_up_limit(len(attempt.executions)):
+        if stop := self._find_stop_reason(attempt) or supervision.decide_stop_for_run_limit(len(attempt.executions)):
             raise WorkStopped(stop)
         name, workspace, launcher = attempt.name, attempt.workspace, self.pool.launcher
         assert workspace is not None, "the workspace is open"
         board, check = self.connection.latest_snapshot.board, attempt.board.rules.check
         follow_up = _build_follow_up(attempt, before) if attempt.executions else None
         untrusted = is_untrusted_task(attempt.task, board.tasks)
-        shell = launcher.shell(check, is_untrusted=untrusted)
+        shell = launcher.resolve_shell_access(check, is_untrusted=untrusted)
         if isinstance(attempt, PlanningAttempt):
             prompt, plan_file = attempt.build_prompt(shell, follow_up, self.member), attempt.proposal_path
         else:
-            role = role_prompt.format_worker_role(self.member)
+            role = role_prompt.format_worker_role_paragraphs(self.member)
             prompt, plan_file = (
                 prompts.build_worker_prompt(name, board, workspace.resumed, shell, follow_up, role).text,
                 None,
@@ -362,10 +376,12 @@ class Worker(PoolAgent):
             self.role, self.identity, name, title, prompt, check, log, is_follow_up=bool(follow_up),
             plan_file=plan_file, is_untrusted=untrusted, acceptance=attempt.task.acceptance or None,
         )  # fmt: skip
-        execution = launcher.prepare(job, workspace)
+        execution = launcher.prepare_agent_run(job, workspace)
         attempt.executions.append(execution)
         attempt.messages = board.tasks[name].messages_sent
-        run = await supervise(self.pool.clock, execution.run(), partial(self._poll_execution, attempt))
+        run = await await_unless_stopped(
+            self.pool.clock, execution.run(), partial(self._supervise_running_agent, attempt)
+        )
         only_resolved = prompts.needs_only_conflict_resolution(board.tasks[name], workspace.resumed, follow_up)
         attempt.summary = choose_task_summary(run, attempt.summary, board.rules, only_resolved=only_resolved)
         if not (only_resolved and follow_up):
@@ -394,15 +410,15 @@ class Worker(PoolAgent):
     def _raise_if_claim_lost(self, attempt: TaskAttempt) -> None:
         """Raise ``ClaimLost`` if ``attempt`` has lost its task.
 
-        Ignore a pause and a spent budget, since this supervises steps such as tests, which do not use the agent's
+        Ignore a pause and a spent budget. This method supervises steps such as tests, which do not use the agent's
         model.
         """
         self._get_board_instruction(attempt)
 
     def _may_run_again(self, attempt: TaskAttempt) -> bool:
-        return not (self._find_stop_reason(attempt) or supervision.check_follow_up_limit(len(attempt.executions)))
+        return not (self._find_stop_reason(attempt) or supervision.decide_stop_for_run_limit(len(attempt.executions)))
 
-    def _poll_execution(self, attempt: TaskAttempt) -> StopRunOrder | None:
+    def _supervise_running_agent(self, attempt: TaskAttempt) -> StopRunOrder | None:
         """Pass the board's messages and answers to the agent's running program, and show what the program is doing.
 
         Return an order to stop the program, or None.
@@ -410,25 +426,26 @@ class Worker(PoolAgent):
         execution, orders = attempt.executions[-1], self._get_board_instruction(attempt)
         if isinstance(orders, ForwardAnswer):
             attempt.requests.forward_answer(orders.answer)
-        elif isinstance(orders, ForwardMessages) and execution.tell("\n\n".join(each.text for each in orders.messages)):
+        elif isinstance(orders, ForwardMessages) and execution.send_person_message(
+            "\n\n".join(each.text for each in orders.messages)
+        ):
             attempt.messages = orders.messages[-1].number
         if request := execution.request:
             self.update_status(
                 AgentActivity.WAITING,
                 attempt.name,
-                f"waits for you: {text.sanitize_head(request.text, text.SHORT_LINE_CHARS_MAX)}",
+                f"waits for you: {text.sanitize_text_beginning(request.text, text.SHORT_LINE_CHARS_MAX)}",
             )
         elif self.pool.observe is not None:
             self.update_status(AgentActivity.WORKING, attempt.name, execution.activity)
         return orders if isinstance(orders, StopRunOrder) else None
 
-    def _needs_follow_up(
+    def _needs_rerun_for_missed_message(
         self, attempt: TaskAttempt, result: ReadyForSubmissionGate | Ending | AgentUnavailability
     ) -> bool:
-        """Return whether the agent needs another run because it has missed a person's message that could change
-        ``result``.
+        """Return whether the agent needs another run because it has missed a person's message.
 
-        Finished work is never submitted while a message is unread.
+        It does if the message could change ``result``. Finished work is never submitted while a message is unread.
         """
         if not supervision.list_unread_messages(
             self.connection.latest_snapshot.board.tasks[attempt.name], attempt.messages
@@ -443,10 +460,10 @@ class Worker(PoolAgent):
 
         If the board refuses a heartbeat, cancel the work.
         """
-        clock, regular = self.pool.clock, self.connection.heartbeat_seconds
+        clock, regular = self.pool.clock, self.connection.heartbeat_interval_seconds
         last = clock.monotonic()
         async with run_in_background(work) as doing:
-            while not await wait_until_deadline(
+            while not await wait_for_future_or_deadline(
                 clock, min(clock.monotonic() + SUPERVISION_POLL_SECONDS, last + regular), doing
             ):
                 execution, now = attempt.executions[-1] if attempt.executions else None, clock.monotonic()
@@ -466,14 +483,14 @@ class Worker(PoolAgent):
             self._report_work_left_behind(attempt, error)
             return None
 
-    async def _save_and_publish(self, attempt: TaskAttempt) -> None:
+    async def _save_and_publish_unfinished_work(self, attempt: TaskAttempt) -> None:
         """Save the attempt's unfinished work, and put it on the task's branch.
 
         If that fails, leave the work in its workspace, and tell the user.
         """
         if saved := await self._try_save_work(attempt):
             try:
-                await attempt.publish(saved)
+                await attempt.publish_on_task_branch(saved)
             except (RepositoryError, OSError) as error:
                 self._report_work_left_behind(attempt, error)
 
@@ -501,10 +518,9 @@ class Worker(PoolAgent):
         self.availability.start_cooldown(why, began_ms, self.connection.now_ms)
 
     async def _interrupt_attempt(self, attempt: TaskAttempt, cause: BaseException) -> None:
-        """Save the attempt's work and give its task back after the worker was cancelled or has crashed, waiting only
-        briefly for the cluster.
+        """Save the attempt's work and give its task back, after the worker was cancelled or has crashed.
 
-        The interruption does not count as a failed attempt of the task.
+        Wait only briefly for the cluster. The interruption does not count as a failed attempt of the task.
         """
         why = "the agent was stopped" if isinstance(cause, asyncio.CancelledError) else "the agent could not go on"
         saved = await self._try_save_work(attempt)
@@ -512,8 +528,8 @@ class Worker(PoolAgent):
         async def give_back() -> None:
             with suppress(RepositoryError, OSError):  # the work stays in the workspace
                 if saved:
-                    await attempt.publish(saved)
-            await attempt.give_back(outcomes.build_interrupted_ending(AttemptCause.STOPPED, why))
+                    await attempt.publish_on_task_branch(saved)
+            await attempt.return_task_to_board(outcomes.build_interrupted_ending(AttemptCause.STOPPED, why))
             self.say(f"gives {attempt.name} back: {why}")
 
         is_lost = False

@@ -16,8 +16,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from cluster.agents.git.command import Git, GitError, join_nul_terminated, temporary_folder
-from cluster.agents.home import Home
+from cluster.agents.git.command import Git, GitError, create_temporary_git_folder, join_nul_terminated
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.text import format_path_list, to_one_line
 from cluster.agents.workspace.snapshot import GITLINK_MODE
@@ -38,10 +38,8 @@ _GIT_COMMAND_BY_PROGRESS_FILE = {
 _NEW_BRANCH_ADVICE = "or take the work onto a new branch with --branch NAME"
 
 
-class CheckoutUnfinished(RepositoryError):
-    """Signals that git stopped while it wrote the files of the user's checkout, and that the old files could not be
-    restored yet.
-    """
+class CheckoutUpdateInterrupted(RepositoryError):
+    """Signals that git stopped while it was updating the user's checkout. The old files could not be restored yet."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,13 +49,13 @@ class DestinationBranch:
     It is either the checked-out branch, which is at the commit ``start``, or a new branch that starts at that commit.
     """
 
-    home: Home
+    home: RepositoryHome
     branch: str
     start: str
     is_new: bool
 
     @classmethod
-    async def find(cls, home: Home, new_branch: str | None) -> Self:
+    async def from_checkout_or_new_name(cls, home: RepositoryHome, new_branch: str | None) -> Self:
         """Return the user's checked-out branch as the destination of `swoosh take`, or a new branch if ``new_branch``
         gives its name.
 
@@ -71,16 +69,18 @@ class DestinationBranch:
                 raise ValueError(
                     f"`git {command}` is in progress; end it with `git {command} --continue` or `git {command} --abort`"
                 )
-        start, branch = await git.resolve("HEAD"), new_branch or await git("branch", "--show-current")
+        start, branch = await git.resolve_revision("HEAD"), new_branch or await git("branch", "--show-current")
         if start is None:
             raise ValueError("your branch has no commit yet; switch to the one on which the agents began")
         if not branch:
             raise ValueError(f"you are on no branch; switch to one, {_NEW_BRANCH_ADVICE}")
         if branch.startswith("swoosh/"):
             raise ValueError(f"{branch} is a name for SWOOSH's own branches; use a branch of yours")
-        if new_branch and ("@{" in branch or not await git.succeeds("check-ref-format", "--branch", branch)):
+        if new_branch and (
+            "@{" in branch or not await git.does_command_succeed("check-ref-format", "--branch", branch)
+        ):
             raise ValueError(f"{to_one_line(branch)} is not a valid name for a branch; choose another")
-        if new_branch and await git.resolve(_BRANCH_REF_PREFIX + branch):
+        if new_branch and await git.resolve_revision(_BRANCH_REF_PREFIX + branch):
             raise ValueError(f"the branch {branch} exists; choose another name, or switch to it and leave out --branch")
         return cls(home, branch, start, bool(new_branch))
 
@@ -99,7 +99,7 @@ class DestinationBranch:
         """Raise ``ValueError`` unless the branch can move to ``commit`` without harming the user's files or commits."""
         if self.is_new:
             return
-        if await self.find(self.home, None) != self:
+        if await self.from_checkout_or_new_name(self.home, None) != self:
             raise ValueError("you have committed or switched branches meanwhile; run the command again")
         if not self._has_working_tree:
             return
@@ -108,7 +108,7 @@ class DestinationBranch:
             raise ValueError(f"another git command is running; wait for it, or if it has crashed, delete {lock}")
         # A fast-forward does not touch a submodule's checkout, which may still be behind an earlier `swoosh take`.
         arguments = ("status", "--porcelain", "-z", "--no-renames", "--untracked-files=no", "--ignore-submodules=all")
-        if changed := [each[3:] for each in await git.read_entries("--no-optional-locks", *arguments)]:
+        if changed := [each[3:] for each in await git.read_nul_terminated_entries("--no-optional-locks", *arguments)]:
             raise ValueError(
                 f"you have uncommitted changes in {format_path_list(changed)}; commit or stash them, "
                 f"{_NEW_BRANCH_ADVICE}"
@@ -121,30 +121,30 @@ class DestinationBranch:
                 f"move them, {_NEW_BRANCH_ADVICE}"
             )
 
-    async def list_moved_submodules(self, commit: str) -> list[str]:
-        """List the submodules that ``commit`` has added or moved, and whose checkouts git therefore leaves behind."""
+    async def list_changed_submodules(self, commit: str) -> list[str]:
+        """List the submodules that ``commit`` has added or moved. Git does not update their checkouts."""
         if not self._has_working_tree:
             return []
-        entries = await Git(self.home.top).read_entries("diff-tree", "-r", "-z", self.start, commit)
+        entries = await Git(self.home.top).read_nul_terminated_entries("diff-tree", "-r", "-z", self.start, commit)
         changes = zip(entries[::2], entries[1::2], strict=True)
         return [path for modes, path in changes if modes.split()[1] == GITLINK_MODE]
 
-    async def move_to(self, commit: str) -> None:
+    async def fast_forward_to(self, commit: str) -> None:
         """Fast-forward the branch and its checked-out files to ``commit``, or create the new branch there.
 
         Ctrl-C does not interrupt the move.
 
         Raises:
             GitError: The move has failed, and nothing has changed.
-            CheckoutUnfinished: The move has failed, and the next `swoosh take` has to restore the files.
+            CheckoutUpdateInterrupted: The move has failed, and the next `swoosh take` has to restore the files.
         """
-        moving = asyncio.ensure_future(self._move(commit))
+        moving = asyncio.ensure_future(self._update_branch_and_checkout(commit))
         while not moving.done():
             with suppress(asyncio.CancelledError):
                 await asyncio.shield(moving)
         moving.result()
 
-    async def _move(self, commit: str) -> None:
+    async def _update_branch_and_checkout(self, commit: str) -> None:
         git = Git(self.home.top)
         if not self._has_working_tree:
             old = "" if self.is_new else self.start
@@ -167,24 +167,26 @@ class DestinationBranch:
             await restore_interrupted_checkout(self.home)
 
 
-async def restore_interrupted_checkout(home: Home) -> bool:
+async def restore_interrupted_checkout(home: RepositoryHome) -> bool:
     """Restore the user's files if git was interrupted while `swoosh take` fast-forwarded their checkout.
 
     Return whether such a restore was needed.
 
     Raises:
-        CheckoutUnfinished: The files cannot be restored now.
+        CheckoutUpdateInterrupted: The files cannot be restored now.
     """
     git = Git(home.top)
     if not (journal := await _find_journal_path(git)).exists():
         return False
     start, commit = journal.read_text().split()
-    is_unfinished = await git.resolve("HEAD") == start and await git.resolve(f"{commit}^{{commit}}") is not None
+    is_unfinished = (
+        await git.resolve_revision("HEAD") == start and await git.resolve_revision(f"{commit}^{{commit}}") is not None
+    )
     if is_unfinished:
         try:
             await _restore_files(home, start, commit)
         except (GitError, OSError) as error:
-            raise CheckoutUnfinished(
+            raise CheckoutUpdateInterrupted(
                 f"git stopped while it updated your files, and they cannot be restored yet: {error}\n"
                 "Your branch has not moved. Remove the cause, and run `swoosh take` again: it restores them first"
             ) from None
@@ -192,25 +194,25 @@ async def restore_interrupted_checkout(home: Home) -> bool:
     return is_unfinished
 
 
-async def _restore_files(home: Home, start: str, commit: str) -> None:
+async def _restore_files(home: RepositoryHome, start: str, commit: str) -> None:
     """Restore the files of ``start`` after an interrupted fast-forward to ``commit``.
 
     Touch only files that are missing or exactly as in ``commit``, since the user may have edited others.
     """
     git = Git(home.top).with_variables(GIT_LITERAL_PATHSPECS="1")
     added, deleted, modified = [await _list_changed_paths(git, start, commit, kinds) for kinds in ("A", "D", "MT")]
-    with temporary_folder(home.git_folder) as folder:
+    with create_temporary_git_folder(home.git_folder) as folder:
         new = git.with_variables(GIT_INDEX_FILE=str(folder / "index"))
         await new(*_DISABLE_HOOKS_OPTIONS, "read-tree", commit)
         await new(*_DISABLE_HOOKS_OPTIONS, "update-index", "-q", "--refresh")
-        written = (added | modified) - set(await new.read_entries("diff-files", "-z", "--name-only"))
+        written = (added | modified) - set(await new.read_nul_terminated_entries("diff-files", "-z", "--name-only"))
     await git(*_DISABLE_HOOKS_OPTIONS, "read-tree", "--reset", start)
     for path in (home.top / each for each in added & written):
         if path.is_symlink() or path.is_file():
             path.unlink()
             with suppress(OSError):  # the folder has other files
                 os.removedirs(path.parent)
-    missing = set(await git.read_entries("ls-files", "-z", "--deleted"))
+    missing = set(await git.read_nul_terminated_entries("ls-files", "-z", "--deleted"))
     old = (modified & written) | ((modified | deleted) & missing)
     await git(
         *_DISABLE_HOOKS_OPTIONS, "checkout-index", "--force", "--index", "-z", "--stdin", send=join_nul_terminated(old)
@@ -222,4 +224,8 @@ async def _find_journal_path(git: Git) -> Path:
 
 
 async def _list_changed_paths(git: Git, start: str, commit: str, kinds: str) -> set[str]:
-    return set(await git.read_entries("diff-tree", "-r", "-z", "--name-only", f"--diff-filter={kinds}", start, commit))
+    return set(
+        await git.read_nul_terminated_entries(
+            "diff-tree", "-r", "-z", "--name-only", f"--diff-filter={kinds}", start, commit
+        )
+    )

@@ -6,49 +6,55 @@ import shlex
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, git
-from cluster.agents.home import Home
+from cluster.agents.git.branches import SharedBranches
+from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, run_git_in_folder
+from cluster.agents.home import RepositoryHome
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.text import to_one_line
 from swoosh.state import TaskRules
 
 
-class ManualMerge(NamedTuple):
-    """Holds the number of the target branch's commits that the user's branch lacks, and the git command that merges
-    them.
+class ManualMergeAdvice(NamedTuple):
+    """Tells the user how to merge the target branch by hand.
+
+    ``commits`` counts the target branch's commits that the user's branch lacks. ``command`` is the git command that
+    merges them.
     """
 
     commits: int
     command: str
 
 
-async def plan_manual_merge(home: Home, rules: TaskRules) -> ManualMerge:
+async def build_manual_merge_advice(home: RepositoryHome, rules: TaskRules) -> ManualMergeAdvice:
     """Count the target branch's commits that the user's branch lacks, and build the git command that merges them.
 
     If the project uses pull requests, the remote's base branch takes the place of the target branch.
     """
     target, base = rules.base if rules.delivery else rules.target or DEFAULT_TARGET_BRANCH, rules.base
-    tip = await Branches(home.git_folder, home.remote).tip(target)
-    user_tip = await Branches(home.git_folder).tip(base)
-    commits = int(await git(home.git_folder, "rev-list", "--count", f"{user_tip or 'HEAD'}..{tip}")) if tip else 0
+    tip = await SharedBranches(home.git_folder, home.remote).read_branch_tip(target)
+    user_tip = await SharedBranches(home.git_folder).read_branch_tip(base)
+    commits = (
+        int(await run_git_in_folder(home.git_folder, "rev-list", "--count", f"{user_tip or 'HEAD'}..{tip}"))
+        if tip
+        else 0
+    )
     if home.top == home.git_folder and rules.delivery and home.remote:
-        return ManualMerge(commits, f"git fetch {shlex.quote(home.remote)} {shlex.quote(f'{base}:{base}')}")
+        return ManualMergeAdvice(commits, f"git fetch {shlex.quote(home.remote)} {shlex.quote(f'{base}:{base}')}")
     if home.top == home.git_folder:
-        return ManualMerge(commits, f"git push . {shlex.quote(f'{target}:{base}')}")
-    current = await git(home.top, "branch", "--show-current")
+        return ManualMergeAdvice(commits, f"git push . {shlex.quote(f'{target}:{base}')}")
+    current = await run_git_in_folder(home.top, "branch", "--show-current")
     switch = f"git switch {shlex.quote(base)} && " if current != base and (user_tip or (base and home.remote)) else ""
-    if switch and user_tip and (elsewhere := await Branches(home.git_folder).find_checkout_folder(base)):
+    if switch and user_tip and (elsewhere := await SharedBranches(home.git_folder).find_checkout_folder(base)):
         switch = f"cd {shlex.quote(elsewhere)} && "  # git lets only one worktree check out a branch
     merge = f"git pull {shlex.quote(home.remote)}" if home.remote else "git merge"
-    return ManualMerge(commits, f"{switch}{merge} {shlex.quote(target)}")
+    return ManualMergeAdvice(commits, f"{switch}{merge} {shlex.quote(target)}")
 
 
 async def list_commits_by_people(folder: Path, base: str, tip: str) -> dict[str, str]:
     """Map the id of each commit in ``base..tip`` that a person has made, rather than an agent or a merger, to the
     commit's subject.
     """
-    output = await git(folder, "log", "--format=%H %ce %s", f"{base}..{tip}")
+    output = await run_git_in_folder(folder, "log", "--format=%H %ce %s", f"{base}..{tip}")
     commits = (line.split(" ", 2) for line in output.split("\n") if line)
     return {
         commit: to_one_line(subject) for commit, email, subject in commits if not email.endswith(AGENT_EMAIL_SUFFIX)

@@ -1,5 +1,6 @@
-"""Asks git which merged work the user's branch lacks, and how that branch would change if the user took all of this
-work.
+"""Asks git which merged work the user's branch lacks.
+
+It also shows how that branch would change if the user took all of this work.
 """
 
 from __future__ import annotations
@@ -11,12 +12,12 @@ from cluster.agents.changes.entries import read_changes_with_counts
 from cluster.agents.changes.isolated import open_isolated_repository
 from cluster.agents.changes.reapply import reapply_change
 from cluster.agents.changes.visible import escape_invisible_characters
-from cluster.agents.git.branches import Branches
-from cluster.agents.home import Home
+from cluster.agents.git.branches import SharedBranches
+from cluster.agents.home import RepositoryHome
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
-from cluster.agents.policy.status.result import ChangeSize, OutstandingWork
+from cluster.agents.policy.status.result import ChangeSize, WorkMissingFromUserBranch
 from cluster.agents.policy.text import format_path_list
-from cluster.agents.take.manual_merge import plan_manual_merge
+from cluster.agents.take.manual_merge import build_manual_merge_advice
 from cluster.agents.take.untaken import compare_with_target
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import MergeQueue, TaskRules, TaskState
@@ -24,7 +25,9 @@ from swoosh.state import MergeQueue, TaskRules, TaskState
 TAKE_COMMAND = "swoosh take"
 
 
-async def read_outstanding_work(home: Home, board: BoardSnapshot, queue: MergeQueue) -> OutstandingWork:
+async def read_work_missing_from_user_branch(
+    home: RepositoryHome, board: BoardSnapshot, queue: MergeQueue
+) -> WorkMissingFromUserBranch:
     """Return the merged tasks that the user's branch lacks, their total size, and the command that takes them.
 
     Raise ``RepositoryError`` if git fails, or if the remote is unavailable.
@@ -33,7 +36,7 @@ async def read_outstanding_work(home: Home, board: BoardSnapshot, queue: MergeQu
     try:
         change = await compare_with_merged_work(home, rules)
     except NoWorkToShow:
-        return OutstandingWork((), ChangeSize(0, 0, 0), TAKE_COMMAND)
+        return WorkMissingFromUserBranch((), ChangeSize(0, 0, 0), TAKE_COMMAND)
     if rules.delivery:
         tasks, is_outdated = await _list_unpulled_tasks(home, board, change), False
     else:
@@ -43,46 +46,46 @@ async def read_outstanding_work(home: Home, board: BoardSnapshot, queue: MergeQu
         counts = [each or (0, 0) for _, each in await read_changes_with_counts(git, change.old, change.head)]
     size = ChangeSize(len(counts), sum(added for added, _ in counts), sum(removed for _, removed in counts))
     command = (
-        (await plan_manual_merge(home, rules)).command
+        (await build_manual_merge_advice(home, rules)).command
         if rules.delivery or home.top == home.git_folder
         else TAKE_COMMAND
     )
-    return OutstandingWork(tuple(dict.fromkeys(tasks)), size, command, is_outdated)
+    return WorkMissingFromUserBranch(tuple(dict.fromkeys(tasks)), size, command, is_outdated)
 
 
-async def _list_unpulled_tasks(home: Home, board: BoardSnapshot, change: WorkComparison) -> list[str]:
+async def _list_unpulled_tasks(home: RepositoryHome, board: BoardSnapshot, change: WorkComparison) -> list[str]:
     """Return the tasks that a forge has merged, and that the user's branch lacks."""
     # A pull request may also have merged the work of its dependencies.
     by_merge = defaultdict[str, list[str]](list)
     for name, task in board.tasks.items():
         if task.state == TaskState.MERGED:
             by_merge[task.merged].append(name)
-    commits = await Branches(home.git_folder).git("rev-list", "--reverse", f"{change.base}..{change.commit}", "--")
+    commits = await SharedBranches(home.git_folder).git(
+        "rev-list", "--reverse", f"{change.base}..{change.commit}", "--"
+    )
     return [name for commit in commits.split() for name in by_merge[commit]]
 
 
-async def read_user_tip(home: Home, rules: TaskRules) -> str | None:
+async def read_user_branch_tip(home: RepositoryHome, rules: TaskRules) -> str | None:
     """Return the newest commit of the user's branch in this repository."""
-    local = Branches(home.git_folder)
-    return await local.tip(rules.base) or await local.git.resolve("HEAD")
+    local = SharedBranches(home.git_folder)
+    return await local.read_branch_tip(rules.base) or await local.git.resolve_revision("HEAD")
 
 
-async def compare_with_merged_work(home: Home, rules: TaskRules) -> WorkComparison:
-    """Compare the user's branch with what it would be after taking all merged work.
+async def compare_with_merged_work(home: RepositoryHome, rules: TaskRules) -> WorkComparison:
+    """Compare the user's branch now with the same branch after taking all merged work.
 
-    Work that the user has already taken, in whatever way, does not show in the comparison.
-
-    Raises:
-        RepositoryError: there is no merged work, or it cannot be read.
+    Work that the user has already taken, in whatever way, does not show in the comparison. Raise ``RepositoryError`` if
+    there is no merged work, or if it cannot be read.
     """
     branches, target = (
-        Branches(home.git_folder, home.remote),
+        SharedBranches(home.git_folder, home.remote),
         rules.base if rules.delivery else rules.target or DEFAULT_TARGET_BRANCH,
     )
-    tip, user_tip = await branches.tip(target), await read_user_tip(home, rules)
+    tip, user_tip = await branches.read_branch_tip(target), await read_user_branch_tip(home, rules)
     if not tip or not user_tip:
         raise NoWorkToShow("no work has been merged yet")
-    fork = await branches.merge_base(user_tip, tip)
+    fork = await branches.find_merge_base(user_tip, tip)
     await fetch_changed_blobs(home, fork, tip, user_tip)
     with open_isolated_repository(home, tip) as git:
         tree, conflicts = await reapply_change(git, fork, tip, user_tip)

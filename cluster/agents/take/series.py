@@ -9,16 +9,17 @@ from typing import NamedTuple
 from cluster.agents.git.command import Git
 from cluster.agents.git.merge import ChangelogResolution
 from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
-from cluster.agents.merging.lock_conflicts import are_lock_files
+from cluster.agents.merging.lock_conflicts import are_all_lock_files
 from cluster.agents.merging.trial_merges import TrialMerger
-from cluster.agents.policy.changelogs.merge import is_changelog
-from cluster.agents.take.policy.selection import find_reverted_pairs
+from cluster.agents.policy.changelogs.merge import is_changelog_path
+from cluster.agents.take.policy.selection import pair_tasks_with_their_reverts
 from cluster.agents.take.untaken import UntakenMerge
 from swoosh.client.tasks import BoardSnapshot
 
 _PREREQUISITE_TRIALS_MAX = 20
-"""To find the skipped tasks that a conflicting change builds on, at most this many candidates are tested by leaving
-them out.
+"""A conflicting change may build on tasks that were skipped.
+
+To find those, at most this many candidates are tested by leaving them out.
 """
 
 
@@ -42,8 +43,9 @@ class AppliedSeries(NamedTuple):
 
 
 class SeriesConflict(NamedTuple):
-    """Describes the change at ``position`` in a series of changes, which cannot be applied because it conflicts in
-    ``files``.
+    """Describes a change that cannot be applied, because it conflicts in ``files``.
+
+    ``position`` is its index in the series of changes.
     """
 
     position: int
@@ -51,15 +53,17 @@ class SeriesConflict(NamedTuple):
     files: tuple[str, ...]
 
 
-class OrderConflict(NamedTuple):
-    """A change that must not be taken before the ``earlier`` tasks, since the files would then end up differently."""
+class ChangeOrderConflict(NamedTuple):
+    """Describes a change that must not be taken before the ``earlier`` tasks, since the files would then end up
+    differently.
+    """
 
     change: SeriesConflict
     earlier: list[str]
 
 
 @dataclass(frozen=True, slots=True)
-class ChangeSeries:
+class ChangeSeriesApplier:
     """Applies a selection of the merged changes that the commit ``start`` lacks.
 
     ``untaken`` holds those changes in the order of their merges.
@@ -71,7 +75,7 @@ class ChangeSeries:
     start: TrialMerge
     board: BoardSnapshot
 
-    async def apply(self, positions: Sequence[int]) -> AppliedSeries | SeriesConflict:
+    async def apply_selected_changes(self, positions: Sequence[int]) -> AppliedSeries | SeriesConflict:
         """Apply the changes at ``positions`` in ``untaken`` one after the other.
 
         Return the result, or the first conflict.
@@ -81,7 +85,7 @@ class ChangeSeries:
             work, skips_some = self.untaken[position], count < position
             # A skipped change may have created the changelog.
             how = ChangelogResolution.APPLY_OR_CREATE if skips_some else ChangelogResolution.APPLY
-            result = await self.merges.apply(
+            result = await self.merges.cherry_pick_change(
                 last.commit, work.before, work.after, self.board.rules, how, runs_tools=True
             )
             if isinstance(result, MergeConflict):
@@ -92,46 +96,50 @@ class ChangeSeries:
                 applied.append(AppliedChange(work, last := result))
         return AppliedSeries(positions, applied, empty, last.tree)
 
-    async def find_order_conflict(self, series: AppliedSeries) -> OrderConflict | None:
-        """Check that the changes which ``series`` skips can still be taken later, and then give the merged files.
+    async def find_order_conflict(self, series: AppliedSeries) -> ChangeOrderConflict | None:
+        """Return a conflict if the changes that ``series`` skips cannot be taken later with the same result.
 
-        A change may apply cleanly and yet undo a part of a skipped one. Taking that one later would bring the part
-        back. Changelogs and lock files do not count, since they are merged by their entries.
+        Otherwise return None.
+
+        A change may apply cleanly and yet undo a part of a skipped one. Taking the skipped one later would bring that
+        part back. Changelogs and lock files do not count, since they are merged by their entries.
         """
         chosen = series.positions
         passed = range(max(chosen, default=0))
         skipped = sorted({each for each in passed if self.untaken[each].doubt is None} - {*chosen})
         if not skipped:
             return None
-        paths = {each: await self._list_ordered_paths(each) for each in (*chosen, *skipped)}
+        paths = {each: await self._list_order_sensitive_paths(each) for each in (*chosen, *skipped)}
         overlaps = [
             (early, late) for early in skipped for late in chosen if early < late and paths[early] & paths[late]
         ]
-        if not overlaps or isinstance(in_order := await self.apply(sorted([*chosen, *skipped])), SeriesConflict):
+        if not overlaps or isinstance(
+            in_order := await self.apply_selected_changes(sorted([*chosen, *skipped])), SeriesConflict
+        ):
             return None
-        if isinstance(reordered := await self.apply([*chosen, *skipped]), SeriesConflict):
+        if isinstance(reordered := await self.apply_selected_changes([*chosen, *skipped]), SeriesConflict):
             different = set(reordered.files)
         else:
-            different = set(await self._diff_paths(in_order.tree, reordered.tree))
+            different = set(await self._list_paths_changed_between(in_order.tree, reordered.tree))
         for late in sorted({late for _, late in overlaps}):
             shared = {early: paths[early] & paths[late] & different for early, each in overlaps if each == late}
             if files := set[str]().union(*shared.values()):
                 earlier = [self.untaken[early].task for early in shared if shared[early]]
-                return OrderConflict(SeriesConflict(late, self.untaken[late], tuple(sorted(files))), earlier)
+                return ChangeOrderConflict(SeriesConflict(late, self.untaken[late], tuple(sorted(files))), earlier)
         return None
 
-    async def drop_reverted_pairs(self, series: AppliedSeries) -> tuple[AppliedSeries, list[str]]:
+    async def drop_tasks_and_their_reverts(self, series: AppliedSeries) -> tuple[AppliedSeries, list[str]]:
         """Leave each reverted task and its revert out of ``series``, provided that the final files stay the same.
 
         Return the resulting series, and the reverted tasks that were left out.
         """
-        if pairs := self._find_reverted_pairs(series.positions):
-            shorter = await self.apply(sorted({*series.positions} - {*pairs, *pairs.values()}))
+        if pairs := self._map_tasks_to_revert_positions(series.positions):
+            shorter = await self.apply_selected_changes(sorted({*series.positions} - {*pairs, *pairs.values()}))
             if isinstance(shorter, AppliedSeries) and shorter.tree == series.tree:
                 return shorter, [self.untaken[each].task for each in pairs]
         return series, []
 
-    async def find_prerequisites(self, conflict: SeriesConflict, chosen: Sequence[int]) -> list[str]:
+    async def find_skipped_prerequisite_tasks(self, conflict: SeriesConflict, chosen: Sequence[int]) -> list[str]:
         """Return the tasks that were not ``chosen`` although the change in ``conflict`` builds on them.
 
         If such a task was reverted, also return its revert.
@@ -141,23 +149,23 @@ class ChangeSeries:
         needed = [each for each in skipped if not {*conflict.files}.isdisjoint(await self._list_changed_paths(each))]
         for position in needed[-_PREREQUISITE_TRIALS_MAX:][::-1] if needed[1:] else ():
             fewer = [each for each in needed if each != position]
-            if isinstance(await self.apply(sorted([*before, *fewer])), AppliedSeries):
+            if isinstance(await self.apply_selected_changes(sorted([*before, *fewer])), AppliedSeries):
                 needed = fewer
-        reverts = self._find_reverted_pairs(range(len(self.untaken)))
+        reverts = self._map_tasks_to_revert_positions(range(len(self.untaken)))
         return [self.untaken[x].task for x in sorted({*needed, *(reverts[x] for x in needed if x in reverts)})]
 
-    def _find_reverted_pairs(self, positions: Sequence[int]) -> dict[int, int]:
-        pairs = find_reverted_pairs([self.untaken[each].task for each in positions], self.board.tasks)
+    def _map_tasks_to_revert_positions(self, positions: Sequence[int]) -> dict[int, int]:
+        pairs = pair_tasks_with_their_reverts([self.untaken[each].task for each in positions], self.board.tasks)
         return {positions[task]: positions[revert] for task, revert in pairs}
 
     async def _list_changed_paths(self, position: int) -> list[str]:
         work = self.untaken[position]
-        return await self._diff_paths(work.before, work.after)
+        return await self._list_paths_changed_between(work.before, work.after)
 
-    async def _list_ordered_paths(self, position: int) -> set[str]:
+    async def _list_order_sensitive_paths(self, position: int) -> set[str]:
         """List the changed files in which the order of changes can matter."""
         paths = await self._list_changed_paths(position)
-        return {each for each in paths if not (is_changelog(each) or are_lock_files([each]))}
+        return {each for each in paths if not (is_changelog_path(each) or are_all_lock_files([each]))}
 
-    async def _diff_paths(self, before: str, after: str) -> list[str]:
-        return await self.git.read_entries("diff-tree", "-r", "-z", "--name-only", before, after)
+    async def _list_paths_changed_between(self, before: str, after: str) -> list[str]:
+        return await self.git.read_nul_terminated_entries("diff-tree", "-r", "-z", "--name-only", before, after)

@@ -17,20 +17,20 @@ import msgspec
 
 from cluster.agents.checks.running import run_check
 from cluster.agents.following.policy.texts import REBUILD_COMMAND
-from cluster.agents.following.policy.work import WorkDoubt
-from cluster.agents.git.branches import Branches
-from cluster.agents.git.change_id import compute_fingerprints
+from cluster.agents.following.policy.work import UnclearWorkReason
+from cluster.agents.git.branches import SharedBranches
+from cluster.agents.git.change_id import compute_change_fingerprints
 from cluster.agents.git.command import Git
 from cluster.agents.git.user_commits import SigningFailed, UserCommitWriter
 from cluster.agents.merging.interfaces import TrialMerge
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.merging.trial_merges import TrialMerger
-from cluster.agents.names import try_lock
+from cluster.agents.names import try_lock_file
 from cluster.agents.policy.commits.change_trailer import SubmissionReference
 from cluster.agents.policy.commits.user_messages import (
     STYLE_SAMPLE_COMMITS,
-    are_conventional_commits,
-    build_commit_messages,
+    are_mostly_conventional_commits,
+    build_candidate_commit_messages,
     ensure_change_trailer,
 )
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
@@ -42,14 +42,14 @@ from cluster.agents.receipts.history import read_raw_commits
 from cluster.agents.receipts.store import ReceiptStore
 from cluster.agents.receipts.text import format_command_on_one_line
 from cluster.agents.receipts.verify import verify_merge_receipt
-from cluster.agents.receipts.writing import mask_secrets
+from cluster.agents.receipts.writing import mask_secrets_in_command
 from cluster.agents.take.destination import DestinationBranch, restore_interrupted_checkout
-from cluster.agents.take.policy.selection import OfferedMerge, has_passed_check, select_merges
-from cluster.agents.take.series import AppliedChange, ChangeSeries, SeriesConflict
+from cluster.agents.take.policy.selection import MergeCandidate, has_tree_passed_check, select_merges_to_take
+from cluster.agents.take.series import AppliedChange, ChangeSeriesApplier, SeriesConflict
 from cluster.agents.take.untaken import UntakenMerge, list_untaken_work
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.gate_hooks import HookRefused
-from cluster.agents.workspace.message_hooks import choose_accepted_messages
+from cluster.agents.workspace.message_hooks import choose_messages_accepted_by_hooks
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import MergeQueue
 
@@ -107,7 +107,7 @@ class TakeResult(msgspec.Struct, frozen=True):
 
 
 @dataclass(frozen=True, slots=True)
-class Taker:
+class MergedWorkTaker:
     """Carries out one run of `swoosh take`.
 
     ``sign`` signs receipts with the user's key, and ``signer`` is the certificate chain of that key.
@@ -121,7 +121,7 @@ class Taker:
     options: TakeOptions
     notify: Callable[[str], None]
 
-    async def take(self) -> TakeResult:
+    async def apply_to_user_branch(self) -> TakeResult:
         """Put the selected merged work onto the user's branch.
 
         In a dry run, only return the commits that would be made.
@@ -132,20 +132,22 @@ class Taker:
         home = self.workspaces.home
         if self.board.rules.delivery:
             raise ValueError("this project delivers pull requests; merge them at the forge, and then use `git pull`")
-        if (lock := try_lock(home.folder / "take.lock")) is None:
+        if (lock := try_lock_file(home.folder / "take.lock")) is None:
             raise ValueError("another `swoosh take` is running in this repository; wait until it has ended")
         try:
             if not self.options.dry_run and await restore_interrupted_checkout(home):
                 self.notify("An earlier `swoosh take` was interrupted. The files that it had written are restored.")
-            return await self._take_onto(await DestinationBranch.find(home, self.options.branch))
+            return await self._apply_to_destination(
+                await DestinationBranch.from_checkout_or_new_name(home, self.options.branch)
+            )
         finally:
             os.close(lock)
 
     @property
     def _git(self) -> Git:
-        return Branches(self.workspaces.home.git_folder).git
+        return SharedBranches(self.workspaces.home.git_folder).git
 
-    async def _take_onto(self, destination: DestinationBranch) -> TakeResult:
+    async def _apply_to_destination(self, destination: DestinationBranch) -> TakeResult:
         options = self.options
         if not (applied := await self._apply_changes(destination)):
             return TakeResult(destination.branch, destination.start, [])
@@ -175,8 +177,8 @@ class Taker:
             state = TakeCheckState.PASSED
         await destination.require_safe_to_move(commits[-1])
         await self._store_receipts(applied, [destination.start, *commits], state)
-        await destination.move_to(commits[-1])
-        if submodules := await destination.list_moved_submodules(commits[-1]):
+        await destination.fast_forward_to(commits[-1])
+        if submodules := await destination.list_changed_submodules(commits[-1]):
             command = shlex.join(["git", "submodule", "update", "--init", "--recursive", "--", *submodules])
             self.notify(f"The work has moved or added a submodule. To check that out, run in the top folder: {command}")
         taken = [TakenTask(*row, commit) for row, commit in zip(rows, commits, strict=True)]
@@ -185,19 +187,21 @@ class Taker:
     async def _apply_changes(self, destination: DestinationBranch) -> list[AppliedChange]:
         """Apply the selected changes in the order of their merges, without moving a branch."""
         untaken = await list_untaken_work(destination.home, self.board, self.queue, destination.start)
-        choice = select_merges(list(map(self._make_offer, untaken)), self.board.tasks, self.options.tasks)
+        choice = select_merges_to_take(
+            list(map(self._build_merge_candidate, untaken)), self.board.tasks, self.options.tasks
+        )
         for note in choice.notes:
             self.notify(note)
         start = TrialMerge(destination.start, await self._git("rev-parse", f"{destination.start}^{{tree}}"))
         async with TrialMerger(self.workspaces) as merges:
-            series = ChangeSeries(merges, self._git, untaken, start, self.board)
-            result = await series.apply(choice.positions)
+            series = ChangeSeriesApplier(merges, self._git, untaken, start, self.board)
+            result = await series.apply_selected_changes(choice.positions)
             if isinstance(result, SeriesConflict):
-                earlier = await series.find_prerequisites(result, choice.positions)
+                earlier = await series.find_skipped_prerequisite_tasks(result, choice.positions)
                 raise ValueError(self._explain_conflict(result, earlier, destination))
             if misordered := await series.find_order_conflict(result):
                 raise ValueError(self._explain_conflict(misordered.change, misordered.earlier, destination))
-            result, cancelled = await series.drop_reverted_pairs(result)
+            result, cancelled = await series.drop_tasks_and_their_reverts(result)
         if cancelled:
             self.notify(
                 f"Left out, because these tasks and their reverts cancel each other: {format_name_list(cancelled)}."
@@ -206,15 +210,15 @@ class Taker:
             self.notify(f"Task {name} gets no commit, because it would change nothing.")
         return result.applied
 
-    def _make_offer(self, work: UntakenMerge) -> OfferedMerge:
-        """Convert the untaken merge ``work`` to an offer for ``select_merges``, with the reason, if any, why it is left
-        out unless the user names it.
+    def _build_merge_candidate(self, work: UntakenMerge) -> MergeCandidate:
+        """Convert the merge ``work`` to a candidate for ``select_merges_to_take``.
 
-        A conflict is not such a reason, since applying the change will report the conflicting files.
+        Include any reason why the merge should be left out unless the user names it. A conflict is not such a reason,
+        since applying the change will report the conflicting files.
         """
-        if work.doubt is None or work.doubt is WorkDoubt.CONFLICT or self.options.again:
-            return OfferedMerge(work.task)
-        return OfferedMerge(work.task, work.doubt.reason)
+        if work.doubt is None or work.doubt is UnclearWorkReason.CONFLICT or self.options.again:
+            return MergeCandidate(work.task)
+        return MergeCandidate(work.task, work.doubt.reason)
 
     def _explain_conflict(
         self, conflict: SeriesConflict, earlier: Sequence[str], destination: DestinationBranch
@@ -241,23 +245,23 @@ class Taker:
     ) -> list[str]:
         repository = GitMergeRepository(destination.home, self.workspaces.clock)
         recent = await repository.history(destination.start, most=STYLE_SAMPLE_COMMITS)
-        conventional = are_conventional_commits([each.subject for each in recent if len(each.parents) <= 1])
+        conventional = are_mostly_conventional_commits([each.subject for each in recent if len(each.parents) <= 1])
         merges = await repository.read_commits([each.work.merge for each in applied])
         submitted = {
             each.id: each.message for each in await repository.read_commits([each.parents[-1] for each in merges])
         }
         trailers, candidates = [user.sign_off_trailer] if self.options.signoff else [], []
         for (work, _), merge in zip(applied, merges, strict=True):
-            name, task = SubmissionReference.from_commit(work.task, merge.submission), self.board.tasks[work.task]
+            name, task = SubmissionReference.from_commit(work.task, merge.submitted_commit), self.board.tasks[work.task]
             texts = submitted[merge.parents[-1]], merge.message
             candidates.append(
-                (name, build_commit_messages(name, task, *texts, conventional=conventional, more=trailers))
+                (name, build_candidate_commit_messages(name, task, *texts, conventional=conventional, more=trailers))
             )
         if self.options.dry_run or not self.options.runs_hooks:
             return [messages[0] for _, messages in candidates]
         proposed = [(name.task, messages) for name, messages in candidates]
         try:
-            accepted = await choose_accepted_messages(
+            accepted = await choose_messages_accepted_by_hooks(
                 self.workspaces, self.board.rules, destination.start, destination.branch, user.identity, proposed
             )
         except HookRefused as refusal:
@@ -270,7 +274,7 @@ class Taker:
     def _find_check_state(self, tree: str) -> TakeCheckState:
         if not self.board.rules.check:
             return TakeCheckState.NOT_NEEDED
-        if has_passed_check(tree, self.board.rules, self.queue, self.board.tasks):
+        if has_tree_passed_check(tree, self.board.rules, self.queue, self.board.tasks):
             return TakeCheckState.PASSED_IN_QUEUE
         return TakeCheckState.DUE if self.options.runs_check else TakeCheckState.SKIPPED
 
@@ -278,7 +282,7 @@ class Taker:
         rules = self.board.rules
         self.notify(
             "These files were never checked together. "
-            f"Running `{format_command_on_one_line(mask_secrets(rules.check))}`."
+            f"Running `{format_command_on_one_line(mask_secrets_in_command(rules.check))}`."
         )
         result = await run_check(self.workspaces, commit, rules, self.options.check_seconds)
         if not result.passed:
@@ -288,16 +292,15 @@ class Taker:
     async def _store_receipts(
         self, applied: Sequence[AppliedChange], commits: Sequence[str], state: TakeCheckState
     ) -> None:
-        """Store a signed receipt for each ``applied`` change, with the change id that the change has on the user's
-        branch.
+        """Store a signed receipt for each ``applied`` change. It records the change's id on the user's branch.
 
         ``commits`` lists the parent of the first new commit, followed by the new commits.
         """
         passed = None
         if state in (TakeCheckState.PASSED, TakeCheckState.PASSED_IN_QUEUE):
-            passed = PassedCheck(mask_secrets(self.board.rules.check), applied[-1].result.tree)
+            passed = PassedCheck(mask_secrets_in_command(self.board.rules.check), applied[-1].result.tree)
         merges = await read_raw_commits(self._git, [each.work.merge for each in applied])
-        changes = await compute_fingerprints(self._git, list(pairwise(commits)))
+        changes = await compute_change_fingerprints(self._git, list(pairwise(commits)))
         receipts = [
             sign_change_receipt(merge, [change], self.signer, self.sign, passed)
             for merge, change in zip(merges.values(), changes, strict=True)
@@ -305,7 +308,7 @@ class Taker:
             if verify_merge_receipt(merge, {})[0]
         ]
         if receipts:
-            await ReceiptStore(self.workspaces.home.git_folder).add(receipts)
+            await ReceiptStore(self.workspaces.home.git_folder).add_receipts(receipts)
 
 
 async def _write_commits(
@@ -314,7 +317,7 @@ async def _write_commits(
     commits = [start]
     try:
         for each, message in zip(applied, messages, strict=True):
-            commits.append(await user.commit(each.result.tree, commits[-1], message))
+            commits.append(await user.write_commit(each.result.tree, commits[-1], message))
     except SigningFailed as error:
         raise ValueError(f"{error}\nMake sure that `git commit -S` works here, or add --no-gpg-sign") from None
     return commits[1:]

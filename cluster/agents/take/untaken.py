@@ -7,9 +7,9 @@ from contextlib import asynccontextmanager
 from typing import NamedTuple
 
 from cluster.agents.following.comparison import BranchComparer
-from cluster.agents.following.policy.work import WorkDoubt
-from cluster.agents.git.branches import Branches
-from cluster.agents.home import Home
+from cluster.agents.following.policy.work import UnclearWorkReason
+from cluster.agents.git.branches import SharedBranches
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState
@@ -31,7 +31,7 @@ class UntakenMerge(NamedTuple):
     merge: str
     before: str
     after: str
-    doubt: WorkDoubt | None = None
+    doubt: UnclearWorkReason | None = None
 
 
 class TargetDifference(NamedTuple):
@@ -45,7 +45,7 @@ class TargetDifference(NamedTuple):
 
 
 @asynccontextmanager
-async def open_repository_for_comparison(home: Home) -> AsyncIterator[GitMergeRepository]:
+async def open_repository_for_comparison(home: RepositoryHome) -> AsyncIterator[GitMergeRepository]:
     """Open the user's repository for trial merges during the ``with`` block.
 
     Git's merge drivers run in a sandbox, if a sandbox is available.
@@ -58,33 +58,30 @@ async def open_repository_for_comparison(home: Home) -> AsyncIterator[GitMergeRe
 
 
 async def list_untaken_work(
-    home: Home, board: BoardSnapshot, queue: MergeQueue, onto: str | None = None
+    home: RepositoryHome, board: BoardSnapshot, queue: MergeQueue, onto: str | None = None
 ) -> list[UntakenMerge]:
     """Return the merged work that the commit ``onto`` lacks. See ``compare_with_target``."""
     return (await compare_with_target(home, board, queue, onto)).untaken
 
 
 async def compare_with_target(
-    home: Home, board: BoardSnapshot, queue: MergeQueue, onto: str | None = None
+    home: RepositoryHome, board: BoardSnapshot, queue: MergeQueue, onto: str | None = None
 ) -> TargetDifference:
-    """Return the merged work on the target branch that the commit ``onto`` lacks, and whether the target branch is
-    outdated.
+    """Compare the commit ``onto`` with the target branch. It defaults to the user's local base branch.
 
-    ``onto`` defaults to the user's local base branch.
-
-    Raises:
-        RepositoryError: Git has failed.
+    Return the merged work that ``onto`` lacks, and whether the target branch is outdated. Raise ``RepositoryError`` if
+    git fails.
     """
-    rules, local = board.rules, Branches(home.git_folder)
+    rules, local = board.rules, SharedBranches(home.git_folder)
     branch = rules.target or DEFAULT_TARGET_BRANCH
     async with open_repository_for_comparison(home) as repository:
-        tip = (await repository.tips(branch)).get(branch)
-        onto = onto or await local.tip(rules.base) or await local.git.resolve("HEAD")
+        tip = (await repository.read_branch_tips(branch)).get(branch)
+        onto = onto or await local.read_branch_tip(rules.base) or await local.git.resolve_revision("HEAD")
         if not (tip and onto):
             return TargetDifference([], is_outdated=False)
         comparison = await BranchComparer(
             repository, board, queue, TargetBranchState(branch, tip, onto, rules)
-        ).compare()
+        ).compare_branches()
     untaken = [
         UntakenMerge(each.task, each.id, each.change.before, each.change.after, each.doubt)
         for each in comparison.untaken

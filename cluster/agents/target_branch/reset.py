@@ -10,9 +10,9 @@ from __future__ import annotations
 import re
 from itertools import permutations
 
-from cluster.agents.git.branches import Branches
+from cluster.agents.git.branches import SharedBranches
 from cluster.agents.git.command import Git
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.policy.commits.model import HistoryCommit
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, find_final_work_commit, is_merge_of_submission
@@ -20,7 +20,7 @@ from cluster.agents.policy.refusals import explain_unaccepted_step
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, to_one_line
 from cluster.agents.steps import is_refused_by_guard
 from cluster.agents.target_branch.keeper import is_recorded_reset_pending
-from cluster.agents.target_branch.policy.reset import ResetPlan, find_unfinished_reverts, select_tasks_to_drop
+from cluster.agents.target_branch.policy.reset import TargetResetPlan, find_unfinished_reverts, select_tasks_to_drop
 from swoosh import limits
 from swoosh.client import Accepted, Board
 from swoosh.client.tasks import BoardSnapshot
@@ -39,12 +39,14 @@ class TargetResetter:
     has not moved since.
     """
 
-    def __init__(self, home: Home, repository: MergeRepository, board: BoardSnapshot, queue: MergeQueue) -> None:
+    def __init__(
+        self, home: RepositoryHome, repository: MergeRepository, board: BoardSnapshot, queue: MergeQueue
+    ) -> None:
         self._home, self._repository, self._board, self._queue = home, repository, board, queue
         self._branch, self._base = board.rules.target or DEFAULT_TARGET_BRANCH, board.rules.base
         self._recorded = queue.commit if queue.branch == self._branch else ""
 
-    async def plan(self, revision: str | None, *, drop: bool) -> ResetPlan | None:
+    async def plan_reset(self, revision: str | None, *, drop: bool) -> TargetResetPlan | None:
         """Plan a reset of the target branch to ``revision``, or to the branch's current commit if ``revision`` is None.
 
         Return None if the reset would discard nothing.
@@ -54,9 +56,11 @@ class TargetResetter:
             RepositoryError: Git has failed.
         """
         repository, branch = self._repository, self._branch
-        tips = await repository.tips(branch, *filter(None, [self._base]))
+        tips = await repository.read_branch_tips(branch, *filter(None, [self._base]))
         if not (tip := tips.get(branch)):
-            raise ValueError(f"{repository.location} has no branch {branch}; run this in the project's repository")
+            raise ValueError(
+                f"{repository.branch_location} has no branch {branch}; run this in the project's repository"
+            )
         in_base = [tips[self._base]] if self._base in tips else []
         commit = (
             await self._resolve_revision(revision, dict(tips))
@@ -69,25 +73,27 @@ class TargetResetter:
                 "take a task back, use `swoosh task revert ID`"
             )
         former = list(dict.fromkeys(filter(None, [self._recorded, tip])))
-        missing = [each for each in former if not await repository.fetch_if_missing(each)]
+        missing = [each for each in former if not await repository.fetch_commit_if_missing(each)]
         present = [each for each in former if each not in missing]
-        await self._require_ancestor(commit, [*present, *in_base])
+        await self._require_ancestor_of_tips(commit, [*present, *in_base])
 
-        discarded = await self._drop_contained_tip(
-            [each for each in present if not await repository.contains(commit, each)]
+        discarded = await self._remove_ancestor_tip(
+            [each for each in present if not await repository.has_ancestor(commit, each)]
         )
         # If an earlier reset was interrupted between its steps, some of its tasks still count as merged.
-        earlier = [each for each in self._queue.discarded[-1:] if await repository.fetch_if_missing(each)]
+        earlier = [each for each in self._queue.discarded[-1:] if await repository.fetch_commit_if_missing(each)]
         lost = {each.id: each for each in await self._read_history([*earlier, *discarded], without=[commit])}
-        names = await self._find_tasks_missing_from(commit) if missing else self._find_tasks_merged_in(lost)
-        await self._require_not_taken(names, commit, in_base)
+        names = (
+            await self._find_tasks_missing_from_commit(commit) if missing else self._find_tasks_merged_in_commits(lost)
+        )
+        await self._raise_if_user_has_taken_work(names, commit, in_base)
         commits = await self._find_other_lost_commits(discarded, [commit, *in_base], names)
         if not names and not commits and not missing:
             return None
-        if tip != commit and (folder := await repository.find_checkout(branch)):
+        if tip != commit and (folder := await repository.find_checkout_folder(branch)):
             raise ValueError(f"{branch} is checked out in {folder}; switch to another branch there, and try again")
         dropped = select_tasks_to_drop(names, self._board.tasks, drop=drop)
-        return ResetPlan(
+        return TargetResetPlan(
             branch=branch,
             commit=(await repository.history(commit, most=1))[0],
             tip=tip,
@@ -101,7 +107,7 @@ class TargetResetter:
             reverts=tuple(find_unfinished_reverts(names, self._board.tasks)),
         )
 
-    async def carry_out_reset(self, reset: ResetPlan, board: Board) -> None:
+    async def carry_out_reset(self, reset: TargetResetPlan, board: Board) -> None:
         """Back up the discarded tips, record ``reset`` on the board, and move the target branch.
 
         Raises:
@@ -110,20 +116,21 @@ class TargetResetter:
             RepositoryError: Git has failed.
         """
         repository, commit = self._repository, reset.commit.id
-        if (await repository.tips(reset.branch)).get(reset.branch) != reset.tip:
+        if (await repository.read_branch_tips(reset.branch)).get(reset.branch) != reset.tip:
             raise ValueError(_format_target_moved_error(reset))
-        for backup, discarded in reset.backups.items():
-            if backup not in await repository.tips(backup):
-                await repository.move(backup, discarded, "")
-        await repository.pin_target(commit)
+        for backup, discarded in reset.backup_tips_by_branch.items():
+            if backup not in await repository.read_branch_tips(backup):
+                await repository.move_branch_if_unchanged(backup, discarded, "")
+        await repository.protect_target_commit_from_pruning(commit)
         await _record_reset(reset, board)
         for name in reset.reverts:  # a refusal means that the task has ended meanwhile
             await board.drop(name, "the work that it was to revert was discarded")
-        if reset.tip == commit or await repository.move(reset.branch, commit, reset.tip):
+        if reset.tip == commit or await repository.move_branch_if_unchanged(reset.branch, commit, reset.tip):
             return
-        if (await repository.tips(reset.branch)).get(reset.branch) == reset.tip:  # else a merger was faster
+        if (await repository.read_branch_tips(reset.branch)).get(reset.branch) == reset.tip:  # else a merger was faster
             raise ValueError(
-                f"the reset is recorded, but {reset.branch} is checked out in {repository.location} and cannot move; "
+                f"the reset is recorded, but {reset.branch} is checked out in "
+                f"{repository.branch_location} and cannot move; "
                 "switch to another branch there, and run `swoosh target reset` again"
             )
 
@@ -133,7 +140,7 @@ class TargetResetter:
         That is the target branch's ``tip``, or the commit recorded in the log if the branch has not followed the last
         reset yet.
         """
-        is_known = bool(self._recorded) and await self._repository.fetch_if_missing(self._recorded)
+        is_known = bool(self._recorded) and await self._repository.fetch_commit_if_missing(self._recorded)
         return (
             self._recorded if is_known and await is_recorded_reset_pending(self._repository, self._queue, tip) else tip
         )
@@ -144,30 +151,30 @@ class TargetResetter:
         With a shared remote, the names of the target and the base branch refer to the remote's branches.
         """
         name, steps = re.split(r"(?=[~^]|$)", revision, maxsplit=1)
-        commit = await Git(self._home.top).resolve(f"{tips.get(name, name)}{steps}^{{commit}}")
+        commit = await Git(self._home.top).resolve_revision(f"{tips.get(name, name)}{steps}^{{commit}}")
         if commit is None:
             raise ValueError(
                 f"there is no commit {to_one_line(revision)}; `git log --first-parent {self._branch}` lists them"
             )
         return commit
 
-    async def _drop_contained_tip(self, tips: list[str]) -> list[str]:
+    async def _remove_ancestor_tip(self, tips: list[str]) -> list[str]:
         """Return ``tips`` reduced to the newer commit if one of the two commits contains the other.
 
         Otherwise return ``tips`` unchanged.
         """
         for one, other in permutations(tips, 2):
-            if await self._repository.contains(one, other):
+            if await self._repository.has_ancestor(one, other):
                 return [one]
         return tips
 
-    async def _require_ancestor(self, commit: str, tips: list[str]) -> None:
+    async def _require_ancestor_of_tips(self, commit: str, tips: list[str]) -> None:
         """Raise ``ValueError`` unless one of ``tips`` contains ``commit``.
 
         A reset to any other commit would bring in work that came through neither the merge queue nor the base branch.
         """
         for tip in tips:
-            if await self._repository.contains(tip, commit):
+            if await self._repository.has_ancestor(tip, commit):
                 return
         raise ValueError(
             f"a reset only goes back, and {self._branch} does not contain {commit[:SHORT_COMMIT_DIGITS]}. "
@@ -175,13 +182,12 @@ class TargetResetter:
             f"there, merge it into {self._base or self._branch}"
         )
 
-    async def _require_not_taken(self, names: list[str], commit: str, in_base: list[str]) -> None:
-        """Raise ``ValueError`` if the user has already taken the work of a task in ``names`` into the base branch,
-        whether or not they have pushed it.
+    async def _raise_if_user_has_taken_work(self, names: list[str], commit: str, in_base: list[str]) -> None:
+        """Raise ``ValueError`` if the user has already taken the work of a task in ``names`` into the base branch.
 
-        The merger would bring such work back after the reset.
+        It does not matter whether they have pushed it. The merger would bring such work back after the reset.
         """
-        local = await Branches(self._home.git_folder).tip(self._base)
+        local = await SharedBranches(self._home.git_folder).read_branch_tip(self._base)
         own = {each.id for each in await self._read_history(list({*in_base, local} - {""}), without=[commit])}
         tasks = self._board.tasks
         if taken := [
@@ -204,7 +210,7 @@ class TargetResetter:
             commits.update((each.id, each) for each in history)
         return list(commits.values())
 
-    def _find_tasks_merged_in(self, commits: dict[str, HistoryCommit]) -> list[str]:
+    def _find_tasks_merged_in_commits(self, commits: dict[str, HistoryCommit]) -> list[str]:
         """Return the tasks whose merge commit is among ``commits``.
 
         Include a task that is still ACCEPTED because its merge was made but is not recorded yet.
@@ -220,7 +226,7 @@ class TargetResetter:
             )
         ]
 
-    async def _find_tasks_missing_from(self, commit: str) -> list[str]:
+    async def _find_tasks_missing_from_commit(self, commit: str) -> list[str]:
         """Return the merged tasks whose merge commit is not in the history of ``commit``.
 
         This is the best guess at the tasks that a reset loses if the repository lacks the target branch's recorded
@@ -243,9 +249,10 @@ class TargetResetter:
         return [each for each in lost if each.id not in merges and each.task not in names]
 
 
-async def _record_reset(reset: ResetPlan, board: Board) -> None:
-    """Record ``reset`` on the board, proposing TARGET_RESET as many times as it takes to name each discarded tip
-    and all affected tasks.
+async def _record_reset(reset: TargetResetPlan, board: Board) -> None:
+    """Record ``reset`` on the board with TARGET_RESET.
+
+    Propose that step as many times as it takes to name each discarded tip and all affected tasks.
     """
     *earlier, last = reset.discarded
     steps: list[tuple[str, tuple[str, ...], bool]] = [(tip, (), False) for tip in earlier]
@@ -278,5 +285,5 @@ async def _record_reset(reset: ResetPlan, board: Board) -> None:
         previous = commit
 
 
-def _format_target_moved_error(reset: ResetPlan) -> str:
+def _format_target_moved_error(reset: TargetResetPlan) -> str:
     return f"{reset.branch} has moved meanwhile; run the command again to see what it would lose now"

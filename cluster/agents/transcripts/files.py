@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
-from swoosh.hashing import digest_file
+from swoosh.hashing import compute_file_digest
 
 TRANSCRIPTS_TOTAL_BYTES_MAX = 1 << 30
 _BLOCK_BYTES, _CHUNK_BYTES, _NAME_BYTES_MAX = 4 << 10, 1 << 20, 240
@@ -32,8 +32,9 @@ def is_valid_transcript_name(name: str) -> bool:
 
 
 def find_latest_transcript_attempt(logs: Path, task: str) -> int:
-    """Return the highest number of an attempt at ``task`` that has a transcript in the folder ``logs``, or 0 if
-    there is no such attempt.
+    """Return the number of the latest attempt at ``task`` that has a transcript in the folder ``logs``.
+
+    Return 0 if no attempt has one.
     """
     names = (path.stem.rpartition(".") for path in logs.glob("*.log"))
     return max((int(number) for name, _, number in names if name == task and number.isdecimal()), default=0)
@@ -44,9 +45,10 @@ def get_raw_output_path(logs: Path, name: str) -> Path:
     return logs / f"{name}.log"
 
 
-def get_entries_path(output: Path) -> Path:
-    """Return the path of the file with a transcript's readable entries, given the path ``output`` of the
-    transcript's raw output.
+def get_entries_file_path(output: Path) -> Path:
+    """Return the path of the file with a transcript's readable entries.
+
+    ``output`` is the path of the transcript's raw output.
     """
     return output.with_suffix(".jsonl")
 
@@ -60,7 +62,7 @@ def delete_oldest_transcripts(logs: Path, before: float) -> None:
     found, size = list[tuple[float, int, Path]](), 0
     for path in logs.glob("*.log"):
         changed, its_size = 0.0, 0
-        for each in (path, get_entries_path(path)):
+        for each in (path, get_entries_file_path(path)):
             with suppress(FileNotFoundError):
                 about = each.stat()
                 changed, its_size = max(changed, about.st_mtime), its_size + max(about.st_size, _BLOCK_BYTES)
@@ -68,12 +70,12 @@ def delete_oldest_transcripts(logs: Path, before: float) -> None:
     for changed, its_size, path in sorted(found, reverse=True):
         size += its_size
         if size > TRANSCRIPTS_TOTAL_BYTES_MAX and changed < before:
-            get_entries_path(path).unlink(missing_ok=True)
+            get_entries_file_path(path).unlink(missing_ok=True)
             path.unlink(missing_ok=True)
 
 
 def hash_raw_output(path: Path) -> str:
     """Return the hash of a transcript's raw output, ``sha256-…``. Output that could not be written counts as empty."""
     with suppress(OSError), path.open("rb") as file:
-        return digest_file(iter(lambda: file.read(_CHUNK_BYTES), b""))
-    return digest_file(())
+        return compute_file_digest(iter(lambda: file.read(_CHUNK_BYTES), b""))
+    return compute_file_digest(())

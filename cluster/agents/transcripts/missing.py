@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.policy.text import to_one_line
 from swoosh.client import Key
 from swoosh.state import AttemptRole, BoardTask, TaskState
@@ -22,7 +22,7 @@ def is_attempt_running(task: BoardTask, number: int, reviewer: str | None) -> bo
     return (task.state, task.claims) == (TaskState.DONE, number) and (number, reviewer) not in reviews
 
 
-def explain_missing_transcript(home: Home, task: BoardTask, number: int, reviewer: str | None) -> str:
+def explain_missing_transcript(home: RepositoryHome, task: BoardTask, number: int, reviewer: str | None) -> str:
     """Explain to the user in one or two sentences why the transcript is missing."""
     role = AttemptRole.REVIEW if reviewer else AttemptRole.WORK
     if number > task.claims:
@@ -41,8 +41,8 @@ def explain_missing_transcript(home: Home, task: BoardTask, number: int, reviewe
     return "There is no transcript here. The agent ran elsewhere, or its transcript has been deleted."
 
 
-def _is_local_agent(home: Home, principal: str) -> bool:
-    for path in home.agent_key_file("*").parent.glob("*.pem"):
+def _is_local_agent(home: RepositoryHome, principal: str) -> bool:
+    for path in home.get_agent_key_path("*").parent.glob("*.pem"):
         with suppress(OSError, ValueError):
             if Key.load(path).principal == principal:
                 return True

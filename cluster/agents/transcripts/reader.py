@@ -20,7 +20,7 @@ from typing import BinaryIO, NamedTuple
 import msgspec
 
 from cluster.agents.transcripts.entries import TranscriptEntry, TranscriptEntryKind
-from cluster.agents.transcripts.files import get_entries_path
+from cluster.agents.transcripts.files import get_entries_file_path
 from cluster.agents.transcripts.scrubbing import build_transcript_scrubber
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 
@@ -70,7 +70,7 @@ class TranscriptReader:
         The part never begins in the middle of a message that was written in pieces.
         """
         if self.raw_in:
-            return self._read_raw_before(position, self.raw_in)
+            return self._read_raw_output_before(position, self.raw_in)
         return _take_entries_for_one_part(self._read_entries_backwards(position), until_first_piece=True)[::-1]
 
     def read_part_after(self, position: int) -> list[PositionedTranscriptEntry]:
@@ -79,13 +79,13 @@ class TranscriptReader:
         Leave an entry that is still being written for the next read.
         """
         if self.raw_in:
-            return self._read_raw_after(position, self.raw_in)
+            return self._read_raw_output_after(position, self.raw_in)
         return _take_entries_for_one_part(self._read_entries_forwards(position), until_first_piece=False)
 
-    def prepend_earlier_pieces(self, lines: list[PositionedTranscriptEntry]) -> list[PositionedTranscriptEntry]:
-        """Return the entries ``lines``.
+    def prepend_start_of_split_message(self, lines: list[PositionedTranscriptEntry]) -> list[PositionedTranscriptEntry]:
+        """Complete the first message in ``lines``.
 
-        If the first entry continues a message, put the earlier pieces of that message in front.
+        If the first entry continues a message, put the earlier pieces of that message in front. Return the entries.
         """
         earlier: list[PositionedTranscriptEntry] = []
         if lines and lines[0].entry.continues:
@@ -111,7 +111,7 @@ class TranscriptReader:
             yield PositionedTranscriptEntry(end - len(line) - 1, end, _parse_entry(line))
             end -= len(line) + 1
 
-    def _read_raw_before(self, end: int, logs: Path) -> list[PositionedTranscriptEntry]:
+    def _read_raw_output_before(self, end: int, logs: Path) -> list[PositionedTranscriptEntry]:
         """Read the raw output that ends at the byte offset ``end``.
 
         Begin at a line boundary, or else at a word boundary, since the scrubber would not recognize a secret that is
@@ -122,7 +122,7 @@ class TranscriptReader:
             data = data.partition(b"\n")[2] or _FIRST_WORD.sub(b"", data)
         return _convert_raw_output_to_entries(end - len(data), data, logs)
 
-    def _read_raw_after(self, start: int, logs: Path) -> list[PositionedTranscriptEntry]:
+    def _read_raw_output_after(self, start: int, logs: Path) -> list[PositionedTranscriptEntry]:
         data = self._read_bytes(start, start + RAW_OUTPUT_PART_BYTES)
         if start + RAW_OUTPUT_PART_BYTES < self.size:
             data = data[: data.rfind(b"\n") + 1] or _LAST_WORD.sub(b"", data)
@@ -138,7 +138,7 @@ def open_transcript(output: Path) -> Iterator[TranscriptReader | None]:
     Raises:
         OSError: The transcript cannot be read.
     """
-    for path in (get_entries_path(output), output):
+    for path in (get_entries_file_path(output), output):
         try:
             file = path.open("rb")
         except FileNotFoundError:
@@ -189,7 +189,7 @@ def _parse_entry(line: bytes) -> TranscriptEntry:
 
 
 def _convert_raw_output_to_entries(start: int, data: bytes, logs: Path) -> list[PositionedTranscriptEntry]:
-    text = build_transcript_scrubber(logs).scrub(data.decode(errors="replace"))
+    text = build_transcript_scrubber(logs).redact_secrets(data.decode(errors="replace"))
     return (
         [PositionedTranscriptEntry(start, start + len(data), TranscriptEntry(TranscriptEntryKind.OUTPUT, text=text))]
         if data

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.agents.credentials import FORGE_CREDENTIALS
-from cluster.agents.home import Membership
+from cluster.agents.home import ClusterMembershipFile
 from cluster.agents.policy.scrubbing import SECRET_NAME_PATTERN, SecretScrubber
 
 _TOKEN_FILE_BYTES_MAX = 8 << 10
@@ -44,7 +44,7 @@ def _read_token_files(folder: Path) -> Iterator[str]:
     """
     paths = [*folder.glob("*token*")]
     with suppress(OSError, ValueError):
-        paths.append(Path(Membership.read(folder / "cluster.toml").token_file))
+        paths.append(Path(ClusterMembershipFile.read(folder / "cluster.toml").token_file))
     for path in paths:
         with suppress(OSError, ValueError), path.open() as file:
             yield file.read(_TOKEN_FILE_BYTES_MAX)

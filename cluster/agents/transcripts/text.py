@@ -70,14 +70,14 @@ class TranscriptFormatter:
                 )
             case TranscriptEntryKind.RESULT:
                 call = self._calls.pop(entry.call, None)
-                of = (
+                heading = (
                     ""
                     if call is None or self._is_result_of_last_call(entry)
                     else f"> Result of {_format_call_heading(call)}\n"
                 )
                 code = f" with exit code {entry.exit_code}" if entry.exit_code else ""
                 return (
-                    of
+                    heading
                     + self._format_indented_block(entry.text, from_end=True)
                     + (f"  Failed{code}.\n" if entry.failed else "")
                 )

@@ -18,7 +18,7 @@ from cluster.agents.adapters import events
 from cluster.agents.policy.scrubbing import SecretScrubber
 from cluster.agents.policy.text import sanitize_text, to_one_line
 from cluster.agents.transcripts.entries import TranscriptEntry, TranscriptEntryKind
-from cluster.agents.transcripts.files import get_entries_path
+from cluster.agents.transcripts.files import get_entries_file_path
 from cluster.runtime.clock import Clock, TimerHandle
 
 ENTRY_TEXT_CHARS_MAX = 40_000
@@ -60,7 +60,7 @@ class TranscriptWriter:
         show: Callable[[str], None] | None = None,
         workspace: Path | None = None,
     ) -> None:
-        self._path, self._scrubber, self._clock, self._show = get_entries_path(output), scrubber, clock, show
+        self._path, self._scrubber, self._clock, self._show = get_entries_file_path(output), scrubber, clock, show
         self._workspace = f"{workspace}/" if workspace else ""
         self.activity = ""
         """What the agent is doing now, in one scrubbed line."""
@@ -89,21 +89,21 @@ class TranscriptWriter:
         self._last = event
         match event:
             case events.MessageEvent(text=text, fragment=fragment):
-                self._buffer_text(TranscriptEntryKind.MESSAGE, text, is_piece=fragment)
+                self._buffer_message_text(TranscriptEntryKind.MESSAGE, text, is_piece=fragment)
             case events.ThinkingEvent(text=text, fragment=fragment):
-                self._buffer_text(TranscriptEntryKind.THINKING, text, is_piece=fragment)
+                self._buffer_message_text(TranscriptEntryKind.THINKING, text, is_piece=fragment)
             case events.PrintedLine(text=text):
-                self._buffer_text(TranscriptEntryKind.OUTPUT, f"{text}\n", is_piece=True)
+                self._buffer_message_text(TranscriptEntryKind.OUTPUT, f"{text}\n", is_piece=True)
             case _:
                 if entry := self._convert_event_to_entry(event):
                     self.close()
                     self._append_entry(entry)
-                    self._report_entry_activity(entry)
+                    self._report_activity_from_entry(entry)
 
     def close(self) -> None:
         """Write the buffered text. Call this when a run ends, however it ends."""
         self._flush_buffered_text(is_complete=True)
-        self._show_lines(self._unshown)
+        self._show_activity_lines(self._unshown)
         self._kind, self._written, self._written_bytes, self._unshown = None, "", 0, ""
 
     def _is_repeated_event(self, event: events.AgentEvent) -> bool:
@@ -115,7 +115,7 @@ class TranscriptWriter:
             case _:
                 return False
 
-    def _buffer_text(self, kind: TranscriptEntryKind, text: str, *, is_piece: bool) -> None:
+    def _buffer_message_text(self, kind: TranscriptEntryKind, text: str, *, is_piece: bool) -> None:
         if kind is not self._kind or not is_piece:
             self.close()
         if self._waiting and len(self._waiting) + len(text) > GATHER_CHARS:
@@ -132,7 +132,7 @@ class TranscriptWriter:
         if self._timer:
             self._timer.cancel()
         text, self._timer = self._waiting, None
-        length = len(text) if is_complete else self._scrubber.measure_scrubbable_prefix(text)
+        length = len(text) if is_complete else self._scrubber.measure_redactable_prefix(text)
         self._waiting = text[length:]
         if self._kind is None or not length:
             return
@@ -145,14 +145,14 @@ class TranscriptWriter:
         )
         if self._kind is not TranscriptEntryKind.THINKING:
             lines, _, rest = (self._unshown + text).rpartition("\n")
-            self._show_lines(lines)
+            self._show_activity_lines(lines)
             self._unshown = rest[:_SUBJECT_CHARS]
             latest = (
                 self._written.rstrip().rpartition("\n")[2]
                 if self._kind is TranscriptEntryKind.OUTPUT
                 else self._written
             )
-            self._update_activity(latest)
+            self._update_activity_line(latest)
 
     def _convert_event_to_entry(self, event: events.AgentEvent) -> TranscriptEntry | None:
         now, scrubbed = self._get_now_ms(), self._scrub_and_truncate
@@ -205,16 +205,16 @@ class TranscriptWriter:
         The search for secrets extends beyond each cut, because a cut may divide a secret.
         """
         if len(text) <= chars + 2 * _CUT_CHARS:
-            text = self._scrubber.scrub_continuation(before, text)
+            text = self._scrubber.redact_next_stream_chunk(before, text)
             if len(text) <= chars:
                 return text
             start, end = text[: chars // 2], text[-chars // 2 :]
         else:
-            start = self._scrubber.scrub_continuation(before, text[: chars // 2 + _CUT_CHARS])[:-_CUT_CHARS]
-            end = self._scrubber.scrub(text[-chars // 2 - _CUT_CHARS :])[_CUT_CHARS:]
+            start = self._scrubber.redact_next_stream_chunk(before, text[: chars // 2 + _CUT_CHARS])[:-_CUT_CHARS]
+            end = self._scrubber.redact_secrets(text[-chars // 2 - _CUT_CHARS :])[_CUT_CHARS:]
         return f"{start}\n[about {len(text) - chars:,} characters are left out]\n{end}"
 
-    def _report_entry_activity(self, entry: TranscriptEntry) -> None:
+    def _report_activity_from_entry(self, entry: TranscriptEntry) -> None:
         match entry.kind:
             case TranscriptEntryKind.CALL:
                 words = f"{entry.tool}: {entry.text}" if entry.text else entry.tool
@@ -224,10 +224,10 @@ class TranscriptWriter:
                 words = entry.text
             case _:
                 return
-        self._update_activity(words)
-        self._show_lines(words)
+        self._update_activity_line(words)
+        self._show_activity_lines(words)
 
-    def _update_activity(self, text: str) -> None:
+    def _update_activity_line(self, text: str) -> None:
         """Set the activity line, which says what the agent is doing, from ``text``.
 
         Sanitize the line again before it enters the log, since joining lines and truncating can make harmless text look
@@ -236,7 +236,7 @@ class TranscriptWriter:
         line = to_one_line(text[: 4 * ACTIVITY_LINE_CHARS_MAX])[:ACTIVITY_LINE_CHARS_MAX]
         self.activity = sanitize_text(line)[:ACTIVITY_LINE_CHARS_MAX] or self.activity
 
-    def _show_lines(self, text: str) -> None:
+    def _show_activity_lines(self, text: str) -> None:
         if self._show:
             for line in filter(str.strip, text.splitlines()):
                 self._show(line[:_SUBJECT_CHARS].rstrip())
@@ -250,10 +250,10 @@ class TranscriptWriter:
                 file.write(line)
                 size = file.tell()
             if size > FILE_BYTES_MAX:
-                self._truncate_file()
+                self._remove_middle_of_file()
         return len(line)
 
-    def _truncate_file(self) -> None:
+    def _remove_middle_of_file(self) -> None:
         """Remove the middle of the transcript's file.
 
         Replace the file with a new file, so that readers notice that their byte offsets are out of date.

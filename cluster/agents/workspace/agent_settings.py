@@ -38,11 +38,11 @@ Agents and their plugins keep these folders beside the settings, and they can be
 """
 
 
-async def apply_agent_settings(folder: Path, source: SourceRepository) -> tuple[str, ...]:
+async def copy_user_agent_settings(folder: Path, source: SourceRepository) -> tuple[str, ...]:
     """Copy the user's agent settings into the workspace ``folder``.
 
-    Return the paths of the permission files that were added, replaced or deleted to match the user's checkout, and so
-    differ from the workspace's commit or resumed work.
+    Files that grant permissions are added, replaced or deleted to match the user's checkout. Return the paths of those
+    files, which now differ from the workspace's commit or resumed work.
     """
     if not source.has_checkout:
         return ()
@@ -53,10 +53,10 @@ async def apply_agent_settings(folder: Path, source: SourceRepository) -> tuple[
     ours, users = _read_permission_files(folder), _read_permission_files(source.top)
     replaced = sorted(name for name in {*ours, *users} if ours.get(name) != users.get(name))
     for name in replaced:
-        _delete_path_or_obstacle(folder, name)
+        _delete_path_or_blocking_file(folder, name)
     for name in users:
         if not os.path.exists(folder / name):  # also one that was reached through a link which is gone now
-            _delete_path_or_obstacle(folder, name)
+            _delete_path_or_blocking_file(folder, name)
             (folder / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(source.top / name, folder / name)
     return tuple(replaced)
@@ -68,7 +68,7 @@ async def _list_untracked_agent_files(source: SourceRepository) -> list[str]:
     Do not search other untracked folders.
     """
     found: list[str] = []
-    for entry in await source.git.read_entries("ls-files", "-z", "--others", "--directory"):
+    for entry in await source.git.read_nul_terminated_entries("ls-files", "-z", "--others", "--directory"):
         path = PurePath(entry)
         is_for_agents = (
             path.parts[0] in _AGENT_CONFIG_FOLDERS or path.name in _INSTRUCTION_FILE_NAMES or entry in _PERMISSION_FILES
@@ -92,9 +92,11 @@ def _read_permission_files(top: Path) -> dict[str, bytes]:
     return {file: (top / file).read_bytes() for file in files if os.path.isfile(top / file)}
 
 
-def _delete_path_or_obstacle(folder: Path, name: str) -> None:
-    """Delete the path ``name`` in the workspace ``folder``, or the file or link that is in the place of one of its
-    parent folders. Never follow a link, which could lead anywhere.
+def _delete_path_or_blocking_file(folder: Path, name: str) -> None:
+    """Delete the path ``name`` in the workspace ``folder``.
+
+    If a file or link is in the place of a parent folder, delete that instead. Never follow a link, which could lead
+    anywhere.
     """
     path = folder
     for part in PurePath(name).parts:

@@ -21,16 +21,17 @@ _DISABLE_CONVERSIONS_RULE = b"\n* -text -crlf -ident !eol !filter !working-tree-
 _BACKDATE_SECONDS = 60
 
 
-async def hide_false_modifications(git: Git) -> None:
-    """Make git treat files as unchanged that look modified after a checkout only because ``.gitattributes`` converts
-    them. The user's checkout treats them as unchanged too.
+async def mark_falsely_modified_files_clean(git: Git) -> None:
+    """Make git treat a file as unchanged if it only looks modified because ``.gitattributes`` converts it.
 
-    Each such file gets the bytes of its blob and an older timestamp, which the index records while all conversions are
-    switched off. A later edit to the file is noticed and converted as usual.
+    This happens after a fresh checkout. The user's checkout treats such a file as unchanged too.
+
+    Each such file gets the bytes of its blob and an older timestamp. The index records the timestamp while all
+    conversions are switched off. A later edit to the file is noticed and converted as usual.
     """
     if not await _has_conversion_attributes(git):
         return
-    names = list(await _list_modified_blobs(git))
+    names = list(await _read_blob_ids_of_modified_files(git))
     attributes = git.folder / ".git" / "info" / "attributes"
     if not names or attributes.resolve() != attributes or not (git.folder / ".git").is_dir():
         return
@@ -45,20 +46,21 @@ async def hide_false_modifications(git: Git) -> None:
         await git("update-index", "-z", "--stdin", send=join_nul_terminated(names))
     finally:
         attributes.write_bytes(before)
-    await git.succeeds("update-index", "-q", "--refresh")  # other converted files looked changed meanwhile
+    await git.does_command_succeed("update-index", "-q", "--refresh")  # other converted files looked changed meanwhile
 
 
 async def find_falsely_modified_files(git: Git, temporary: Path) -> list[str]:
-    """Return the files that git considers modified, although their content equals their blob in the index or the
-    checked-out form of that blob.
+    """Return the files that git reports as modified although their content has not changed.
 
-    This finds files whose timestamp has changed since the checkout. ``temporary`` is a folder that the function may
-    write to.
+    A file is unchanged if it equals its blob in the index, or the checked-out form of that blob. This finds files whose
+    timestamp has changed since the checkout. ``temporary`` is a folder that the function may write to.
     """
     if not await _has_conversion_attributes(git):
         return []
     blobs = {
-        name: blob for name, blob in (await _list_modified_blobs(git)).items() if not re.search(r'^"|[\r\n]', name)
+        name: blob
+        for name, blob in (await _read_blob_ids_of_modified_files(git)).items()
+        if not re.search(r'^"|[\r\n]', name)
     }
     if not blobs:
         return []
@@ -74,15 +76,18 @@ async def _has_conversion_attributes(git: Git) -> bool:
 
     Most repositories have no such attribute, so callers can skip reading all their files.
     """
-    names = [".git/info/attributes", *await git.read_entries("ls-files", "-z", "--", "*.gitattributes")]
+    names = [".git/info/attributes", *await git.read_nul_terminated_entries("ls-files", "-z", "--", "*.gitattributes")]
     paths = (git.folder / name for name in names)
     return any(path.is_file() and _CONVERSION_ATTRIBUTE_PATTERN.search(path.read_bytes()) for path in paths)
 
 
-async def _list_modified_blobs(git: Git) -> dict[str, str]:
-    """Return the blob id in the index of each regular file whose content may differ from the index while its mode
-    is unchanged, by path.
+async def _read_blob_ids_of_modified_files(git: Git) -> dict[str, str]:
+    """Map the path of each possibly modified file to its blob id in git's index.
+
+    Include only regular files whose mode is unchanged.
     """
-    fields = await git.read_entries("diff-files", "-z", "--raw", "-0", "--no-abbrev", "--ignore-submodules")
+    fields = await git.read_nul_terminated_entries(
+        "diff-files", "-z", "--raw", "-0", "--no-abbrev", "--ignore-submodules"
+    )
     rows = ((name, *about.removeprefix(":").split()) for about, name in zip(fields[::2], fields[1::2], strict=True))
     return {name: blob for name, old, new, blob, _, status in rows if status == "M" and old == new and old[:3] == "100"}

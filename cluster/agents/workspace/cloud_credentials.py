@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.agents.home import config_folder
+from cluster.agents.home import get_user_config_folder
 from cluster.agents.policy.attempts.permissions import CloudProvider
 
 
@@ -67,7 +67,7 @@ _OTHER_SERVICE_CREDENTIALS = _CredentialLocations(
 _CONTAINER_RUNTIME_PATHS = ("docker.sock", "docker", "podman", "containerd", "secrets/kubernetes.io")
 
 
-def list_hidden_variables(kept: Collection[CloudProvider]) -> list[str]:
+def list_credential_variables_to_hide(kept: Collection[CloudProvider]) -> list[str]:
     """Return the names of the environment variables with credentials that are hidden from an agent.
 
     Leave out the variables of the clouds in ``kept``, which the agent needs for its own login.
@@ -75,7 +75,7 @@ def list_hidden_variables(kept: Collection[CloudProvider]) -> list[str]:
     return [name for each in _select_hidden_credentials(kept) for name in (*each.pointers, *each.secrets)]
 
 
-def list_hidden_paths(kept: Collection[CloudProvider]) -> Iterator[Path]:
+def list_credential_paths_to_hide(kept: Collection[CloudProvider]) -> Iterator[Path]:
     """Yield the credential files, folders and container sockets that are hidden from an agent, whether they exist
     or not. Leave out the paths of the clouds in ``kept``.
     """
@@ -83,7 +83,7 @@ def list_hidden_paths(kept: Collection[CloudProvider]) -> Iterator[Path]:
         yield from (Path(folder, name) for name in _CONTAINER_RUNTIME_PATHS)
     for each in _select_hidden_credentials(kept):
         yield from (Path.home() / name for name in each.in_home)
-        yield from (config_folder().parent / name for name in each.in_config)
+        yield from (get_user_config_folder().parent / name for name in each.in_config)
         for value in (os.environ.get(name, "").removeprefix("unix://") for name in each.pointers):
             named = [] if "://" in value else [Path(part).absolute() for part in value.split(os.pathsep) if part]
             yield from (path for path in named if not Path.home().is_relative_to(path))

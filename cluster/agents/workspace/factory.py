@@ -19,9 +19,9 @@ from itertools import count
 from pathlib import Path
 
 from cluster.agents.git.command import MERGER_NAME
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import AgentIdentity, RepositoryError, SandboxMode
-from cluster.agents.names import try_lock
+from cluster.agents.names import try_lock_file
 from cluster.agents.workspace.folders import delete_folders
 from cluster.agents.workspace.location import choose_workspace_root
 from cluster.agents.workspace.records import WorkspaceRecord, WorkspaceRecordStore
@@ -47,7 +47,7 @@ class WorkspaceFactory:
     NAME is the agent's name.
     """
 
-    def __init__(self, home: Home, clock: Clock, sandbox: SandboxMode, *, root: Path | None = None) -> None:
+    def __init__(self, home: RepositoryHome, clock: Clock, sandbox: SandboxMode, *, root: Path | None = None) -> None:
         self.home, self.clock, self.sandbox, self._root = home, clock, sandbox, root
         self.records = WorkspaceRecordStore(home)
         self._made: dict[Path, GitWorkspace] = {}
@@ -66,18 +66,18 @@ class WorkspaceFactory:
     ) -> GitWorkspace:
         """Create a workspace in which an agent works on a task."""
         async with self._allocate_workspace(agent, task, number, base) as workspace:
-            await workspace.create(earlier)
+            await workspace.create_on_disk(earlier)
             await workspace.start_attempt(task, earlier, rules)
         return workspace
 
     async def open_review(self, agent: AgentIdentity, task: str, commit: str, rules: TaskRules) -> GitWorkspace:
         """Create a workspace in which an agent reviews ``commit``. Changes in that workspace are never saved."""
         async with self._allocate_workspace(agent, f"review-{task}", 1, commit) as workspace:
-            await workspace.create()
-            await workspace.prepare(rules)
+            await workspace.create_on_disk()
+            await workspace.run_checkout_hook_and_setup(rules)
         return workspace
 
-    async def create_clean_workspace(
+    async def create_agentless_workspace(
         self, purpose: str, commit: str, rules: TaskRules, *, setup: bool = True
     ) -> GitWorkspace:
         """Create a workspace that has no agent and no agent's key, for a check or the submission gate.
@@ -89,7 +89,7 @@ class WorkspaceFactory:
         """
         await self.remove_abandoned_workspaces()
         async with self._allocate_workspace(None, purpose, 1, commit) as workspace:
-            await workspace.create()
+            await workspace.create_on_disk()
             if setup:
                 await workspace.run_setup(rules)
         return workspace
@@ -108,7 +108,10 @@ class WorkspaceFactory:
         """
         left = []
         for record in self.records:
-            if record.agent is None and (lock := try_lock(self.records.lock_file_path(record.folder))) is not None:
+            if (
+                record.agent is None
+                and (lock := try_lock_file(self.records.get_lock_file_path(record.folder))) is not None
+            ):
                 try:
                     await (await self.open_existing_workspace(record)).remove()
                 except RepositoryError as error:
@@ -117,7 +120,7 @@ class WorkspaceFactory:
                     os.close(lock)
         return left
 
-    async def remove_stray_files(self) -> None:
+    async def remove_files_beside_check_workspaces(self) -> None:
         """Delete the files that checks without a sandbox have written beside their workspaces, such as
         ``../node_modules``.
 
@@ -142,11 +145,11 @@ class WorkspaceFactory:
         """
         source = await self._read_source_repository()
         if agent is None:  # what is checked must be what every clone gets
-            source = source.without_replace_refs()
+            source = source.copy_without_replace_refs()
         if not is_commit(commit):
             commit = await source.git("rev-parse", "--verify", "--end-of-options", f"{commit}^{{commit}}")
         try:
-            folder, lock = self._find_free_folder(agent, name, first)
+            folder, lock = self._reserve_free_workspace_folder(agent, name, first)
         except OSError as error:
             raise RepositoryError(f"no workspace can be made in {self.root}: {error}") from None
         owner, author = (agent.name, agent.public_name) if agent else (None, MERGER_NAME)
@@ -158,12 +161,15 @@ class WorkspaceFactory:
         try:
             yield workspace
         except BaseException:
-            await workspace.discard()
+            await workspace.remove_ignoring_errors()
             raise
 
-    def _find_free_folder(self, agent: AgentIdentity | None, name: str, first: int) -> tuple[Path, int | None]:
-        """Return the first unused workspace folder ``NAME.N``, counting from ``first``, and the descriptor of a lock on
-        that folder.
+    def _reserve_free_workspace_folder(
+        self, agent: AgentIdentity | None, name: str, first: int
+    ) -> tuple[Path, int | None]:
+        """Find the first unused workspace folder ``NAME.N``, counting from ``first``.
+
+        Return the folder and the descriptor of a lock on it.
 
         The descriptor is None for an agent's workspace, which the agent's name already reserves. Some numbers may be
         taken by workspaces with unsaved work.
@@ -179,7 +185,7 @@ class WorkspaceFactory:
             if agent:
                 return folder, None
             self.home.folder.mkdir(mode=0o700, exist_ok=True)
-            if (lock := try_lock(self.records.lock_file_path(folder))) is not None:
+            if (lock := try_lock_file(self.records.get_lock_file_path(folder))) is not None:
                 return folder, lock
         raise AssertionError
 

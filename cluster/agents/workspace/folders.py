@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.runtime import system
-from cluster.runtime.children import ChildProcess, ProcessGroup, StopMethod
+from cluster.runtime.children import ChildProcess, ProcessGroupMode, StopMethod
 
 
 def copy_into_workspace(folder: Path, name: str, checkout: Path) -> bool:
@@ -26,14 +26,14 @@ def copy_into_workspace(folder: Path, name: str, checkout: Path) -> bool:
     except (FileExistsError, NotADirectoryError):  # the commit has a file in the place of a folder
         return False
     if origin.is_symlink():
-        target.symlink_to(_choose_link_target(origin, folder, checkout))
+        target.symlink_to(_choose_symlink_target(origin, folder, checkout))
         return True
     system.copy_file(origin, target)
     shutil.copystat(origin, target)
     return True
 
 
-def _choose_link_target(link: Path, folder: Path, checkout: Path) -> Path:
+def _choose_symlink_target(link: Path, folder: Path, checkout: Path) -> Path:
     """Return the path to which the workspace's copy of the symbolic ``link`` should point.
 
     If the link points to a file of the user's checkout, as after `npm link`, the copy points to the same file in the
@@ -54,7 +54,7 @@ async def copy_tree(origin: str, target: Path) -> None:
         OSError: not everything was copied.
     """
     copied = await ChildProcess(
-        (*system.get_copy_tree_command(), "--", origin, target), group=ProcessGroup.INHERITED
+        (*system.get_copy_tree_command(), "--", origin, target), group=ProcessGroupMode.INHERITED
     ).run()
     if copied.returncode:
         raise OSError(f"{origin} cannot be copied to {target}")

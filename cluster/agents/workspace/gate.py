@@ -20,21 +20,21 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 
-from cluster.agents.git.branches import Branches
+from cluster.agents.git.branches import SharedBranches
 from cluster.agents.git.change_id import compute_change_id
-from cluster.agents.git.command import Git, GitError, build_author_variables, git
+from cluster.agents.git.command import Git, GitError, build_author_variables, run_git_in_folder
 from cluster.agents.git.plain_merge import create_plain_merge, is_merge_with_own_edits
 from cluster.agents.interfaces import AgentIdentity, GateRefusal, RepositoryError, SavedWork, Submission
 from cluster.agents.policy.commits.user_messages import build_conventional_subjects
 from cluster.agents.policy.inert_text import ZERO_WIDTH_SPACE, sanitize_for_forge
-from cluster.agents.policy.merging.target import list_start_branches
+from cluster.agents.policy.merging.target import list_attempt_start_branches
 from cluster.agents.policy.submissions import gate_rules
-from cluster.agents.policy.submissions.gate_rules import GateContext
+from cluster.agents.policy.submissions.gate_rules import GateProjectFacts
 from cluster.agents.workspace.factory import WorkspaceFactory
-from cluster.agents.workspace.gate_facts import AgentCommit, GateInspector
+from cluster.agents.workspace.gate_facts import AgentCommit, SubmissionGateInspector
 from cluster.agents.workspace.gate_hooks import CommitHookRunner, HookRefused, InstalledHooks, find_installed_hooks
 from cluster.agents.workspace.snapshot import SNAPSHOT_TRAILER
-from cluster.agents.workspace.transfer import format_saved_ref
+from cluster.agents.workspace.transfer import format_saved_work_ref
 from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
 
@@ -63,16 +63,16 @@ async def run_submission_gate(
         RepositoryError: Git or the disk failed.
     """
     if saved.problems:
-        return GateRefusal(gate_rules.limit_board_notes(saved.problems))
+        return GateRefusal(gate_rules.fit_notes_to_board_limits(saved.problems))
     fork = saved.base
     try:
         if saved.head != saved.base:
-            fork = await git(workspaces.home.git_folder, "merge-base", saved.base, saved.head)
+            fork = await run_git_in_folder(workspaces.home.git_folder, "merge-base", saved.base, saved.head)
     except GitError:
         return GateRefusal((gate_rules.NO_COMMON_HISTORY_REFUSAL,))
     installed = await find_installed_hooks(workspaces.home, saved.base)
-    project = GateContext(rules.check, rules.setup or "", rules.protected or (), hook_files=installed.files)
-    inspector = GateInspector(workspaces.home, workspaces.clock, fork, project)
+    project = GateProjectFacts(rules.check, rules.setup or "", rules.protected or (), hook_files=installed.files)
+    inspector = SubmissionGateInspector(workspaces.home, workspaces.clock, fork, project)
     work = replace(saved, base=fork)
     try:
         return await _SubmissionGate(
@@ -87,7 +87,7 @@ class _SubmissionGate:
     """Inspects one attempt's work, and builds its submission. Hooks and setup come from the commit ``hooks_from``."""
 
     workspaces: WorkspaceFactory
-    inspector: GateInspector
+    inspector: SubmissionGateInspector
     installed: InstalledHooks
     hooks_from: str
     author: str
@@ -104,14 +104,14 @@ class _SubmissionGate:
         try:
             commit = await self._build_submission_commit()
         except HookRefused as refusal:
-            return GateRefusal(gate_rules.limit_board_notes([str(refusal)]))
+            return GateRefusal(gate_rules.fit_notes_to_board_limits([str(refusal)]))
         if (tree := await self._resolve_tree(commit)) != self.saved.tree:  # a hook has mended files
             findings = await self.inspector.inspect_tree(tree)
             if findings.refusals:
                 return GateRefusal(findings.refusals)
-        await self._run_git("update-ref", format_saved_ref(self.task, commit), commit)
+        await self._run_git("update-ref", format_saved_work_ref(self.task, commit), commit)
         size = await self._run_git("diff-tree", "-r", "-M", "--shortstat", self.saved.base, commit)
-        base = await self._find_change_base(commit)
+        base = await self._find_submission_base(commit)
         change = await compute_change_id(Git(self.workspaces.home.git_folder), base, commit)
         return Submission(commit, size.strip(), findings.holds, findings.remarks, findings.changes, base, change)
 
@@ -120,7 +120,7 @@ class _SubmissionGate:
         saved = self.saved
         is_committed = await self._resolve_tree(saved.head) == saved.tree
         own = await self._list_agent_commits(is_committed)
-        keeps_history = await self._is_acceptable_history(own)
+        keeps_history = await self._can_keep_commits_unsquashed(own)
         # A hook may refuse the body, for example for a long line.
         messages = [
             gate_rules.build_gate_commit_message(self.title, self.task, body) for body in dict.fromkeys([self.body, ""])
@@ -154,33 +154,35 @@ class _SubmissionGate:
             commit = commit or await hooks.commit_with_hooks(
                 await self._choose_squash_parent(own), saved.tree, messages
             )
-            await workspace.export_commit(commit, format_saved_ref(self.task, commit))
+            await workspace.export_commit_to_user_repository(commit, format_saved_work_ref(self.task, commit))
             return commit
 
-    async def _find_change_base(self, commit: str) -> str:
-        """Return the commit from which the submission ``commit`` has its own changes.
+    async def _find_submission_base(self, commit: str) -> str:
+        """Return the commit on which the changes of the submission ``commit`` are based.
 
         That may be newer than the attempt's base commit, if the agent has moved on to newer commits of a branch.
         """
         if self.saved.head == self.saved.base:
             return self.saved.base
         patterns = [
-            f"refs/{place}/{name}" for name in list_start_branches(self.rules) for place in ("heads", "remotes/*")
+            f"refs/{place}/{name}"
+            for name in list_attempt_start_branches(self.rules)
+            for place in ("heads", "remotes/*")
         ]
         tips = (await self._run_git("for-each-ref", "--format=%(objectname)", *patterns)).split() if patterns else []
         found = (
             await self._run_git(
-                "merge-base", "--all", commit, self.saved.base, *tips, *await self._list_former_user_tips()
+                "merge-base", "--all", commit, self.saved.base, *tips, *await self._list_former_user_branch_tips()
             )
         ).split()
         return found[0] if len(found) == 1 and found != [commit] else self.saved.base
 
-    async def _list_former_user_tips(self) -> list[str]:
+    async def _list_former_user_branch_tips(self) -> list[str]:
         """Return the commits that were tips of the user's branch in the past.
 
         They are needed so that a commit which the user has since dropped is not mistaken for the agent's work.
         """
-        branches = Branches(self.workspaces.home.git_folder)
+        branches = SharedBranches(self.workspaces.home.git_folder)
         return await branches.list_former_tips(f"refs/heads/{self.rules.base}") if self.rules.base else []
 
     async def _choose_squash_parent(self, own: Sequence[AgentCommit]) -> str:
@@ -217,7 +219,9 @@ class _SubmissionGate:
             refs += (await self._run_git(*listing, f"refs/heads/{self.rules.base}")).splitlines()
         theirs = [ref.split()[0] for ref in refs if "/swoosh/tasks/" not in ref and "/swoosh/kept/" not in ref]
         theirs += [
-            each for each in await self._list_former_user_tips() if not (is_committed and each == self.saved.head)
+            each
+            for each in await self._list_former_user_branch_tips()
+            if not (is_committed and each == self.saved.head)
         ]
         revisions = "".join(f"^{commit}\n" for commit in (self.saved.base, *theirs)) + f"{self.saved.head}\n"
         words = (
@@ -236,7 +240,7 @@ class _SubmissionGate:
             commits.append(AgentCommit(commit, tree, tuple(parents), message))
         return commits[::-1]
 
-    async def _is_acceptable_history(self, own: Sequence[AgentCommit]) -> bool:
+    async def _can_keep_commits_unsquashed(self, own: Sequence[AgentCommit]) -> bool:
         """Return whether the submission gate's rules allow the agent's commits ``own`` to enter the target branch's
         history without being squashed.
         """
@@ -255,26 +259,28 @@ class _SubmissionGate:
                 return False
             if await is_merge_with_own_edits(Git(self.workspaces.home.git_folder), commit.tree, commit.parents):
                 return False
-            if not (is_inspected or await self.inspector.is_acceptable_commit(commit)):
+            if not (is_inspected or await self.inspector.is_commit_content_acceptable(commit)):
                 return False
         return True
 
     async def _do_hooks_accept_commits(self, own: Sequence[AgentCommit], hooks: CommitHookRunner) -> bool:
         for commit in own:
-            if not await hooks.is_commit_accepted(commit, await self.inspector.list_own_changes(commit)):
+            if not await hooks.do_hooks_accept_commit(
+                commit, await self.inspector.list_files_changed_by_commit(commit)
+            ):
                 return False
         return True
 
     @asynccontextmanager
     async def _open_clean_workspace(self) -> AsyncIterator[GitWorkspace]:
-        workspace = await self.workspaces.create_clean_workspace("gate", self.hooks_from, self.rules)
+        workspace = await self.workspaces.create_agentless_workspace("gate", self.hooks_from, self.rules)
         try:
             yield workspace
         finally:
-            await workspace.discard()
+            await workspace.remove_ignoring_errors()
 
     async def _resolve_tree(self, commit: str) -> str:
         return await self._run_git("rev-parse", f"{commit}^{{tree}}")
 
     async def _run_git(self, *words: str, send: str = "", **variables: str) -> str:
-        return await git(self.workspaces.home.git_folder, *words, send=send, **variables)
+        return await run_git_in_folder(self.workspaces.home.git_folder, *words, send=send, **variables)

@@ -20,16 +20,16 @@ from tempfile import TemporaryDirectory
 from typing import BinaryIO, NamedTuple
 
 from cluster.agents.git.command import Git, GitError, join_nul_terminated
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.policy.submissions import gate_rules
 from cluster.agents.policy.submissions.gate_rules import (
     ChangedLinesScan,
     FileChange,
-    GateContext,
-    GateInspection,
+    GateProjectFacts,
+    SubmissionGateResult,
     TreeEntryKind,
 )
-from cluster.agents.workspace.includes import filter_ignored_paths
+from cluster.agents.workspace.includes import select_git_ignored_paths
 from cluster.runtime.clock import Clock
 
 _FILE_KINDS_BY_MODE = {"000000": None, "120000": TreeEntryKind.LINK, "160000": TreeEntryKind.GITLINK}
@@ -74,33 +74,35 @@ def parse_diff_tree_output(raw: str) -> list[TreeDiffEntry]:
     return entries
 
 
-class GateInspector:
+class SubmissionGateInspector:
     """Applies the submission gate's rules to an agent's work that began on the commit ``base``."""
 
-    def __init__(self, home: Home, clock: Clock, base: str, project: GateContext) -> None:
+    def __init__(self, home: RepositoryHome, clock: Clock, base: str, project: GateProjectFacts) -> None:
         self._home, self._clock, self._base, self._project = home, clock, base, project
         self._git = Git(home.git_folder)
 
-    async def inspect_tree(self, tree: str) -> GateInspection:
+    async def inspect_tree(self, tree: str) -> SubmissionGateResult:
         """Apply the submission gate's rules to all changes from the base commit to ``tree``, and return the
         findings.
         """
-        return await self._inspect_entries(self._base, tree, await self._diff_trees(self._base, tree), self._project)
+        return await self._inspect_diff_entries(
+            self._base, tree, await self._diff_trees(self._base, tree), self._project
+        )
 
-    async def is_acceptable_commit(self, commit: AgentCommit) -> bool:
+    async def is_commit_content_acceptable(self, commit: AgentCommit) -> bool:
         """Return whether an agent's intermediate ``commit`` is free of content that must stay out of the target
         branch's history, such as a secret.
         """
         if not commit.parents:
             return False
-        if entries := await self.list_own_changes(commit):
-            findings = await self._inspect_entries(
+        if entries := await self.list_files_changed_by_commit(commit):
+            findings = await self._inspect_diff_entries(
                 commit.parents[0], commit.tree, entries, replace(self._project, protected=())
             )
             return not (findings.refusals or findings.holds)
         return True
 
-    async def list_own_changes(self, commit: AgentCommit) -> list[TreeDiffEntry]:
+    async def list_files_changed_by_commit(self, commit: AgentCommit) -> list[TreeDiffEntry]:
         """Return the files that ``commit`` changes relative to its first parent.
 
         For a merge commit, return only the files that differ from all its parents.
@@ -118,9 +120,9 @@ class GateInspector:
             await self._git("diff-tree", "-r", "-z", "-M", "--ignore-submodules=none", old, new)
         )
 
-    async def _inspect_entries(
-        self, old: str, new: str, entries: Sequence[TreeDiffEntry], project: GateContext
-    ) -> GateInspection:
+    async def _inspect_diff_entries(
+        self, old: str, new: str, entries: Sequence[TreeDiffEntry], project: GateProjectFacts
+    ) -> SubmissionGateResult:
         sizes = await self._read_blob_sizes(entries)
         changes = [await self._build_file_change(each, sizes) for each in entries]
         with TemporaryDirectory(prefix="swoosh-gate-") as scratch:
@@ -128,7 +130,7 @@ class GateInspector:
             lines = await self._scan_changed_lines(old, new, large, Path(scratch) / "diff")
             changes = [
                 replace(change, lines=lines.get((entry.old_object, entry.new_object), ChangedLinesScan()))
-                for change, entry in zip(changes, map(_adjust_entry_to_patch, entries), strict=True)
+                for change, entry in zip(changes, map(_match_blob_ids_to_patch, entries), strict=True)
             ]
             changes = await self._add_conflict_marker_sizes(changes, new, Path(scratch))
         facts = replace(
@@ -137,7 +139,7 @@ class GateInspector:
             submodules=await self._list_submodule_paths(new)
             if any(each.new is TreeEntryKind.GITLINK for each in changes)
             else (),
-            known_secrets=await self._find_values_in_base(
+            known_secrets=await self._find_strings_in_base_commit(
                 {secret.value for each in changes for secret in each.lines.secrets}
             ),
         )
@@ -156,7 +158,7 @@ class GateInspector:
         async def text(blob: str) -> str:
             return await self._git("cat-file", "blob", blob) if 0 < sizes.get(blob, 0) <= _TEXT_BYTES_MAX else ""
 
-        is_compared = gate_rules.needs_file_content(entry.path)
+        is_compared = gate_rules.is_content_needed_by_gate(entry.path)
         return FileChange(
             entry.path,
             _get_file_kind(entry.old_mode),
@@ -195,7 +197,7 @@ class GateInspector:
         git = Git(scratch).with_variables(GIT_DIR=str(self._home.git_folder), GIT_WORK_TREE=".", GIT_INDEX_FILE="index")
         await git("-c", "core.splitIndex=false", "-c", "core.sparseCheckout=false", "read-tree", tree)
         words = ("check-attr", "--cached", "-z", "--stdin", "conflict-marker-size")
-        fields = await git.read_entries(*words, send=join_nul_terminated(marked))
+        fields = await git.read_nul_terminated_entries(*words, send=join_nul_terminated(marked))
         sizes = {path: int(size) for path, size in zip(fields[::3], fields[2::3], strict=True) if size.isdecimal()}
         return [replace(each, marker_size=sizes.get(each.path) or each.marker_size) for each in changes]
 
@@ -207,7 +209,7 @@ class GateInspector:
             return [each.partition("\n")[2] for each in listed.split("\0")]
         return []
 
-    async def _find_values_in_base(self, values: Collection[str]) -> list[str]:
+    async def _find_strings_in_base_commit(self, values: Collection[str]) -> list[str]:
         """Return the strings among ``values`` that occur in a file of the base commit."""
         if values:
             with suppress(GitError):  # it has none of them
@@ -220,7 +222,7 @@ def _get_file_kind(mode: str) -> TreeEntryKind | None:
     return _FILE_KINDS_BY_MODE.get(mode, TreeEntryKind.FILE)
 
 
-def _adjust_entry_to_patch(entry: TreeDiffEntry) -> TreeDiffEntry:
+def _match_blob_ids_to_patch(entry: TreeDiffEntry) -> TreeDiffEntry:
     """Adjust a diff entry so that its blob ids match the ids in a git patch.
 
     A patch shows a link that became a file as one deletion and one new file.
@@ -267,11 +269,11 @@ def _split_patch(patch: BinaryIO) -> Iterator[tuple[tuple[str, str], str, str, s
         at_line_start = part.endswith(b"\n")
 
 
-async def find_colliding_ignored_paths(home: Home, changes: Sequence[FileChange]) -> list[str]:
-    """Return the git-ignored paths in the user's checkout that collide with a path that ``changes`` add, because they
-    are the same path, a parent of it, or inside it.
+async def find_colliding_ignored_paths(home: RepositoryHome, changes: Sequence[FileChange]) -> list[str]:
+    """Return the git-ignored paths in the user's checkout that collide with a path added by ``changes``.
 
-    An added link also collides if git would ignore a folder of that name, since other checkouts may have such a folder.
+    Two paths collide if they are equal, or if one is inside the other. An added link also collides if git would ignore
+    a folder of that name, since other checkouts may have such a folder.
     """
     if home.top == home.git_folder:
         return []
@@ -289,10 +291,12 @@ async def find_colliding_ignored_paths(home: Home, changes: Sequence[FileChange]
         if change.new is TreeEntryKind.LINK:
             files.add(f"{change.path}/")
     git = Git(home.top)
-    ignored = await _filter_untracked_ignored(git, files)
+    ignored = await _select_untracked_ignored_paths(git, files)
     for folder in folders:
         words = ("ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--", f":(literal,icase){folder}/")
-        inside = (folder + path[len(folder) :] for path in await git.read_entries(*words))  # some disks ignore the case
+        inside = (
+            folder + path[len(folder) :] for path in await git.read_nul_terminated_entries(*words)
+        )  # some disks ignore the case
         ignored += islice((path for path in inside if os.path.lexists(home.top / path)), 1)
     return ignored
 
@@ -302,9 +306,11 @@ def _exists_as_non_folder(path: Path) -> bool:
     return os.path.islink(path) or (os.path.lexists(path) and not os.path.isdir(path))
 
 
-async def _filter_untracked_ignored(git: Git, paths: Collection[str]) -> list[str]:
+async def _select_untracked_ignored_paths(git: Git, paths: Collection[str]) -> list[str]:
     """Return the ``paths`` that git does not track and that an ignore rule matches."""
-    if not (listed := await filter_ignored_paths(git, paths)):
+    if not (listed := await select_git_ignored_paths(git, paths)):
         return []
-    tracked = set(await git.read_entries("ls-files", "-z", "--cached", "--ignored", "--exclude-standard"))
+    tracked = set(
+        await git.read_nul_terminated_entries("ls-files", "-z", "--cached", "--ignored", "--exclude-standard")
+    )
     return [path for path in listed if path not in tracked]

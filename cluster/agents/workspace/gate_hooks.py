@@ -13,12 +13,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from cluster.agents.git.command import Git, build_author_variables, join_nul_terminated
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.policy.paths import matches_path_patterns
 from cluster.agents.policy.runs import CommandEndCause
 from cluster.agents.policy.submissions import gate_rules
-from cluster.agents.process import OutputFile, run_command
+from cluster.agents.process import CommandOutputFile, run_command
 from cluster.agents.workspace.gate_facts import AgentCommit, TreeDiffEntry, parse_diff_tree_output
 from cluster.agents.workspace.includes import build_hook_command
 from cluster.agents.workspace.workspace import GitWorkspace
@@ -32,13 +32,13 @@ _LINES, _CHARS = 30, 3_000
 
 @dataclass(frozen=True, slots=True)
 class InstalledHooks:
-    """Lists a repository's commit hooks: their names, and patterns for the tracked files that they consist of."""
+    """Holds the names of a repository's commit hooks, and patterns that match the hooks' tracked files."""
 
     names: tuple[str, ...]
     files: tuple[str, ...]
 
 
-async def find_installed_hooks(home: Home, base: str) -> InstalledHooks:
+async def find_installed_hooks(home: RepositoryHome, base: str) -> InstalledHooks:
     """Return the commit hooks that the user's checkout has, or that a checkout of ``base`` would have."""
     top, git = home.top.resolve(), Git(home.top)
 
@@ -50,7 +50,8 @@ async def find_installed_hooks(home: Home, base: str) -> InstalledHooks:
     names = set(_list_executable_hooks(folder))
     if paths := [path for name in COMMIT_HOOK_NAMES if (path := tracked_path(folder / name))]:
         names |= {
-            Path(path).name for path in await git.read_entries("ls-tree", "-z", "--name-only", base, "--", *paths)
+            Path(path).name
+            for path in await git.read_nul_terminated_entries("ls-tree", "-z", "--name-only", base, "--", *paths)
         }
     places = (folder, *((folder / name).resolve() for name in names))  # a hook may be a link to a tracked script
     files = gate_rules.build_hook_file_patterns(*filter(None, map(tracked_path, places)))
@@ -93,14 +94,14 @@ class CommitHookRunner:
         """Return the names of the commit hooks that this workspace has."""
         return _list_executable_hooks(await self._find_hooks_folder())
 
-    async def is_commit_accepted(self, commit: AgentCommit, own: Sequence[TreeDiffEntry]) -> bool:
+    async def do_hooks_accept_commit(self, commit: AgentCommit, own: Sequence[TreeDiffEntry]) -> bool:
         """Return whether the commit hooks accept ``commit`` without changing its files.
 
         ``own`` lists the changes that the commit itself makes. For a merge commit, the hooks see only these changes.
         """
-        before = await self._revert_entries(commit.tree, own) if len(commit.parents) > 1 else commit.parents[0]
+        before = await self._revert_changes_in_tree(commit.tree, own) if len(commit.parents) > 1 else commit.parents[0]
         try:
-            staged = await self._stage_changes(before, commit.tree)
+            staged = await self._stage_diff_for_hooks(before, commit.tree)
             if own:
                 await self.run_pre_commit_hook()
             await self.run_message_hooks(commit.message)
@@ -115,7 +116,7 @@ class CommitHookRunner:
         Raises:
             HookRefused: The hooks refuse the files, or all the messages.
         """
-        staged = await self._stage_changes(parent, tree)
+        staged = await self._stage_diff_for_hooks(parent, tree)
         try:
             await self._run_pre_commit_with_retry()
         except HookRefused as refusal:
@@ -126,7 +127,7 @@ class CommitHookRunner:
             except SetupFailed as failure:
                 raise HookRefused(f"{refusal}\nWith this work, {failure}") from None
             await self._run_pre_commit_with_retry()
-        message = await self._find_accepted_message(messages)
+        message = await self._find_message_accepted_by_hooks(messages)
         mended = await self._diff_trees(staged, await self._run_git("write-tree"))
         tree = await self._write_modified_tree(tree, [(each.new_mode, each.new_object, each.path) for each in mended])
         return await self._run_git("commit-tree", tree, "-p", parent, send=message)
@@ -167,18 +168,18 @@ class CommitHookRunner:
         listed = await self._run_git("ls-files", "-z", "--modified", "--others", "--exclude-standard")
         return set(listed.split("\0")[:-1])
 
-    async def _find_accepted_message(self, messages: Sequence[str]) -> str:
+    async def _find_message_accepted_by_hooks(self, messages: Sequence[str]) -> str:
         try:
             return await self.run_message_hooks(messages[0])
         except HookRefused as refusal:
             if refusal.timed_out:
                 raise
             if messages[1:]:
-                return await self._find_accepted_message(messages[1:])
+                return await self._find_message_accepted_by_hooks(messages[1:])
             advice = "Give a commit subject that the hook accepts, or commit the work yourself with such a message."
             raise HookRefused(f"{refusal}\n{advice}") from None
 
-    async def _stage_changes(self, before: str, after: str) -> str:
+    async def _stage_diff_for_hooks(self, before: str, after: str) -> str:
         """Set up the workspace so that the difference from ``before`` to ``after`` is staged, and return the staged
         tree. On both sides, the hook files have the base commit's version.
 
@@ -193,11 +194,11 @@ class CommitHookRunner:
 
     async def _restore_base_hooks(self, tree: str) -> str:
         changed = await self._diff_trees(self._workspace.base, tree)
-        return await self._revert_entries(
+        return await self._revert_changes_in_tree(
             tree, [each for each in changed if matches_path_patterns(self._files, each.path)]
         )
 
-    async def _revert_entries(self, tree: str, entries: Sequence[TreeDiffEntry]) -> str:
+    async def _revert_changes_in_tree(self, tree: str, entries: Sequence[TreeDiffEntry]) -> str:
         gone = [("0", each.new_object, each.path) for each in entries]
         return await self._write_modified_tree(
             tree, gone + [(each.old_mode, each.old_object, each.old_path) for each in entries]
@@ -209,7 +210,7 @@ class CommitHookRunner:
         """
         if not files:
             return tree
-        index = str(self._workspace.scratch / "index")
+        index = str(self._workspace.scratch_folder / "index")
         await self._run_git("read-tree", tree, GIT_INDEX_FILE=index)
         lines = join_nul_terminated(f"{mode} {blob}\t{path}" for mode, blob, path in files)
         await self._run_git("update-index", "-z", "--index-info", send=lines, GIT_INDEX_FILE=index)
@@ -232,7 +233,7 @@ class CommitHookRunner:
         variables = {name: value for name, value in self._signed.items() if not name.startswith("GIT_CONFIG")}
         variables |= {"GIT_EDITOR": ":", "GIT_INDEX_FILE": ".git/index"}
         command = replace(command, environment={**command.environment, **variables})
-        output = OutputFile(self._workspace.scratch / "hook.log")
+        output = CommandOutputFile(self._workspace.scratch_folder / "hook.log")
         ended = await run_command(command, output=output, seconds=HOOK_TIMEOUT_SECONDS, clock=self._clock)
         if not ended.succeeded:
             text = (

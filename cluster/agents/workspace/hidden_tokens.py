@@ -12,8 +12,11 @@ _URL_LOGIN_PATTERN = re.compile(r"(https?://)[^/\s\"]*@")
 _AUTHORIZATION_HEADER_PATTERN = re.compile(r"(?i)\b(?:authorization|private-token):[^\"\n]*")
 
 
-def strip_credentials(text: str) -> str:
-    """Remove logins in HTTP URLs, authorization headers and known tokens from git settings, if a forge is in use."""
+def strip_credentials_from_git_settings(text: str) -> str:
+    """Remove credentials from the text of git settings, if a forge is in use.
+
+    This covers logins in HTTP URLs, authorization headers and known tokens.
+    """
     if not FORGE_CREDENTIALS.is_guarding:
         return text
     return FORGE_CREDENTIALS.remove_tokens(_AUTHORIZATION_HEADER_PATTERN.sub("", _URL_LOGIN_PATTERN.sub(r"\1", text)))
@@ -24,10 +27,10 @@ def read_settings_without_credentials(settings_file: Path) -> str | None:
     credentials.
     """
     text = _read_text_or_empty(settings_file)
-    return clean if (clean := strip_credentials(text)) != text else None
+    return clean if (clean := strip_credentials_from_git_settings(text)) != text else None
 
 
-def file_contains_token(file: Path) -> bool:
+def file_contains_forge_token(file: Path) -> bool:
     """Return whether ``file`` contains one of the forge tokens that this process holds."""
     return bool(FORGE_CREDENTIALS.tokens) and FORGE_CREDENTIALS.contains_token(_read_text_or_empty(file))
 

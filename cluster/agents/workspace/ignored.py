@@ -11,7 +11,7 @@ from itertools import islice
 from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.policy.ecosystems.source_files import exclude_compiled_files, is_source_file, is_tool_output
+from cluster.agents.policy.ecosystems.source_files import exclude_compiled_files, is_likely_tool_output, is_source_file
 from swoosh.text import replace_unprintable
 
 _IGNORED_FOLDER_FILES_MAX = 5_000
@@ -22,38 +22,40 @@ An ignored folder with this many files or more is assumed to hold data or packag
 _GENERATED_FOLDER_MARKERS = frozenset({"pyvenv.cfg", "CACHEDIR.TAG", "CMakeCache.txt"})
 
 
-async def list_ignored_sources(git: Git) -> tuple[str, ...]:
+async def list_ignored_source_files(git: Git) -> tuple[str, ...]:
     """Return the paths of the git-ignored source files, without the output of builds and package managers.
 
     Return an empty tuple on an error, since a damaged git index must not prevent the work from being saved.
     """
     try:
-        return tuple(sorted(map(replace_unprintable, await _find_ignored_sources(git))))
+        return tuple(sorted(map(replace_unprintable, await _find_ignored_source_files(git))))
     except (GitError, OSError):
         return ()
 
 
-async def _find_ignored_sources(git: Git) -> list[str]:
+async def _find_ignored_source_files(git: Git) -> list[str]:
     found = list[str]()
-    for entry in await git.read_entries("ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"):
-        if not is_tool_output(entry.rstrip("/")):
+    for entry in await git.read_nul_terminated_entries(
+        "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"
+    ):
+        if not is_likely_tool_output(entry.rstrip("/")):
             paths = (
                 list(islice(_walk_non_generated_files(git.folder, entry), _IGNORED_FOLDER_FILES_MAX))
                 if entry.endswith("/")
                 else [entry]
             )
             if len(paths) < _IGNORED_FOLDER_FILES_MAX:
-                found += (path for path in paths if is_source_file(path) and not is_tool_output(path))
+                found += (path for path in paths if is_source_file(path) and not is_likely_tool_output(path))
     if not found:
         return []
-    others = await git.read_entries("ls-files", "-z", "--cached", "--others", "--exclude-standard")
+    others = await git.read_nul_terminated_entries("ls-files", "-z", "--cached", "--others", "--exclude-standard")
     return exclude_compiled_files(found, others)
 
 
 def _walk_non_generated_files(top: Path, start: str) -> Iterator[str]:
     for place, folders, names in os.walk(top / start):
         folder = os.path.relpath(place, top)
-        if is_tool_output(folder) or not _GENERATED_FOLDER_MARKERS.isdisjoint(names):
+        if is_likely_tool_output(folder) or not _GENERATED_FOLDER_MARKERS.isdisjoint(names):
             folders.clear()
         else:
             yield from (f"{folder}/{name}" for name in names)

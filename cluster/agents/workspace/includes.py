@@ -14,29 +14,30 @@ from pathlib import Path
 from cluster.agents.git.command import Git, join_nul_terminated
 from cluster.agents.workspace.folders import copy_into_workspace
 from cluster.agents.workspace.location import IN_CHECKOUT_WORKSPACES_FOLDER
-from cluster.agents.workspace.private import find_hooks_folder, find_hooks_in_checkout
+from cluster.agents.workspace.private import find_hooks_folder, find_hooks_folder_in_checkout
 from cluster.agents.workspace.source import SourceRepository
 from cluster.runtime.clock import SystemClock
 
 WORKTREE_INCLUDE_FILE = ".worktreeinclude"
 _REDUNDANT_EXCLUDE_RULES_MAX = 1_000
-"""Limits how many files that are copied into a workspace get their own git exclude rule although another rule already
-ignores them.
+"""Limits the number of redundant git exclude rules in a workspace.
 
-Each additional rule slows git down.
+A rule for a copied file is redundant if another rule already ignores that file. Each additional rule slows git down.
 """
 
 
-async def copy_hooks(git: Git, source: SourceRepository) -> None:
+async def copy_git_hooks(git: Git, source: SourceRepository) -> None:
     """Make git run the same hooks in the workspace as in the user's repository ``source``.
 
     Editing the workspace's hooks does not change the user's hooks.
     """
     folder = find_hooks_folder(source)
-    if relative := find_hooks_in_checkout(source):
+    if relative := find_hooks_folder_in_checkout(source):
         if source.has_checkout:  # husky's folder is ignored, so no checkout has it
-            untracked = await source.git.read_entries("ls-files", "-z", "--others", "--", f":(literal){relative}")
-            await _copy_as_ignored(git, source, untracked)
+            untracked = await source.git.read_nul_terminated_entries(
+                "ls-files", "-z", "--others", "--", f":(literal){relative}"
+            )
+            await _copy_and_git_ignore_files(git, source, untracked)
         return
     is_shared = not folder.is_relative_to(source.git_folder)
     for hook in folder.glob("*" if is_shared else "**/*"):
@@ -72,20 +73,20 @@ def build_hook_command(hook: Path, *arguments: str) -> tuple[str, ...]:
     return "git", "-c", "alias.swoosh-hook=!:; exec", "swoosh-hook", str(hook), *arguments
 
 
-async def copy_included_files(git: Git, source: SourceRepository) -> None:
+async def copy_worktreeinclude_files(git: Git, source: SourceRepository) -> None:
     """Copy the ignored files of the user's checkout that match a pattern in its ``.worktreeinclude``."""
-    if names := await list_included_files(source):
-        await _copy_as_ignored(git, source, names)
+    if names := await list_worktreeinclude_files(source):
+        await _copy_and_git_ignore_files(git, source, names)
 
 
-async def list_included_files(source: SourceRepository) -> list[str]:
+async def list_worktreeinclude_files(source: SourceRepository) -> list[str]:
     """Return the ignored files of the user's checkout that ``.worktreeinclude`` selects for copying into a
     workspace.
     """
-    return await list_included_files_under(source.git, ())
+    return await list_worktreeinclude_files_under(source.git, ())
 
 
-async def list_included_files_under(git: Git, paths: Sequence[str]) -> list[str]:
+async def list_worktreeinclude_files_under(git: Git, paths: Sequence[str]) -> list[str]:
     """Return the files matched by ``.worktreeinclude`` that are at or below these paths.
 
     Without paths, search the whole checkout.
@@ -99,11 +100,11 @@ async def list_included_files_under(git: Git, paths: Sequence[str]) -> list[str]
         "--",
         f":(exclude){IN_CHECKOUT_WORKSPACES_FOLDER}",
     )
-    named = await git.read_entries("ls-files", "-z", *words, *(f":(literal){path}" for path in paths))
-    return await filter_ignored_paths(git, named)
+    named = await git.read_nul_terminated_entries("ls-files", "-z", *words, *(f":(literal){path}" for path in paths))
+    return await select_git_ignored_paths(git, named)
 
 
-async def _copy_as_ignored(git: Git, source: SourceRepository, names: Sequence[str]) -> None:
+async def _copy_and_git_ignore_files(git: Git, source: SourceRepository, names: Sequence[str]) -> None:
     """Copy the files ``names`` from the user's checkout into the workspace.
 
     Make git ignore the copies, even if the agent rewrites .gitignore.
@@ -115,7 +116,7 @@ async def _copy_as_ignored(git: Git, source: SourceRepository, names: Sequence[s
         await clock.sleep(0)  # there may be very many, and heartbeats must go on
     copied.sort(key=lambda name: name.count("/"))  # secrets lie near the top, and packages deep down
     deep = copied[_REDUNDANT_EXCLUDE_RULES_MAX:]
-    exclude_files_from_git(git.folder, sorted(set(copied) - set(await filter_ignored_paths(git, deep))))
+    exclude_files_from_git(git.folder, sorted(set(copied) - set(await select_git_ignored_paths(git, deep))))
 
 
 def exclude_files_from_git(workspace: Path, names: Sequence[str]) -> None:
@@ -140,7 +141,7 @@ def add_git_exclude_patterns(workspace: Path, patterns: Sequence[str]) -> None:
         rules.writelines(os.fsencode(f"\n{pattern}\n") for pattern in patterns)
 
 
-async def filter_ignored_paths(git: Git, paths: Collection[str]) -> list[str]:
+async def select_git_ignored_paths(git: Git, paths: Collection[str]) -> list[str]:
     """Return the ``paths`` that a git ignore rule matches, whether git tracks them or not."""
     if not paths:
         return []

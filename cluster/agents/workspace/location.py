@@ -11,12 +11,13 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.agents.home import Home, user_cache_folder
+from cluster.agents.home import RepositoryHome, get_user_cache_folder
 from cluster.agents.interfaces import RepositoryError
 
 IN_CHECKOUT_WORKSPACES_FOLDER = ".swoosh"
-"""Names the folder inside the user's checkout that holds the workspaces of agents that can edit files only below
-the folder in which they were started.
+"""Names a folder for workspaces inside the user's checkout.
+
+It is for agents that can edit files only below the folder in which they were started.
 """
 TEMPORARY_FOLDERS = (Path("/var/tmp"), Path("/tmp"))
 """Lists the machine's folders for temporary files. The first folder keeps its contents when the machine restarts."""
@@ -24,12 +25,12 @@ TEMPORARY_FOLDERS = (Path("/var/tmp"), Path("/tmp"))
 
 def list_workspace_roots() -> list[Path]:
     """Return the folders that may contain workspaces of any repository, with the preferred one first."""
-    named = [user_cache_folder()] if os.environ.get("XDG_CACHE_HOME") else []
+    named = [get_user_cache_folder()] if os.environ.get("XDG_CACHE_HOME") else []
     temporary = [each / f"swoosh-workspaces-{os.getuid()}" for each in TEMPORARY_FOLDERS]
-    return [each.resolve() for each in (*named, Path.home() / "swoosh-workspaces", *temporary, user_cache_folder())]
+    return [each.resolve() for each in (*named, Path.home() / "swoosh-workspaces", *temporary, get_user_cache_folder())]
 
 
-def choose_workspace_root(home: Home) -> Path:
+def choose_workspace_root(home: RepositoryHome) -> Path:
     """Create and return the folder for this repository's workspaces, in the first suitable root.
 
     Raises:

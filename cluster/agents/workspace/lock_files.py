@@ -17,7 +17,7 @@ from typing import Protocol
 from cluster.agents.git.command import Git
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.policy.ecosystems.files import MANIFEST_FILE_PATTERNS
-from cluster.agents.policy.ecosystems.locks import LockFile, changes_dependencies, find_manifest_lock_files
+from cluster.agents.policy.ecosystems.locks import LockFile, does_edit_change_dependencies, find_nearest_lock_files
 from cluster.agents.policy.paths import matches_path_patterns
 from cluster.agents.workspace.private import NO_HOOKS_OPTIONS
 
@@ -37,7 +37,7 @@ class SandboxedWorkspace(Protocol):
 
     async def git(self, *words: str) -> str: ...
 
-    async def run_step(self, what: str, words: Sequence[str]) -> None: ...
+    async def run_preparation_command(self, what: str, words: Sequence[str]) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,18 +60,22 @@ async def find_dependency_changes(git: Git, before: str, after: str, commands: s
     """
 
     async def text(tree: str, path: str) -> str:
-        blob = await git.resolve(f"{tree}:{path}")
+        blob = await git.resolve_revision(f"{tree}:{path}")
         return await git("cat-file", "-p", blob) if blob else ""
 
-    changed = await git.read_entries("diff-tree", "-r", "-z", "--name-only", before, after)
+    changed = await git.read_nul_terminated_entries("diff-tree", "-r", "-z", "--name-only", before, after)
     manifests = [
         path
         for path in changed
         if matches_path_patterns(MANIFEST_FILE_PATTERNS, path)
-        and changes_dependencies(path, await text(before, path), await text(after, path))
+        and does_edit_change_dependencies(path, await text(before, path), await text(after, path))
     ]
-    paths = set(await git.read_entries("ls-tree", "-r", "-z", "--name-only", after)) if manifests else set[str]()
-    return DependencyChanges(manifests, find_manifest_lock_files(manifests, paths, commands), changed)
+    paths = (
+        set(await git.read_nul_terminated_entries("ls-tree", "-r", "-z", "--name-only", after))
+        if manifests
+        else set[str]()
+    )
+    return DependencyChanges(manifests, find_nearest_lock_files(manifests, paths, commands), changed)
 
 
 async def update_lock_files(workspace: SandboxedWorkspace, changes: DependencyChanges, commands: str) -> list[str]:
@@ -93,16 +97,16 @@ async def update_lock_files(workspace: SandboxedWorkspace, changes: DependencyCh
         if has_conflict := bool(_CONFLICT_MARKER_PATTERN.search(old)):
             await workspace.git(*NO_HOOKS_OPTIONS, "--literal-pathspecs", "checkout", workspace.base, "--", lock.path)
         try:
-            await update_lock_file(workspace, lock)
+            await regenerate_lock_file(workspace, lock)
         except SetupFailed:
-            if lock.ecosystem.is_used_by(commands) and (has_conflict or lock.path not in changes.changed):
+            if lock.ecosystem.is_mentioned_in_script(commands) and (has_conflict or lock.path not in changes.changed):
                 raise
         if workspace.read(lock.path, _LOCK_FILE_BYTES_MAX) != old:
             updated.append(lock.path)
     return updated
 
 
-async def update_lock_file(workspace: SandboxedWorkspace, lock: LockFile) -> None:
+async def regenerate_lock_file(workspace: SandboxedWorkspace, lock: LockFile) -> None:
     """Update a lock file to match the manifests in the workspace, without staging it.
 
     The versions in the lock file are kept as far as possible. So after a merge conflict, the caller must first give the
@@ -112,4 +116,6 @@ async def update_lock_file(workspace: SandboxedWorkspace, lock: LockFile) -> Non
         SetupFailed: The package manager is missing, has failed, or took too long.
     """
     script = f"cd {shlex.quote(f'./{lock.folder}')} || exit; {lock.command}"
-    await workspace.run_step(f"the update of {lock.path} with {lock.ecosystem.name}", ("sh", "-c", script))
+    await workspace.run_preparation_command(
+        f"the update of {lock.path} with {lock.ecosystem.name}", ("sh", "-c", script)
+    )

@@ -15,7 +15,7 @@ from cluster.agents.workspace.gate_hooks import CommitHookRunner, HookRefused, f
 from swoosh.state import TaskRules
 
 
-async def choose_accepted_messages(
+async def choose_messages_accepted_by_hooks(
     workspaces: WorkspaceFactory,
     rules: TaskRules,
     base: str,
@@ -33,19 +33,19 @@ async def choose_accepted_messages(
     installed = await find_installed_hooks(workspaces.home, base)
     if set(installed.names) <= {"pre-commit"}:
         return [messages[0] for _, messages in candidates]
-    workspace = await workspaces.create_clean_workspace("take", base, rules)
+    workspace = await workspaces.create_agentless_workspace("take", base, rules)
     try:
         await workspace.git("update-ref", f"refs/heads/{branch}", base)
         await workspace.git("symbolic-ref", "HEAD", f"refs/heads/{branch}")
         for key in ("name", "email"):
             await workspace.git("config", f"user.{key}", identity[f"GIT_COMMITTER_{key.upper()}"])
         hooks = CommitHookRunner(workspace, workspaces.clock, installed, MERGER_NAME, rules, identity)
-        return [await _find_accepted_message(hooks, *each) for each in candidates]
+        return [await _find_message_accepted_by_hooks(hooks, *each) for each in candidates]
     finally:
-        await workspace.discard()
+        await workspace.remove_ignoring_errors()
 
 
-async def _find_accepted_message(hooks: CommitHookRunner, task: str, messages: Sequence[str]) -> str:
+async def _find_message_accepted_by_hooks(hooks: CommitHookRunner, task: str, messages: Sequence[str]) -> str:
     refusals = []
     for message in messages:
         try:

@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.agents.git.command import Git, GitError, build_author_variables, git
-from cluster.agents.home import Home
+from cluster.agents.git.command import Git, GitError, build_author_variables, run_git_in_folder
+from cluster.agents.home import RepositoryHome
 from cluster.agents.workspace.folders import delete_folders
 from cluster.agents.workspace.location import IN_CHECKOUT_WORKSPACES_FOLDER
 from cluster.agents.workspace.records import WorkspaceRecordStore
-from cluster.agents.workspace.snapshot import commit_snapshot, write_working_tree
-from cluster.agents.workspace.strays import find_reflog_commits
+from cluster.agents.workspace.snapshot import commit_snapshot, write_working_files_as_tree
+from cluster.agents.workspace.strays import find_created_and_abandoned_commits
 
 _START_COMMIT_REF = "refs/worktree/begun"
 """Names the ref that points to the commit on which the agent began its work. The worktree of a review has no such
@@ -22,12 +22,12 @@ ref.
 
 
 @dataclass(frozen=True, slots=True)
-class OldWorktree:
+class LegacyWorktree:
     """Represents a git worktree that an old version of SWOOSH has left in ``folder``, which is named
     ``AGENT/TASK.N``.
     """
 
-    home: Home
+    home: RepositoryHome
     folder: Path
 
     @property
@@ -50,7 +50,7 @@ class OldWorktree:
                 repository can hold.
         """
         inside = Git(self.folder, variables=build_author_variables(self.agent))
-        head, begun = await inside("rev-parse", "HEAD"), await inside.resolve(_START_COMMIT_REF)
+        head, begun = await inside("rev-parse", "HEAD"), await inside.resolve_revision(_START_COMMIT_REF)
         if begun is None:
             return []
         if await inside("submodule", "--quiet", "foreach", "--recursive", _FIND_SUBMODULE_WORK_COMMAND):
@@ -58,11 +58,11 @@ class OldWorktree:
                 "it has work in a submodule; take what you need, and delete it with `git worktree remove -f`"
             )
         with TemporaryDirectory() as scratch:
-            tree = await write_working_tree(inside, Path(scratch), begun)
+            tree = await write_working_files_as_tree(inside, Path(scratch), begun)
         if tree != await inside("rev-parse", "HEAD^{tree}"):
-            parents = [head, *filter(None, [await inside.resolve("MERGE_HEAD")])]
+            parents = [head, *filter(None, [await inside.resolve_revision("MERGE_HEAD")])]
             head = await commit_snapshot(inside, self.task, tree, parents, int((self.folder / ".git").stat().st_mtime))
-        _, left = await find_reflog_commits(inside)
+        _, left = await find_created_and_abandoned_commits(inside)
         return [
             commit for commit in (await inside("merge-base", "--independent", head, *left)).split() if commit != begun
         ]
@@ -74,13 +74,13 @@ class OldWorktree:
             GitError: part of it could not be deleted.
         """
         await delete_folders(self.folder)
-        await git(self.home.git_folder, "worktree", "remove", "--force", "--force", str(self.folder))
+        await run_git_in_folder(self.home.git_folder, "worktree", "remove", "--force", "--force", str(self.folder))
 
 
 _FIND_SUBMODULE_WORK_COMMAND = "git status --porcelain; git rev-list --max-count=1 HEAD --not --remotes --tags"
 
 
-def find_old_worktrees(home: Home) -> Iterator[OldWorktree]:
+def find_legacy_worktrees(home: RepositoryHome) -> Iterator[LegacyWorktree]:
     """Yield all git worktrees that old versions of SWOOSH have left behind.
 
     They are told apart from current workspaces by their ``.git``, which is a file in a worktree and a folder in a
@@ -89,4 +89,4 @@ def find_old_worktrees(home: Home) -> Iterator[OldWorktree]:
     for root in (home.cache_folder / "agents", home.top / IN_CHECKOUT_WORKSPACES_FOLDER):
         for link in sorted(root.glob("*/*/.git")):
             if link.is_file() and not WorkspaceRecordStore(home).has_record(link.parent.resolve()):
-                yield OldWorktree(home, link.parent)
+                yield LegacyWorktree(home, link.parent)

@@ -25,11 +25,11 @@ class PortReservation:
     descriptor: int
 
     @property
-    def variables(self) -> dict[str, str]:
+    def environment_variables(self) -> dict[str, str]:
         """Return the environment variables that tell a command in the workspace which ports it may use."""
         return {"SWOOSH_PORT": str(self.first), "SWOOSH_PORTS": f"{self.first}-{self.first + PORTS_PER_WORKSPACE - 1}"}
 
-    def release(self) -> None:
+    def release_ports(self) -> None:
         """Release the reserved ports by closing the reserving socket. Call this method only once."""
         os.close(self.descriptor)
 
@@ -42,7 +42,7 @@ def reserve_port_range() -> PortReservation:
     """
     for before in range(FIRST, LAST, PORTS_PER_WORKSPACE + 1):
         with socket.socket() as reservation:
-            if _try_bind(reservation, before) and all(
+            if _try_bind_port(reservation, before) and all(
                 map(_is_port_free, range(before + 1, before + PORTS_PER_WORKSPACE + 1))
             ):
                 return PortReservation(before + 1, reservation.detach())
@@ -51,10 +51,10 @@ def reserve_port_range() -> PortReservation:
 
 def _is_port_free(port: int) -> bool:
     with socket.socket() as probe:
-        return _try_bind(probe, port)
+        return _try_bind_port(probe, port)
 
 
-def _try_bind(probe: socket.socket, port: int) -> bool:
+def _try_bind_port(probe: socket.socket, port: int) -> bool:
     try:
         probe.bind(("", port))
     except OSError:

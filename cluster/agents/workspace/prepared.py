@@ -21,7 +21,7 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.agents.names import try_lock
+from cluster.agents.names import try_lock_file
 from cluster.agents.workspace.folders import copy_tree, delete_folders
 from cluster.runtime.clock import Clock
 from swoosh.hashing import compute_hex_digest
@@ -100,7 +100,7 @@ class SetupCacheEntry:
         Yield whether the lock was acquired.
         """
         deadline = self._clock.monotonic() + seconds
-        while (lock := try_lock(self._folder.with_suffix(".lock"))) is None and self._clock.monotonic() < deadline:
+        while (lock := try_lock_file(self._folder.with_suffix(".lock"))) is None and self._clock.monotonic() < deadline:
             await self._clock.sleep(_LOCK_POLL_SECONDS)
         try:
             yield lock is not None
@@ -108,13 +108,13 @@ class SetupCacheEntry:
             if lock is not None:
                 os.close(lock)
 
-    async def restore(self) -> bool:
+    async def restore_into_workspace(self) -> bool:
         """Copy the cached setup result into the workspace, and return whether that succeeded.
 
         Return False if no result is cached, or if the result is damaged or does not fit into this workspace.
         """
         about = self._read_metadata()
-        if about is None or (kept := about.kept) is None or not self._can_restore(kept):
+        if about is None or (kept := about.kept) is None or not self._can_restore_result(kept):
             return False
         originals = {name: (self._workspace / name).read_bytes() for name in kept.replaced}
         with suppress(OSError):
@@ -202,10 +202,11 @@ class SetupCacheEntry:
         except (OSError, ValueError):
             return None
 
-    def _can_restore(self, kept: _CachedSetupResult) -> bool:
-        """Return whether the cached setup result ``kept`` can be copied into the workspace: no existing file is in
-        the way, no link would lead the copy out of the workspace, and the targets of the result's outside links
-        exist.
+    def _can_restore_result(self, kept: _CachedSetupResult) -> bool:
+        """Return whether the cached setup result ``kept`` can be copied into the workspace.
+
+        It cannot if an existing file is in the way, or if a link would lead the copy out of the workspace. It also
+        cannot if the result links to a missing file outside the workspace.
         """
         paths = [self._workspace / name for name in (*kept.entries, *kept.replaced)]
         return (
@@ -235,7 +236,7 @@ class SetupCacheEntry:
         results = sorted((each for each in store.iterdir() if not each.suffix), key=os.path.getmtime, reverse=True)
         wanted = {each.name for each in results[:CACHED_SETUP_RESULTS_MAX]}
         for key in {each.stem for each in store.iterdir()} - wanted:
-            if (lock := try_lock(store / f"{key}.lock")) is not None:
+            if (lock := try_lock_file(store / f"{key}.lock")) is not None:
                 try:
                     await delete_folders(*store.glob(f"{key}*"))
                 finally:

@@ -17,8 +17,8 @@ from pathlib import Path
 
 from cluster.agents.git.command import Git
 from cluster.agents.git.settings import GitSetting, format_config_file
-from cluster.agents.workspace.attributes import hide_false_modifications
-from cluster.agents.workspace.hidden_tokens import strip_credentials
+from cluster.agents.workspace.attributes import mark_falsely_modified_files_clean
+from cluster.agents.workspace.hidden_tokens import strip_credentials_from_git_settings
 from cluster.agents.workspace.source import SourceRepository
 
 NO_HOOKS_OPTIONS = ("-c", f"core.hooksPath={os.devnull}")
@@ -62,7 +62,7 @@ def create(git_folder: Path, source: SourceRepository, commit: str) -> None:
     files = {
         "HEAD": f"{commit}\n",
         "packed-refs": "".join(f"{held} {name}\n" for name, held in source.refs.items()),
-        "objects/info/alternates": "".join(f"{folder}\n" for folder in _prepare_alternate_folders(git_folder, source)),
+        "objects/info/alternates": "".join(f"{folder}\n" for folder in _prepare_git_alternates(git_folder, source)),
         **{name: f"ref: {target}\n" for name, target in source.symbolic_refs.items()},
     }
     for name, text in files.items():
@@ -83,10 +83,10 @@ def create(git_folder: Path, source: SourceRepository, commit: str) -> None:
 async def check_out_detached(git: Git, commit: str) -> None:
     """Check out a commit with a detached HEAD. Discard local changes, and run no hook."""
     await git(*NO_HOOKS_OPTIONS, "-c", "checkout.workers=0", "checkout", "--quiet", "--force", "--detach", commit, "--")
-    await hide_false_modifications(git)
+    await mark_falsely_modified_files_clean(git)
 
 
-def _prepare_alternate_folders(git_folder: Path, source: SourceRepository) -> list[Path]:
+def _prepare_git_alternates(git_folder: Path, source: SourceRepository) -> list[Path]:
     """Return the folders from which the private repository borrows git objects (git's alternates).
 
     Git LFS borrows its objects from a folder named ``lfs`` beside each alternate. If the source stores its LFS objects
@@ -101,10 +101,12 @@ def _prepare_alternate_folders(git_folder: Path, source: SourceRepository) -> li
 
 
 def _collect_git_settings(git_folder: Path, source: SourceRepository) -> Iterator[GitSetting]:
-    """Yield the git settings for a workspace: the source repository's own settings, the global settings that depend
-    on that repository's location or branch, and the settings that SWOOSH forces.
+    """Yield the git settings for a workspace.
+
+    They begin with the source repository's own settings. They also include the global settings that depend on that
+    repository's location or branch, and the settings that SWOOSH forces.
     """
-    conditional = _find_conditional_keys(source)
+    conditional = _find_include_if_setting_keys(source)
     for setting in source.settings:
         is_needed = setting.scope in ("local", "worktree") or setting.key in conditional
         if is_needed and setting.key not in _FORCED_SETTINGS and not _UNCOPIED_SETTINGS_PATTERN.fullmatch(setting.key):
@@ -113,15 +115,15 @@ def _collect_git_settings(git_folder: Path, source: SourceRepository) -> Iterato
             )
     yield from (GitSetting(key, value) for key, value in _FORCED_SETTINGS.items())
     if source.get_setting("core.hookspath") is not None:
-        yield GitSetting("core.hookspath", str(find_hooks_in_checkout(source) or git_folder / "hooks"))
+        yield GitSetting("core.hookspath", str(find_hooks_folder_in_checkout(source) or git_folder / "hooks"))
 
 
 def _strip_setting_credentials(setting: GitSetting) -> GitSetting:
-    value = setting.value and strip_credentials(setting.value)
-    return replace(setting, key=strip_credentials(setting.key), value=value)
+    value = setting.value and strip_credentials_from_git_settings(setting.value)
+    return replace(setting, key=strip_credentials_from_git_settings(setting.key), value=value)
 
 
-def _find_conditional_keys(source: SourceRepository) -> set[str]:
+def _find_include_if_setting_keys(source: SourceRepository) -> set[str]:
     """Return the keys of the git settings that come from files included by ``includeIf``.
 
     These settings must be copied, since the condition of ``includeIf`` may not hold in a workspace.
@@ -157,7 +159,7 @@ def find_hooks_folder(source: SourceRepository) -> Path:
     return source.git_folder / "hooks" if named is None else source.resolve_setting_path(named or os.devnull)
 
 
-def find_hooks_in_checkout(source: SourceRepository) -> Path | None:
+def find_hooks_folder_in_checkout(source: SourceRepository) -> Path | None:
     """Return the path of the git hooks folder relative to the checkout, if that folder is among the project's
     files, as with husky. Otherwise return None.
     """

@@ -35,7 +35,9 @@ def build_python_path_variables(checkout: Path, workspace: Path) -> dict[str, st
         if each and each != str(PYTHON_STARTUP_FOLDER)
     ]
     installed = [
-        folder for each in _list_python_environments(checkout, workspace) for folder in _list_editable_folders(each)
+        folder
+        for each in _list_python_environments(checkout, workspace)
+        for folder in _list_editable_install_folders(each)
     ]
     real = (Path(os.path.realpath(each)) for each in (*given, *installed) if os.path.isabs(each))
     copies = [workspace / folder.relative_to(checkout) for folder in real if folder.is_relative_to(checkout)]
@@ -61,7 +63,7 @@ def _list_python_environments(checkout: Path, workspace: Path) -> list[Path]:
     return list(dict.fromkeys([*found, Path.home() / ".local"]))
 
 
-def _list_editable_folders(environment: Path) -> Iterator[str]:
+def _list_editable_install_folders(environment: Path) -> Iterator[str]:
     """Yield the folders from which a Python environment imports its editable installations.
 
     All lines of ``.pth`` files are yielded, so some results may not be paths.

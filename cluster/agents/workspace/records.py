@@ -15,7 +15,7 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import ResumedWork, SandboxMode
 from swoosh.hashing import compute_hex_digest
 
@@ -46,8 +46,9 @@ class AttemptStartState:
 
 @dataclass(frozen=True, slots=True)
 class WorkspaceSubmissionRecord:
-    """Records the ``commit`` that was submitted from a workspace, and the ``head``, ``snapshot`` and ``tree`` of
-    the saved work from which that commit was made.
+    """Records the ``commit`` that was submitted from a workspace.
+
+    ``head``, ``snapshot`` and ``tree`` describe the saved work from which that commit was made.
     """
 
     commit: str
@@ -96,8 +97,9 @@ class WorkspaceRecord:
 
     @property
     def pin_refs(self) -> tuple[str, str]:
-        """Return the two refs in the user's repository that keep git from pruning the workspace's base commit and
-        the earlier work that the workspace has resumed.
+        """Return the names of two refs in the user's repository that protect commits from git's pruning.
+
+        One keeps the workspace's base commit, and the other keeps the earlier work that the workspace has resumed.
         """
         prefix = f"refs/swoosh/workspaces/{_hash_workspace_path(self.folder)}"
         return f"{prefix}/base", f"{prefix}/resumed"
@@ -106,46 +108,46 @@ class WorkspaceRecord:
 class WorkspaceRecordStore:
     """Reads and writes the workspace records of one repository."""
 
-    def __init__(self, home: Home) -> None:
+    def __init__(self, home: RepositoryHome) -> None:
         self._git_folder, self.folder = home.git_folder, home.folder / "workspaces"
 
-    def lock_file_path(self, workspace: Path) -> Path:
+    def get_lock_file_path(self, workspace: Path) -> Path:
         """Return the path of the lock file for a workspace that has no agent.
 
         The process that uses the workspace keeps this file locked.
         """
-        return self._record_path(workspace, ".lock")
+        return self._get_record_path(workspace, ".lock")
 
     def write(self, record: WorkspaceRecord) -> None:
         """Add or replace a record."""
         self.folder.parent.mkdir(mode=0o700, exist_ok=True)
         self.folder.mkdir(exist_ok=True)
-        draft = self._record_path(record.folder, ".draft")
+        draft = self._get_record_path(record.folder, ".draft")
         try:
             draft.write_text(json.dumps(msgspec.to_builtins(record)))  # msgspec would refuse names that are no UTF-8
-            draft.replace(self._record_path(record.folder, _LIVE))
+            draft.replace(self._get_record_path(record.folder, _LIVE))
         finally:
             draft.unlink(missing_ok=True)
 
     def has_record(self, workspace: Path) -> bool:
         """Return whether the folder ``workspace`` has a record, even if the workspace is being removed."""
-        return self.has_live_record(workspace) or self._record_path(workspace, _REMOVING).exists()
+        return self.has_record_not_being_removed(workspace) or self._get_record_path(workspace, _REMOVING).exists()
 
-    def has_live_record(self, workspace: Path) -> bool:
+    def has_record_not_being_removed(self, workspace: Path) -> bool:
         """Return whether the folder ``workspace`` has a record, and the removal of the workspace has not begun."""
-        return self._record_path(workspace, _LIVE).exists()
+        return self._get_record_path(workspace, _LIVE).exists()
 
-    def begin_removal(self, workspace: Path) -> None:
+    def mark_as_being_removed(self, workspace: Path) -> None:
         """Mark the workspace as being removed, so that its missing files are not mistaken for deletions by its agent.
 
         This only renames the record's file, and so works on a full disk.
         """
         with suppress(FileNotFoundError):
-            self._record_path(workspace, _LIVE).replace(self._record_path(workspace, _REMOVING))
+            self._get_record_path(workspace, _LIVE).replace(self._get_record_path(workspace, _REMOVING))
 
-    def end_removal(self, workspace: Path) -> None:
+    def delete_record_after_removal(self, workspace: Path) -> None:
         """Delete the record of ``workspace`` once the workspace has been removed."""
-        self._record_path(workspace, _REMOVING).unlink(missing_ok=True)
+        self._get_record_path(workspace, _REMOVING).unlink(missing_ok=True)
 
     def __iter__(self) -> Iterator[WorkspaceRecord]:
         """Yield all workspace records. Skip a damaged record, so that its workspace is never deleted.
@@ -165,7 +167,7 @@ class WorkspaceRecordStore:
         original = Path(record.git_folder) / path.relative_to(self._git_folder)
         return original.exists() and not original.parent.samefile(self.folder)
 
-    def _record_path(self, workspace: Path, suffix: str) -> Path:
+    def _get_record_path(self, workspace: Path, suffix: str) -> Path:
         return self.folder / f"{_hash_workspace_path(workspace)}{suffix}"
 
 

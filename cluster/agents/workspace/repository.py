@@ -11,15 +11,20 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.agents.git.branches import Branches, rework_branch, task_branch, task_branch_patterns
+from cluster.agents.git.branches import (
+    SharedBranches,
+    build_task_branch_patterns,
+    format_rework_branch_name,
+    format_task_branch_name,
+)
 from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, Git, GitError
-from cluster.agents.git.dependencies import commit_dependencies, find_own_change_base
-from cluster.agents.git.remote import AccessRefused, ContentRefused, NotPushed, RefUpdate
+from cluster.agents.git.dependencies import commit_unmerged_dependencies, find_own_change_base
+from cluster.agents.git.remote import PushContentRefused, PushNotCompleted, RefUpdate, RemoteAccessRefused
 from cluster.agents.interfaces import (
     AgentIdentity,
-    ForgeHistory,
+    DependencyMergeMissing,
     GateRefusal,
-    MergeMissing,
+    PullRequestHistory,
     RemoteUnavailable,
     RepositoryError,
     SavedWork,
@@ -27,19 +32,22 @@ from cluster.agents.interfaces import (
     SubmissionDiff,
 )
 from cluster.agents.names import try_lock_agent_name
-from cluster.agents.policy.merging.target import format_missing_merge_question, list_start_branches
+from cluster.agents.policy.merging.target import format_missing_merge_question, list_attempt_start_branches
 from cluster.agents.policy.submissions.pushes import ALL_PATHS_PATTERNS, PushScanOptions
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line
 from cluster.agents.workspace import resources
-from cluster.agents.workspace.discarded import DiscardedTips
+from cluster.agents.workspace.discarded import DiscardedTargetTips
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.gate import run_submission_gate
-from cluster.agents.workspace.old_worktrees import OldWorktree, find_old_worktrees
-from cluster.agents.workspace.pull_request_branch import commit_on_top_of_pushed, find_unpushed_user_commits
+from cluster.agents.workspace.old_worktrees import LegacyWorktree, find_legacy_worktrees
+from cluster.agents.workspace.pull_request_branch import (
+    find_unpushed_user_commits,
+    rebase_submission_onto_pushed_commits,
+)
 from cluster.agents.workspace.records import WorkspaceRecord
-from cluster.agents.workspace.resume import choose_earlier_pull_request_work, choose_earlier_work
-from cluster.agents.workspace.transfer import format_saved_ref
-from cluster.agents.workspace.unpushed import TaskOwnerWork, UnpushedWork
+from cluster.agents.workspace.resume import choose_pull_request_work_to_resume, choose_work_to_resume
+from cluster.agents.workspace.transfer import format_saved_work_ref
+from cluster.agents.workspace.unpushed import TaskOwnerWork, UnpushedWorkRefs
 from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
 from swoosh.text import replace_unprintable
@@ -55,16 +63,16 @@ class GitRepository:
 
     def __init__(self, workspaces: WorkspaceFactory) -> None:
         self._workspaces, self._home = workspaces, workspaces.home
-        self._branches = Branches(self._home.git_folder, self._home.remote)
-        self._git, self._discarded = Git(self._home.top), DiscardedTips(self._branches)
+        self._branches = SharedBranches(self._home.git_folder, self._home.remote)
+        self._git, self._discarded = Git(self._home.top), DiscardedTargetTips(self._branches)
 
     async def find_start_commit(self, rules: TaskRules) -> str:
         """Return the commit on which new work begins.
 
         This is the tip of the target branch if it exists, else the tip of the base branch, else the user's HEAD.
         """
-        names = list_start_branches(rules)
-        return await self._choose_start_commit(await self._branches.tips(*names) if names else {}, rules)
+        names = list_attempt_start_branches(rules)
+        return await self._choose_start_commit(await self._branches.read_branch_tips(*names) if names else {}, rules)
 
     async def open(
         self,
@@ -73,28 +81,30 @@ class GitRepository:
         number: int,
         rules: TaskRules,
         discarded: Sequence[str] = (),
-        history: ForgeHistory | None = None,
+        history: PullRequestHistory | None = None,
         bases: Sequence[str] = (),
     ) -> GitWorkspace:
         """Create a workspace for an attempt, with the earlier work on the task."""
-        await self._save_other_workspaces(task)
-        tips = await self._branches.tips(*list_start_branches(rules), *task_branch_patterns(task))
-        base = await self._choose_start_commit(tips, rules)
-        own, kept = task_branch(task), task_branch_patterns(task)[1].removesuffix("*")
-        work = {name: commit for name, commit in tips.items() if name == own or name.startswith(kept)}
-        work = await self._add_unpushed_work(
-            task, work, rework_branch(task) if history and history.delivered else own, base
+        await self._publish_work_from_other_workspaces(task)
+        tips = await self._branches.read_branch_tips(
+            *list_attempt_start_branches(rules), *build_task_branch_patterns(task)
         )
-        discarded = await self._discarded.record_tips(discarded)
+        base = await self._choose_start_commit(tips, rules)
+        own, kept = format_task_branch_name(task), build_task_branch_patterns(task)[1].removesuffix("*")
+        work = {name: commit for name, commit in tips.items() if name == own or name.startswith(kept)}
+        work = await self._include_unpushed_work(
+            task, work, format_rework_branch_name(task) if history and history.delivered else own, base
+        )
+        discarded = await self._discarded.record_discarded_tips(discarded)
         if history is None:
-            earlier = await choose_earlier_work(self._branches, task, work, base, discarded, bases)
+            earlier = await choose_work_to_resume(self._branches, task, work, base, discarded, bases)
         else:
             for other, merge in history.merges.items():
-                if not await self._branches.contains(base, merge):
-                    raise MergeMissing(format_missing_merge_question(rules, other, merge))
+                if not await self._branches.has_ancestor(base, merge):
+                    raise DependencyMergeMissing(format_missing_merge_question(rules, other, merge))
             if history.dependencies:
-                base = await commit_dependencies(self._branches, base, history.dependencies)
-            earlier = await choose_earlier_pull_request_work(
+                base = await commit_unmerged_dependencies(self._branches, base, history.dependencies)
+            earlier = await choose_pull_request_work_to_resume(
                 self._branches, task, work, base, discarded, history, rules.base
             )
         return await self._workspaces.create_attempt_workspace(agent, task, number, base, earlier, rules)
@@ -105,25 +115,25 @@ class GitRepository:
         If ``commit`` is None, use the commit on which new work begins, which is usually the tip of the target branch.
         """
         if commit:
-            await self._ensure_commit_present(commit, *task_branch_patterns(task))
+            await self._ensure_commit_present(commit, *build_task_branch_patterns(task))
         return await self._workspaces.open_review(agent, task, commit or await self.find_start_commit(rules), rules)
 
-    async def adopt(self, revision: str, rules: TaskRules) -> SavedWork:
+    async def adopt_commit_as_work(self, revision: str, rules: TaskRules) -> SavedWork:
         """Wrap the commit ``revision`` of the user's repository as ``SavedWork``, so that it can be submitted like
         work from a workspace.
         """
-        commit = await self._git.resolve(f"{revision}^{{commit}}")
+        commit = await self._git.resolve_revision(f"{revision}^{{commit}}")
         if commit is None:
             raise RepositoryError(
                 f"the repository has no commit {to_one_line(revision)}; commit your work, and name that"
             )
-        base = await self._branches.merge_base(await self.find_start_commit(rules), commit)
+        base = await self._branches.find_merge_base(await self.find_start_commit(rules), commit)
         await self._git("update-ref", f"refs/swoosh/adopted/{commit}", commit)
         return SavedWork(
             base, commit, commit, await self._git("rev-parse", f"{commit}^{{tree}}"), changed=commit != base
         )
 
-    async def gate(
+    async def run_submission_gate(
         self,
         agent: AgentIdentity,
         task: str,
@@ -154,11 +164,13 @@ class GitRepository:
         result = await run_submission_gate(self._workspaces, agent, task, saved, title, rules, body)
         if pushed is None or isinstance(result, GateRefusal):
             return result
-        commit = await commit_on_top_of_pushed(self._branches, result.commit, pushed, saved.base, agent.public_name)
-        await self._git("update-ref", format_saved_ref(task, commit), commit)
+        commit = await rebase_submission_onto_pushed_commits(
+            self._branches, result.commit, pushed, saved.base, agent.public_name
+        )
+        await self._git("update-ref", format_saved_work_ref(task, commit), commit)
         return replace(result, commit=commit)
 
-    async def publish(
+    async def publish_work_on_branch(
         self,
         task: str,
         saved: SavedWork,
@@ -168,15 +180,19 @@ class GitRepository:
         rework: bool = False,
         protected: Sequence[str] = ALL_PATHS_PATTERNS,
     ) -> str | None:
-        """Put the submission on a branch, or the snapshot of the ``saved`` work if there is no submission, and
-        return the branch's name. Put each commit of ``saved.strays`` on a separate branch.
+        """Put the submission on a branch, and return the branch's name.
+
+        If there is no submission, use the snapshot of the ``saved`` work instead. Put each commit of ``saved.strays``
+        on a separate branch.
         """
         commit, scan = submission.commit if submission else saved.snapshot, PushScanOptions(protected, [saved.base])
         strays = [await self._publish_stray_commit(task, stray, scan) for stray in saved.strays]
         if not submission and not saved.changed:
             return next(filter(None, strays), None)
-        work, here = TaskOwnerWork(commit, saved.snapshot), UnpushedWork(self._branches, task)
-        note_published = partial(self._git, "update-ref", _format_published_ref(task, saved.snapshot), saved.snapshot)
+        work, here = TaskOwnerWork(commit, saved.snapshot), UnpushedWorkRefs(self._branches, task)
+        note_published = partial(
+            self._git, "update-ref", _format_published_snapshot_ref(task, saved.snapshot), saved.snapshot
+        )
         try:
             if owner:
                 branch = await self._publish_on_task_branch(
@@ -184,23 +200,28 @@ class GitRepository:
                 )
             else:
                 branch = await self._branches.publish_on_kept_branch(task, commit, scan)
-        except NotPushed as error:
-            if not (submission and isinstance(error, ContentRefused)):  # its agent goes on, in the same workspace
+        except PushNotCompleted as error:
+            if not (submission and isinstance(error, PushContentRefused)):  # its agent goes on, in the same workspace
                 await (here.store_owner_work(work) if owner else here.store_other_work(commit))
                 await note_published()
-            if isinstance(error, AccessRefused):  # that may have come before the scan, whose findings matter more
-                await self._branches.shared.scan_updates([RefUpdate(f"refs/heads/{task_branch(task)}", commit)], scan)
+            if isinstance(error, RemoteAccessRefused):  # that may have come before the scan, whose findings matter more
+                await self._branches.shared.raise_if_push_unsafe(
+                    [RefUpdate(f"refs/heads/{format_task_branch_name(task)}", commit)], scan
+                )
             raise
         await note_published()
         return branch
 
-    async def push(self, task: str, commit: str, scan: PushScanOptions, *, rework: bool) -> str | None:
-        """Push a submitted ``commit`` that could not be pushed earlier to the task's branch, and return the
-        branch's name. Return None if there is no remote, or if this repository lacks the commit.
+    async def push_delayed_submission(
+        self, task: str, commit: str, scan: PushScanOptions, *, rework: bool
+    ) -> str | None:
+        """Push the submitted ``commit`` to the task's branch, after an earlier push has failed.
+
+        Return the branch's name. Return None if there is no remote, or if this repository lacks the commit.
         """
         if not (self._home.remote and await self._branches.has_commit(commit)):
             return None
-        work, _ = await UnpushedWork(self._branches, task).read()
+        work, _ = await UnpushedWorkRefs(self._branches, task).read()
         work = work if work and work.commit == commit else TaskOwnerWork(commit, commit)
         return await self._publish_on_task_branch(task, work, scan, rework=rework, is_submission=True)
 
@@ -214,7 +235,7 @@ class GitRepository:
     ) -> str:
         branch = await self._branches.publish_task_work(task, work.commit, scan, snapshot=work.snapshot, rework=rework)
         if self._home.remote:
-            await UnpushedWork(self._branches, task).mark_as_pushed(work)
+            await UnpushedWorkRefs(self._branches, task).mark_as_pushed(work)
         if is_submission:
             await self._delete_superseded_branches(task, work.snapshot, branch)
         return branch
@@ -227,35 +248,38 @@ class GitRepository:
         """
         try:
             return await self._branches.publish_on_kept_branch(task, commit, scan)
-        except NotPushed:
-            await UnpushedWork(self._branches, task).store_other_work(commit)
+        except PushNotCompleted:
+            await UnpushedWorkRefs(self._branches, task).store_other_work(commit)
             return None
 
-    async def _add_unpushed_work(self, task: str, work: dict[str, str], own: str, base: str) -> dict[str, str]:
-        """Return ``work``, which maps a task's branches to their commits, extended by the work on the task that this
-        machine has not pushed.
+    async def _include_unpushed_work(self, task: str, work: dict[str, str], own: str, base: str) -> dict[str, str]:
+        """Add the task's unpushed work on this machine to ``work``, and return the result.
+
+        ``work`` maps the task's branches to their commits.
 
         Unpushed work of the task's owner replaces the commit of the branch ``own``, unless the task has moved on
         without that work.
         """
-        left, others = await UnpushedWork(self._branches, task).read() if self._home.remote else (None, {})
+        left, others = await UnpushedWorkRefs(self._branches, task).read() if self._home.remote else (None, {})
         if left is None:
             return work | others
         as_other = {left.commit[:SHORT_COMMIT_DIGITS]: left.commit}
         if tip := work.get(own):
-            is_newest = any([await self._branches.contains(each, tip) for each in (left.commit, left.snapshot)])
+            is_newest = any([await self._branches.has_ancestor(each, tip) for each in (left.commit, left.snapshot)])
         else:
-            is_newest = await choose_earlier_work(self._branches, task, as_other, base) is not None
+            is_newest = await choose_work_to_resume(self._branches, task, as_other, base) is not None
         return work | others | ({own: left.commit} if is_newest else as_other)
 
-    async def change(self, commit: str, branch: str, rules: TaskRules) -> SubmissionDiff:
+    async def read_submission_diff(self, commit: str, branch: str, rules: TaskRules) -> SubmissionDiff:
         """Return the diff, changed files and authors of a submission."""
         await self._ensure_commit_present(commit, *filter(None, [branch]))
         tip = await self.find_start_commit(rules)
-        since = await find_own_change_base(self._branches, rules, tip, commit) or await self._branches.merge_base(
+        since = await find_own_change_base(self._branches, rules, tip, commit) or await self._branches.find_merge_base(
             tip, commit
         )
-        files = await self._git.read_entries("diff-tree", "-r", "-z", "--name-only", "--no-renames", since, commit)
+        files = await self._git.read_nul_terminated_entries(
+            "diff-tree", "-r", "-z", "--name-only", "--no-renames", since, commit
+        )
         addresses = (await self._git("log", "--format=%ae%n%ce", f"{since}..{commit}", "--")).split("\n")
         authors = sorted(
             {each.removesuffix(AGENT_EMAIL_SUFFIX) for each in addresses if each.endswith(AGENT_EMAIL_SUFFIX)}
@@ -267,7 +291,7 @@ class GitRepository:
             tuple(map(replace_unprintable, authors)),
         )
 
-    async def recover(self, agents: Sequence[AgentIdentity]) -> list[str]:
+    async def recover_abandoned_workspaces(self, agents: Sequence[AgentIdentity]) -> list[str]:
         """Save, publish and delete the workspaces that were left behind by ``agents``, or by other agents that no
         longer run. Return a message for each workspace that could not be removed.
         """
@@ -276,7 +300,7 @@ class GitRepository:
             with self._lock_agent_if_idle(found.agent, own) as is_abandoned:
                 try:
                     if is_abandoned:
-                        await self._rescue_and_remove(found)
+                        await self._save_work_and_remove_workspace(found)
                 except (RepositoryError, OSError) as error:
                     left.append(f"{found.folder} is left: {error}")
         return left
@@ -291,10 +315,10 @@ class GitRepository:
             return str(error)
 
     async def _choose_start_commit(self, tips: Mapping[str, str], rules: TaskRules) -> str:
-        commit = next((tips[name] for name in list_start_branches(rules) if name in tips), None)
+        commit = next((tips[name] for name in list_attempt_start_branches(rules) if name in tips), None)
         if commit is None and rules.delivery and self._home.remote:  # HEAD may have commits that are not pushed
             raise RepositoryError(f"{self._home.remote} has no branch {rules.base} for agents to begin on; push it")
-        commit = commit or await self._git.resolve("HEAD")
+        commit = commit or await self._git.resolve_revision("HEAD")
         if commit is None:
             raise RepositoryError(f"{self._home.top} has no commit yet; make one with `git commit --allow-empty`")
         return commit
@@ -308,9 +332,9 @@ class GitRepository:
         if saved.head == saved.base:
             return []
         known = [saved.base, *filter(None, [pushed])]
-        with suppress(AccessRefused):  # finished work is handed in even so
+        with suppress(RemoteAccessRefused):  # finished work is handed in even so
             known.insert(0, await self.find_start_commit(rules))
-        is_adopted = await self._git.resolve(f"refs/swoosh/adopted/{saved.head}")
+        is_adopted = await self._git.resolve_revision(f"refs/swoosh/adopted/{saved.head}")
         found = await find_unpushed_user_commits(self._branches, saved.head, rules.base, known)
         return [each for each in found if not (is_adopted and each == saved.head)]
 
@@ -320,11 +344,11 @@ class GitRepository:
         Raise ``RepositoryError`` if the commit is still missing.
         """
         wanted = f"{commit}^{{commit}}"
-        if await self._git.resolve(wanted):
+        if await self._git.resolve_revision(wanted):
             return
         if branches:
-            await self._branches.tips(*branches)
-        if not await self._git.resolve(wanted):
+            await self._branches.read_branch_tips(*branches)
+        if not await self._git.resolve_revision(wanted):
             advice = (
                 "push it to the remote" if self._home.remote else "machines share work by `git config swoosh.remote`"
             )
@@ -339,18 +363,21 @@ class GitRepository:
                 return text + ("\n[The rest of the diff is cut off.]\n" if diff.read(1) else "")
 
     async def _delete_superseded_branches(self, task: str, snapshot: str, spared: str) -> None:
-        """Delete the task's branches under ``swoosh/kept/`` whose commits are contained in the submitted
-        ``snapshot``, except for the branch ``spared``. The snapshot's own ref keeps those commits reachable.
+        """Delete the task's branches under ``swoosh/kept/`` that the submitted ``snapshot`` already contains.
+
+        Keep the branch ``spared``.
+
+        The snapshot's own ref keeps their commits reachable.
         """
         with suppress(GitError):  # the remote may allow nobody to delete branches
-            for branch, commit in (await self._branches.tips(task_branch_patterns(task)[1])).items():
-                if branch != spared and await self._branches.contains(snapshot, commit):
-                    await self._branches.move(branch, "", commit)
+            for branch, commit in (await self._branches.read_branch_tips(build_task_branch_patterns(task)[1])).items():
+                if branch != spared and await self._branches.has_ancestor(snapshot, commit):
+                    await self._branches.move_branch_if_unchanged(branch, "", commit)
 
     # --- workspaces that their agents cannot save ---------------------------------------------------------------------
 
-    def _list_agent_workspaces(self) -> list[WorkspaceRecord | OldWorktree]:
-        return [*(each for each in self._workspaces.records if each.agent), *find_old_worktrees(self._home)]
+    def _list_agent_workspaces(self) -> list[WorkspaceRecord | LegacyWorktree]:
+        return [*(each for each in self._workspaces.records if each.agent), *find_legacy_worktrees(self._home)]
 
     @contextmanager
     def _lock_agent_if_idle(self, agent: str | None, own: set[str]) -> Iterator[bool]:
@@ -365,18 +392,18 @@ class GitRepository:
             if lock is not None:
                 os.close(lock)
 
-    async def _rescue_and_remove(self, found: WorkspaceRecord | OldWorktree) -> None:
+    async def _save_work_and_remove_workspace(self, found: WorkspaceRecord | LegacyWorktree) -> None:
         if isinstance(found, WorkspaceRecord):  # its agent may have gone on between the listing and the lock
             folder = found.folder
             if not (now := [each for each in self._workspaces.records if each.folder == folder]):
                 return
             found = now[0]
-        await self._rescue_work(found)
+        await self._save_work_to_kept_branches(found)
         await (
-            found if isinstance(found, OldWorktree) else await self._workspaces.open_existing_workspace(found)
+            found if isinstance(found, LegacyWorktree) else await self._workspaces.open_existing_workspace(found)
         ).remove()
 
-    async def _save_other_workspaces(self, task: str) -> None:
+    async def _publish_work_from_other_workspaces(self, task: str) -> None:
         """Publish the work on ``task`` that other workspaces on this machine contain.
 
         Skip a workspace that cannot be read, so that it does not block a new attempt.
@@ -384,29 +411,29 @@ class GitRepository:
         for found in self._list_agent_workspaces():
             if found.task == task:
                 try:
-                    await self._rescue_work(found)
+                    await self._save_work_to_kept_branches(found)
                 except RemoteUnavailable:
                     raise
                 except (RepositoryError, OSError):
                     continue
 
-    async def _rescue_work(self, found: WorkspaceRecord | OldWorktree) -> None:
+    async def _save_work_to_kept_branches(self, found: WorkspaceRecord | LegacyWorktree) -> None:
         """Save the work in the workspace ``found`` and put it on branches under ``swoosh/kept/``, unless that work
         has been published before.
         """
-        if isinstance(found, OldWorktree):
+        if isinstance(found, LegacyWorktree):
             for commit in await found.collect_work_commits():
-                await self._git("update-ref", format_saved_ref(found.task, commit), commit)
+                await self._git("update-ref", format_saved_work_ref(found.task, commit), commit)
                 await self._publish_stray_commit(found.task, commit, PushScanOptions(ALL_PATHS_PATTERNS))
-        elif found.task and self._workspaces.records.has_live_record(found.folder):
-            saved = await (await self._workspaces.open_existing_workspace(found)).save()
-            if await self._git.resolve(_format_published_ref(found.task, saved.snapshot)):
+        elif found.task and self._workspaces.records.has_record_not_being_removed(found.folder):
+            saved = await (await self._workspaces.open_existing_workspace(found)).save_work()
+            if await self._git.resolve_revision(_format_published_snapshot_ref(found.task, saved.snapshot)):
                 saved = replace(saved, changed=False)
-            with suppress(NotPushed):  # it is kept on this machine
-                await self.publish(found.task, saved, None, owner=False)
+            with suppress(PushNotCompleted):  # it is kept on this machine
+                await self.publish_work_on_branch(found.task, saved, None, owner=False)
 
 
-def _format_published_ref(task: str, snapshot: str) -> str:
+def _format_published_snapshot_ref(task: str, snapshot: str) -> str:
     """Return the name of the ref that marks ``snapshot`` as published, so that it is not put on a branch again.
 
     A snapshot counts as published once it has been on a branch, or a submission was made from it.

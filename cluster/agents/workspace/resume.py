@@ -14,11 +14,11 @@ import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from cluster.agents.git.branches import Branches, rework_branch, task_branch
+from cluster.agents.git.branches import SharedBranches, format_rework_branch_name, format_task_branch_name
 from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, MERGER_NAME, Git
 from cluster.agents.git.dependencies import find_dependencies_commit
 from cluster.agents.git.merge import OURS, THEIRS, UnmergedFiles, merge_into_checkout
-from cluster.agents.interfaces import ForgeHistory, ResumedWork
+from cluster.agents.interfaces import PullRequestHistory, ResumedWork
 from cluster.agents.policy.submissions.gate_rules import OTHER_VERSION_SUFFIX
 from cluster.agents.workspace.private import NO_HOOKS_OPTIONS
 from cluster.agents.workspace.pull_request_branch import (
@@ -27,7 +27,7 @@ from cluster.agents.workspace.pull_request_branch import (
     has_human_commits,
     merge_with_pushed_commits,
 )
-from cluster.agents.workspace.snapshot import GITLINK_MODE, SNAPSHOT_TRAILER, read_ignored_trailers
+from cluster.agents.workspace.snapshot import GITLINK_MODE, SNAPSHOT_TRAILER, read_ignored_files_from_trailers
 from swoosh.text import replace_unprintable
 
 _FIND_MERGER_COMMIT_ARGUMENTS = (
@@ -46,9 +46,9 @@ The marker's length may vary, since a git attribute can set it.
 
 @dataclass(frozen=True, slots=True)
 class EarlierWork:
-    """Holds the ``commit`` from which to resume a task, and in ``others`` the branches with work that this commit does
-    not contain.
+    """Describes the earlier work from which a task is resumed.
 
+    ``commit`` holds that work. ``others`` lists the branches with further work that ``commit`` does not contain.
     ``lost`` lists the commits on which the earlier work began, and which the target branch no longer has. ``pushed`` is
     the head of the pull request's branch if people have pushed to it. If ``since`` is set, it is a commit with the
     task's dependencies, and the work is only the difference from ``since`` to ``commit``.
@@ -61,24 +61,26 @@ class EarlierWork:
     since: str | None = None
 
 
-async def choose_earlier_work(
-    branches: Branches,
+async def choose_work_to_resume(
+    branches: SharedBranches,
     task: str,
     tips: Mapping[str, str],
     base: str,
     discarded: Sequence[str] = (),
     bases: Sequence[str] = (),
 ) -> EarlierWork | None:
-    """Choose the earlier work from which to resume ``task``, or return None if there is no such work.
+    """Choose the earlier work from which to resume ``task``. Return None if there is none.
 
     ``tips`` maps branches to commits. Choose the newest of these commits that neither ``base`` nor a ``discarded`` tip
-    contains. Normally that is the tip of the task's own branch, or of a kept branch that continues it. If the task has
-    no branch of its own, snapshots take precedence over other commits, which may be a stash or an experiment, and work
-    that is older than a merge of the task does not count. ``bases`` are commits on which the work may have begun.
+    contains. Normally that is the tip of the task's own branch, or of a kept branch that continues it.
+
+    If the task has no branch of its own, prefer snapshots, since other commits may be a stash or an experiment. In that
+    case, also ignore work that is older than a merge of the task. ``bases`` are commits on which the work may have
+    begun.
     """
     git, targets = branches.git, (base, *discarded)
     tips = await branches.find_unmerged_tips(tips, targets)
-    newest = tips.get(task_branch(task))
+    newest = tips.get(format_task_branch_name(task))
     if newest is None:
         tips = {
             name: commit
@@ -90,57 +92,61 @@ async def choose_earlier_work(
         newest_first = ("rev-list", "--no-walk=sorted", *tips.values())
         newest = (await git(*newest_first, f"--grep=^{SNAPSHOT_TRAILER}:") or await git(*newest_first)).split()[0]
     for commit in tips.values():
-        if commit != newest and await branches.contains(commit, newest):
+        if commit != newest and await branches.has_ancestor(commit, newest):
             newest = commit
     others = await branches.find_unmerged_tips(
         {name: commit for name, commit in tips.items() if commit != newest}, [newest]
     )
     known = (await git("rev-list", "--no-walk", "--ignore-missing", *bases, "--")).split() if bases else []
-    former = [each for each in known if not await branches.contains(each, newest)]  # the user may have tried the work
+    former = [
+        each for each in known if not await branches.has_ancestor(each, newest)
+    ]  # the user may have tried the work
     return EarlierWork(
-        newest, tuple(others), await _find_lost_target_commits(branches, newest, base, [*discarded, *former])
+        newest, tuple(others), await _find_bases_dropped_from_target(branches, newest, base, [*discarded, *former])
     )
 
 
-async def choose_earlier_pull_request_work(
-    branches: Branches,
+async def choose_pull_request_work_to_resume(
+    branches: SharedBranches,
     task: str,
     tips: Mapping[str, str],
     base: str,
     discarded: Sequence[str],
-    history: ForgeHistory,
+    history: PullRequestHistory,
     base_branch: str,
 ) -> EarlierWork | None:
-    """Choose the earlier work to resume for a task that is delivered as a pull request, as ``choose_earlier_work`` does
-    for other tasks.
+    """Choose the earlier work to resume for a task that is delivered as a pull request, as ``choose_work_to_resume``
+    does for other tasks.
 
     Include the commits that people have pushed to the pull request. Leave out the user's local commits on
     ``base_branch`` that are not pushed.
     """
-    own, work, pushed, both = task_branch(task), dict(tips), None, None
-    head, rework = tips.get(own), tips.get(rework_branch(task))
+    own, work, pushed, both = format_task_branch_name(task), dict(tips), None, None
+    head, rework = tips.get(own), tips.get(format_rework_branch_name(task))
     if history.delivered:
         pushed = head if head and await has_human_commits(branches, head, base) else None
         if rework and (
             both := await merge_with_pushed_commits(branches, rework, pushed, history.delivered) if pushed else rework
         ):
             work[own] = both
-        elif head is None and await branches.fetch_if_missing(
+        elif head is None and await branches.fetch_commit_if_missing(
             history.delivered
         ):  # the branch was deleted with its request
             work[own] = history.delivered
-    earlier = await choose_earlier_work(branches, task, work, base, discarded)
+    earlier = await choose_work_to_resume(branches, task, work, base, discarded)
     if earlier is None:
         return None
-    below = await _find_commit_below_snapshots(branches.git, earlier.commit)
-    began = await _find_commit_below_snapshots(branches.git, rework) if rework and earlier.commit == both else below
+    below = await _find_first_non_snapshot_ancestor(branches.git, earlier.commit)
+    began = (
+        await _find_first_non_snapshot_ancestor(branches.git, rework) if rework and earlier.commit == both else below
+    )
     since = await find_dependencies_commit(branches, began, base)
     if since is None and earlier.commit in (head, history.delivered):
         since = await find_last_dependency_commit(branches, task, earlier.commit, base)
     if since:
         return replace(earlier, lost=(since,), pushed=pushed, since=since)
     bases = [each for each in history.bases if await branches.has_commit(each)]
-    lost = await branches.find_merge_bases_outside(below, bases, [base])
+    lost = await branches.find_merge_bases_not_in_tips(below, bases, [base])
     lost += await find_unpushed_user_commits(branches, below, base_branch, [base, *filter(None, [pushed])])
     return replace(earlier, lost=tuple(dict.fromkeys([*earlier.lost, *lost])), pushed=pushed)
 
@@ -157,8 +163,8 @@ async def _was_task_merged_after(git: Git, task: str, commit: str, targets: Sequ
     )
 
 
-async def _find_lost_target_commits(
-    branches: Branches, work: str, base: str, discarded: Sequence[str]
+async def _find_bases_dropped_from_target(
+    branches: SharedBranches, work: str, base: str, discarded: Sequence[str]
 ) -> tuple[str, ...]:
     """Return the commits on which ``work`` began, and which were on the target branch but are not in ``base``.
 
@@ -166,12 +172,12 @@ async def _find_lost_target_commits(
     lack a discarded tip.
     """
     git = branches.git
-    work = await _find_commit_below_snapshots(git, work)
+    work = await _find_first_non_snapshot_ancestor(git, work)
     merged = (await git(*_FIND_MERGER_COMMIT_ARGUMENTS, "--grep=^Task: ", work, f"^{base}", "--")).split()
-    return tuple(await branches.find_merge_bases_outside(work, [*discarded, *merged], [base]))
+    return tuple(await branches.find_merge_bases_not_in_tips(work, [*discarded, *merged], [base]))
 
 
-async def _find_commit_below_snapshots(git: Git, work: str) -> str:
+async def _find_first_non_snapshot_ancestor(git: Git, work: str) -> str:
     """Return the nearest first-parent ancestor of the snapshot commit ``work`` that is not a snapshot.
 
     Return ``work`` itself if it is not a snapshot.
@@ -190,7 +196,7 @@ async def _build_commit_to_merge(git: Git, earlier: EarlierWork) -> str:
     snapshot has undone them.
     """
     work = earlier.commit
-    below = earlier.since or await _find_commit_below_snapshots(git, work)
+    below = earlier.since or await _find_first_non_snapshot_ancestor(git, work)
     return work if below == work else await git("commit-tree", f"{work}^{{tree}}", "-p", below, "-m", "Earlier work")
 
 
@@ -222,31 +228,31 @@ async def resume_earlier_work(git: Git, earlier: EarlierWork) -> ResumedWork:
     unmerged = await _merge_earlier_changes(git, work, earlier.lost)
     for name in ("SQUASH_MSG", "MERGE_MSG"):  # git would propose the messages of the snapshots for the next commit
         (git.folder / ".git" / name).unlink(missing_ok=True)
-    marked = await git.read_entries(
+    marked = await git.read_nul_terminated_entries(
         "diff", "-z", "--name-only", "--no-textconv", "--text", f"-G{_CONFLICT_END_PATTERN}", "HEAD", "--"
     )
     for name, stages in list(unmerged.items()):
         original, _, side = name.rpartition("~")
         if side in ("HEAD", work) and os.path.lexists(git.folder / name):
-            await _rename_to_other_version(git, name, original)
+            await _rename_with_conflict_suffix(git, name, original)
             unmerged[original] = unmerged.pop(name)
         elif (
             name not in marked
             and {OURS, THEIRS} <= set(stages)
             and all(each.mode != GITLINK_MODE for each in stages.values())
         ):
-            await _write_both_versions(git, name)
-    beside = await git.read_entries(
+            await _write_both_conflict_versions(git, name)
+    beside = await git.read_nul_terminated_entries(
         "ls-files", "-z", "--cached", "--others", "--exclude-standard", f"*{OTHER_VERSION_SUFFIX}"
     )
     conflicts = sorted({*marked, *unmerged, *beside})
-    ignored = tuple(map(replace_unprintable, await read_ignored_trailers(git, earlier.commit)))
+    ignored = tuple(map(replace_unprintable, await read_ignored_files_from_trailers(git, earlier.commit)))
     return ResumedWork(
         earlier.commit, tuple(map(replace_unprintable, conflicts)), earlier.others, earlier.pushed, ignored
     )
 
 
-async def _rename_to_other_version(git: Git, name: str, original: str) -> None:
+async def _rename_with_conflict_suffix(git: Git, name: str, original: str) -> None:
     """Rename the file ``name`` to ``original`` plus ``OTHER_VERSION_SUFFIX``, which the submission gate recognizes as
     an unresolved conflict.
 
@@ -257,7 +263,7 @@ async def _rename_to_other_version(git: Git, name: str, original: str) -> None:
     await git("update-index", "--force-remove", "--", name)
 
 
-async def _write_both_versions(git: Git, name: str) -> None:
+async def _write_both_conflict_versions(git: Git, name: str) -> None:
     """Move the target's version of a conflicting file aside, and put the earlier work's version in its place."""
     (git.folder / name).replace(git.folder / f"{name}{OTHER_VERSION_SUFFIX}")
     await git("checkout-index", "--force", "--stage=3", "--", name)

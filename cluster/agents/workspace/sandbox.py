@@ -18,10 +18,16 @@ from pathlib import Path
 
 from cluster.agents.credentials import FORGE_CREDENTIALS
 from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
-from cluster.agents.home import OUTSIDE_KEYS_FOLDER, Home, Membership, config_folder, list_registered_folders
+from cluster.agents.home import (
+    OUTSIDE_KEYS_FOLDER,
+    ClusterMembershipFile,
+    RepositoryHome,
+    get_user_config_folder,
+    list_known_repository_folders,
+)
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG
-from cluster.agents.policy.text import sanitize_tail
+from cluster.agents.policy.text import sanitize_last_lines
 from cluster.agents.workspace import hidden_tokens
 from cluster.agents.workspace.location import IN_CHECKOUT_WORKSPACES_FOLDER, TEMPORARY_FOLDERS, list_workspace_roots
 from cluster.agents.workspace.private import find_hooks_folder
@@ -29,7 +35,7 @@ from cluster.agents.workspace.python_path import PYTHON_STARTUP_FOLDER
 from cluster.agents.workspace.records import WorkspaceRecord, WorkspaceRecordStore
 from cluster.agents.workspace.source import SourceRepository
 from cluster.runtime import system
-from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget
+from cluster.runtime.children import ChildProcess, ProcessGroupMode, StdioTarget
 from swoosh.hashing import compute_hex_digest
 
 FORGE_CREDENTIAL_VARIABLES = (*TOKEN_VARIABLES, "SSH_AUTH_SOCK", "SSH_ASKPASS", "GIT_ASKPASS")
@@ -69,7 +75,7 @@ class MountAccess(Enum):
     HIDDEN = auto()
 
 
-def default_sandbox_mode(*, has_adapter: bool, allows_commands: bool) -> SandboxMode:
+def get_default_sandbox_mode(*, has_adapter: bool, allows_commands: bool) -> SandboxMode:
     """Return the sandbox mode to use if the user has not given ``--sandbox``.
 
     ``has_adapter`` is True for a known coding agent, and False for a plain command.
@@ -90,7 +96,7 @@ async def choose_sandbox_mode(
         RepositoryError: The machine cannot run a sandbox, and one was explicitly wanted or the default is STRICT.
     """
     mode = wanted or default
-    if mode is SandboxMode.OFF or (why := await _diagnose_bubblewrap()) is None:
+    if mode is SandboxMode.OFF or (why := await _explain_why_bubblewrap_fails()) is None:
         return mode
     if wanted:
         raise RepositoryError(f"--sandbox {wanted} is not possible: {why}, or use --sandbox off")
@@ -100,21 +106,21 @@ async def choose_sandbox_mode(
     return SandboxMode.OFF
 
 
-async def _diagnose_bubblewrap() -> str | None:
+async def _explain_why_bubblewrap_fails() -> str | None:
     if not system.IS_LINUX:
         return "it needs Linux; run SWOOSH in a container or a virtual machine"
     if shutil.which("bwrap") is None:
         return "bubblewrap is not installed; install it, for example with `sudo apt install bubblewrap`"
     trial = await ChildProcess(
-        wrap_without_mounts(["true"]), stderr=StdioTarget.PIPE, group=ProcessGroup.INHERITED
+        wrap_command_for_sandbox_test(["true"]), stderr=StdioTarget.PIPE, group=ProcessGroupMode.INHERITED
     ).run()
     if trial.returncode == 0:
         return None
-    why = sanitize_tail(trial.stderr.decode(errors="replace"), 1)
+    why = sanitize_last_lines(trial.stderr.decode(errors="replace"), 1)
     return f"bubblewrap does not work here ({why}); allow it to create user namespaces"
 
 
-def wrap_without_mounts(words: Sequence[str]) -> tuple[str, ...]:
+def wrap_command_for_sandbox_test(words: Sequence[str]) -> tuple[str, ...]:
     """Wrap a command in a sandbox's namespaces, but without its mounts, to test whether it can run in a sandbox."""
     return (*_build_bubblewrap_prefix(["--dev-bind", "/", "/", "--proc", "/proc"]), *words)
 
@@ -156,7 +162,7 @@ class Sandbox:
     """
 
     mode: SandboxMode
-    home: Home
+    home: RepositoryHome
     source: SourceRepository
     record: WorkspaceRecord
     downloads: bool = False
@@ -201,7 +207,7 @@ class Sandbox:
         source, is_strict = self.source, self.mode is SandboxMode.STRICT
         credentials = _list_credential_paths() if is_strict else () if self.downloads else _list_forge_token_paths()
         hidden = _resolve_existing_paths(
-            *self._list_key_paths(),
+            *self._list_private_key_paths(),
             *_list_browser_profiles(),
             *self._list_workspace_folders(),
             *credentials,
@@ -252,17 +258,22 @@ class Sandbox:
                     self._write_mount_file(f"settings-{compute_hex_digest('folder', os.fsencode(file))[:16]}", text),
                 )
 
-    def _list_key_paths(self) -> Iterator[Path]:
+    def _list_private_key_paths(self) -> Iterator[Path]:
         """Yield every known file and folder that holds SWOOSH's private keys, so that the sandbox can hide them."""
-        folders = [self.home.folder, *list_registered_folders()]
-        yield from (*folders, config_folder())
-        for file in (*config_folder().glob("*.toml"), *(folder / self.home.cluster_file.name for folder in folders)):
+        folders = [self.home.folder, *list_known_repository_folders()]
+        yield from (*folders, get_user_config_folder())
+        for file in (
+            *get_user_config_folder().glob("*.toml"),
+            *(folder / self.home.cluster_file.name for folder in folders),
+        ):
             with suppress(OSError, ValueError):
-                if (key := Membership.read(file).key) and not _is_below_any(Path(key), [*folders, config_folder()]):
-                    yield from _list_secrets_near_key(Path(key))
+                if (key := ClusterMembershipFile.read(file).key) and not _is_below_any(
+                    Path(key), [*folders, get_user_config_folder()]
+                ):
+                    yield from _list_secret_paths_for_key_file(Path(key))
         for folder in folders:
             for link in _resolve_existing_paths(*folder.glob(f"{OUTSIDE_KEYS_FOLDER}/*")):
-                yield from _list_secrets_near_key(link)
+                yield from _list_secret_paths_for_key_file(link)
 
     def _list_workspace_folders(self) -> Iterator[Path]:
         """Yield the folders that may contain workspaces."""
@@ -276,7 +287,7 @@ class Sandbox:
         Create missing files, since only existing files can be made read-only. Do not create ``~/.gitconfig`` if
         ``~/.config/git/config`` exists, because `git config --global` would then stop using the existing file.
         """
-        folder, file = config_folder().with_name("git"), Path.home() / ".gitconfig"
+        folder, file = get_user_config_folder().with_name("git"), Path.home() / ".gitconfig"
         named = [Path(each) for each in [os.environ.get("GIT_CONFIG_GLOBAL")] if each]
         with suppress(OSError):
             folder.mkdir(parents=True, exist_ok=True)
@@ -306,7 +317,7 @@ class Sandbox:
         return path
 
 
-def _list_secrets_near_key(path: Path) -> Iterator[Path]:
+def _list_secret_paths_for_key_file(path: Path) -> Iterator[Path]:
     """Yield the paths to hide for the key file ``path``: the file itself, and all secrets of the cluster directory that
     contains it. ``path`` may also be a cluster directory.
 
@@ -326,7 +337,7 @@ def _list_browser_profiles() -> Iterator[Path]:
     The sandbox hides them, because the site data in them includes the access token of SWOOSH's web page.
     """
     yield from (Path.home() / name for name in (*_BROWSER_PROFILES_IN_HOME, *_PACKAGED_BROWSER_PROFILES))
-    yield from (config_folder().parent / name for name in _BROWSER_PROFILES_IN_CONFIG)
+    yield from (get_user_config_folder().parent / name for name in _BROWSER_PROFILES_IN_CONFIG)
 
 
 def _list_credential_paths() -> Iterator[Path]:
@@ -348,17 +359,23 @@ def _list_forge_token_paths() -> Iterator[Path]:
     """
     yield from FORGE_CREDENTIALS.files
     if FORGE_CREDENTIALS.is_guarding:
-        yield from (*_list_forge_login_paths(), *filter(hidden_tokens.file_contains_token, _list_git_login_paths()))
+        yield from (
+            *_list_forge_login_paths(),
+            *filter(hidden_tokens.file_contains_forge_token, _list_git_login_paths()),
+        )
 
 
 def _list_forge_login_paths() -> Iterator[Path]:
     for forge in FORGES.values():
-        yield from (config_folder().parent / name for name in forge.login_folders)
+        yield from (get_user_config_folder().parent / name for name in forge.login_folders)
         yield from _read_paths_from_variables(forge.login_variables)
 
 
 def _list_git_login_paths() -> list[Path]:
-    return [*(Path.home() / name for name in _CREDENTIAL_PATHS_IN_HOME), config_folder().parent / "git" / "credentials"]
+    return [
+        *(Path.home() / name for name in _CREDENTIAL_PATHS_IN_HOME),
+        get_user_config_folder().parent / "git" / "credentials",
+    ]
 
 
 def _read_paths_from_variables(variables: Sequence[str]) -> list[Path]:

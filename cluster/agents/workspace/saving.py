@@ -16,13 +16,13 @@ from cluster.agents.git.command import Git
 from cluster.agents.interfaces import SavedWork
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, to_one_line
 from cluster.agents.workspace import private
-from cluster.agents.workspace.ignored import list_ignored_sources
+from cluster.agents.workspace.ignored import list_ignored_source_files
 from cluster.agents.workspace.records import AttemptStartState, WorkspaceRecord
-from cluster.agents.workspace.snapshot import commit_snapshot, write_working_tree
+from cluster.agents.workspace.snapshot import commit_snapshot, write_working_files_as_tree
 from cluster.agents.workspace.source import SourceRepository
 from cluster.agents.workspace.strays import find_stray_commits
-from cluster.agents.workspace.submodules import save_submodules
-from cluster.agents.workspace.transfer import format_saved_ref, transfer_commits
+from cluster.agents.workspace.submodules import save_work_in_submodules
+from cluster.agents.workspace.transfer import format_saved_work_ref, transfer_commits
 
 _GIT_OPERATIONS_BY_MARKER = {
     "rebase-merge": "rebase",
@@ -55,7 +55,7 @@ class WorkspaceSaver:
     record: WorkspaceRecord
     start: AttemptStartState
 
-    async def save(self) -> SavedWork:
+    async def save_work(self) -> SavedWork:
         """Store everything that the attempt wrote on refs of the user's repository, as ``Workspace.save`` describes.
 
         Raises:
@@ -70,7 +70,7 @@ class WorkspaceSaver:
         )  # whatever its settings say
         if self.record.git_folder != str(self.source.git_folder):  # the user's repository has moved
             git = _with_alternate_objects(git, self.source.git_folder / "objects")
-        if await git.resolve(f"{self.record.base}^{{commit}}"):
+        if await git.resolve_revision(f"{self.record.base}^{{commit}}"):
             return await self._save_with_git(git)
         with TemporaryDirectory(prefix="git-", dir=self.record.scratch) as spare:
             # Without refs: any that is newer than the attempt, such as another task's, would pass for the agent's.
@@ -84,18 +84,18 @@ class WorkspaceSaver:
 
     async def _save_with_git(self, git: Git) -> SavedWork:
         record, start = self.record, self.start
-        ignored = sorted(set(await list_ignored_sources(git)) - set(start.ignored))
+        ignored = sorted(set(await list_ignored_source_files(git)) - set(start.ignored))
         saved = await self._create_snapshot(git, sorted({*ignored, *(start.resumed.ignored if start.resumed else ())}))
         strays = await find_stray_commits(git, (record.base, saved.snapshot, *start.known))
         refs = {
-            format_saved_ref(start.task, commit): commit
+            format_saved_work_ref(start.task, commit): commit
             for commit in (saved.snapshot, *strays)
             if commit != record.base
         }
-        if start.resumed and not saved.changed and await git.succeeds("cat-file", "-e", saved.tree):
+        if start.resumed and not saved.changed and await git.does_command_succeed("cat-file", "-e", saved.tree):
             # The gate needs these files, and no commit has them on this base yet.
             holder = await commit_snapshot(git, start.task, saved.tree, [record.base, saved.snapshot], start.seconds)
-            refs[format_saved_ref(start.task, holder)] = holder
+            refs[format_saved_work_ref(start.task, holder)] = holder
         if refs:
             await transfer_commits(git, self.source, refs)
         problems = [*await _describe_unfinished_operations(git), *await self._save_submodule_work(git, saved)]
@@ -109,13 +109,15 @@ class WorkspaceSaver:
 
     async def _create_snapshot(self, git: Git, ignored: Sequence[str]) -> SavedWork:
         base, start = self.record.base, self.start
-        head = await git.resolve("HEAD^{commit}") or base
-        tree = await write_working_tree(git, self.record.scratch, base, start.set_up)
-        is_committed = tree == await git.resolve(f"{head}^{{tree}}")
+        head = await git.resolve_revision("HEAD^{commit}") or base
+        tree = await write_working_files_as_tree(git, self.record.scratch, base, start.set_up)
+        is_committed = tree == await git.resolve_revision(f"{head}^{{tree}}")
         if head == base:
             is_changed = tree != start.tree
         else:  # an older commit that was only looked at is no change
-            is_changed = not (is_committed and await git.succeeds("merge-base", "--is-ancestor", head, base))
+            is_changed = not (
+                is_committed and await git.does_command_succeed("merge-base", "--is-ancestor", head, base)
+            )
         if not is_changed:
             return self._build_unchanged_result()
         submitted = self.record.submitted
@@ -123,7 +125,7 @@ class WorkspaceSaver:
             return SavedWork(base, head, submitted.snapshot, tree, changed=True)
         earlier = [each.commit for each in (start.resumed, submitted) if each]
         is_merging = (await git.find_git_folder() / "MERGE_HEAD").exists()
-        parents = [head, *filter(None, [await git.resolve("MERGE_HEAD") if is_merging else None]), *earlier]
+        parents = [head, *filter(None, [await git.resolve_revision("MERGE_HEAD") if is_merging else None]), *earlier]
         if is_committed and len(parents) == 1 and not ignored:
             return SavedWork(base, head, head, tree, changed=True)
         snapshot = await commit_snapshot(git, start.task, tree, parents, start.seconds, ignored)
@@ -137,7 +139,7 @@ class WorkspaceSaver:
         edits.
         """
         record, start = self.record, self.start
-        found = await save_submodules(git, self.source, record.base, start.task, record.scratch, start.seconds)
+        found = await save_work_in_submodules(git, self.source, record.base, start.task, record.scratch, start.seconds)
         return [
             to_one_line(
                 f"{work.path} is another repository; what changes it must be done there "

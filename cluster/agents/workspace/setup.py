@@ -9,16 +9,20 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.agents.git.command import Git, inherited_environment
+from cluster.agents.git.command import Git, build_inherited_environment
 from cluster.agents.policy.ecosystems.model import ProjectFiles
-from cluster.agents.policy.ecosystems.setups import KnownSetup, SetupInterruption, detect_setup_interruption
+from cluster.agents.policy.ecosystems.setups import (
+    ExternalSetupFailure,
+    RecognizedSetupCommand,
+    detect_external_setup_failure,
+)
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
-from cluster.agents.process import OutputFile
+from cluster.agents.process import CommandOutputFile
 from cluster.agents.workspace.folders import delete_folders
 from cluster.agents.workspace.includes import add_git_exclude_patterns
 from cluster.agents.workspace.prepared import SetupCacheEntry
 from cluster.agents.workspace.records import WorkspaceRecord
-from cluster.agents.workspace.snapshot import write_working_tree
+from cluster.agents.workspace.snapshot import write_working_files_as_tree
 from cluster.runtime.clock import Clock
 from swoosh.hashing import compute_hex_digest
 
@@ -34,12 +38,14 @@ _VERSION_MANAGER_FILES = (".tool-versions", ".config/mise/config.toml")
 _FILE_BYTES_MAX = 256 << 20
 
 
-def build_setup_environment(setup: KnownSetup, workspace: Path, environment: Mapping[str, str]) -> dict[str, str]:
+def build_setup_environment(
+    setup: RecognizedSetupCommand, workspace: Path, environment: Mapping[str, str]
+) -> dict[str, str]:
     """Return a copy of ``environment`` in which commands use the packages that ``setup`` installs in the workspace,
     instead of those of the user's active virtual environment.
     """
-    unset = {name for each in setup.setups for name in each.unset}
-    folders = [str(workspace / each.programs) for each in setup.setups if each.programs]
+    unset = {name for each in setup.package_setups for name in each.unset}
+    folders = [str(workspace / each.programs) for each in setup.package_setups if each.programs]
     path = os.pathsep.join([*folders, environment.get("PATH", os.defpath)])
     defaults = {name: value for each, _ in setup.parts for name, value in each.variables.items()}
     return defaults | {name: value for name, value in environment.items() if name not in unset} | {"PATH": path}
@@ -52,15 +58,15 @@ class SetupRun:
     ``run`` executes the setup command, and ``git`` runs git in the workspace. The cache is below the folder ``root``.
     """
 
-    setup: KnownSetup
+    setup: RecognizedSetupCommand
     record: WorkspaceRecord
     git: Git
     root: Path
     clock: Clock
-    output: OutputFile
+    output: CommandOutputFile
     run: Callable[[], Awaitable[CommandExit]]
 
-    async def install(self, seconds: float, *, is_untouched: bool) -> CommandExit:
+    async def install_packages(self, seconds: float, *, is_untouched: bool) -> CommandExit:
         """Install the workspace's packages, from the cache or by running the setup command, and return how the command
         ended.
 
@@ -72,24 +78,25 @@ class SetupRun:
         """
         folder = self.record.folder
         add_git_exclude_patterns(
-            folder, self.setup.list_generated_patterns(await self.git.read_entries("ls-files", "-z"))
+            folder,
+            self.setup.list_generated_file_patterns(await self.git.read_nul_terminated_entries("ls-files", "-z")),
         )
         is_installed = any(
             os.path.lexists(folder / name) for name in self.setup.install_folders
         )  # included, or a cache
         if is_installed or not (is_untouched and self.setup.is_result_reusable):
             return await self._run_and_retry_if_killed(may_delete=not is_installed)
-        paths = await self.git.read_entries("ls-files", "-z", "--cached", "--others")
+        paths = await self.git.read_nul_terminated_entries("ls-files", "-z", "--cached", "--others")
         inputs = {name: _read_file_start(folder / name) for name in self.setup.select_input_files(paths)}
         anchor = self.root if folder.is_relative_to(self.root) else folder.parent.parent
         prepared = SetupCacheEntry(
             self.root, await self._compute_cache_key(anchor, paths, inputs), folder, anchor, self.clock
         )
-        if await prepared.restore():
+        if await prepared.restore_into_workspace():
             return self._report_cache_hit()
         async with prepared.acquire_lock(seconds) as has_turn:
             if has_turn and not prepared.is_uncacheable:
-                if await prepared.restore():
+                if await prepared.restore_into_workspace():
                     return self._report_cache_hit()
                 before = await prepared.stat_workspace_files()
                 if (ended := await self._run_and_retry_if_killed(may_delete=True)).succeeded:
@@ -100,7 +107,7 @@ class SetupRun:
     async def _run_and_retry_if_killed(self, *, may_delete: bool) -> CommandExit:
         """Run the setup command. If it was killed, delete its partial output, and run it once more."""
         ended = await self.run()
-        if detect_setup_interruption(ended, "") is not SetupInterruption.KILLED:
+        if detect_external_setup_failure(ended, "") is not ExternalSetupFailure.KILLED:
             return ended
         if may_delete and self.setup.install_folders:
             await delete_folders(*(self.record.folder / name for name in self.setup.install_folders))
@@ -117,7 +124,7 @@ class SetupRun:
 
     async def _compute_cache_key(self, anchor: Path, paths: Sequence[str], inputs: Mapping[str, bytes]) -> str:
         """Return a digest of everything on which the setup's result depends."""
-        setups, record = self.setup.setups, self.record
+        setups, record = self.setup.package_setups, self.record
         files = ProjectFiles(paths, {name: content.decode(errors="replace") for name, content in inputs.items()})
         builds = any(each.builds(files) for each in setups)
         prefixes = tuple(prefix for each in setups for prefix in each.variables)
@@ -125,11 +132,16 @@ class SetupRun:
         parts = (
             (_CACHE_FORMAT_VERSION, self.setup.command, record.sandbox, str(anchor)),
             {name: compute_hex_digest("prepared", content) for name, content in inputs.items()},
-            {name: _read_version_lines(record.folder / name) for name in self.setup.select_name_only_inputs(paths)},
-            await write_working_tree(self.git, record.scratch, record.base) if builds else None,
+            {
+                name: _read_version_number_lines(record.folder / name)
+                for name in self.setup.select_files_read_for_name_and_version(paths)
+            },
+            await write_working_files_as_tree(self.git, record.scratch, record.base) if builds else None,
             [_fingerprint_program(name) for name in self.setup.required_programs],
             sorted(
-                (name, value) for name, value in inherited_environment().items() if name.upper().startswith(prefixes)
+                (name, value)
+                for name, value in build_inherited_environment().items()
+                if name.upper().startswith(prefixes)
             ),
             [_read_file_start(Path.home() / name) for name in settings]
             + [_read_file_start(record.folder / _VERSION_MANAGER_FILES[0])],
@@ -146,7 +158,7 @@ def _read_file_start(path: Path) -> bytes:
     return b""
 
 
-def _read_version_lines(path: Path) -> list[bytes]:
+def _read_version_number_lines(path: Path) -> list[bytes]:
     """Return the lines of a file that may set a version number."""
     lines = _read_file_start(path).splitlines()
     return [line for line in lines if b"version" in line.lower().partition(b"=")[0] or line[:1].isdigit()]

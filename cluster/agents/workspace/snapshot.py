@@ -37,7 +37,7 @@ class GitIndexEntry:
 
 async def read_git_index(git: Git) -> list[GitIndexEntry]:
     """Return all entries of git's index. A file with merge conflicts has several entries."""
-    lines = (line.partition("\t") for line in await git.read_entries("ls-files", "-z", "-v", "--stage"))
+    lines = (line.partition("\t") for line in await git.read_nul_terminated_entries("ls-files", "-z", "-v", "--stage"))
     return [GitIndexEntry(tag, mode, held, path) for about, _, path in lines for tag, mode, held, _ in [about.split()]]
 
 
@@ -46,14 +46,16 @@ async def read_submodule_names(git: Git) -> dict[str, str]:
     if not (git.folder / ".gitmodules").is_file():
         return {}
     try:
-        listed = await git.read_entries("config", "-z", "--file=.gitmodules", "--get-regexp", r"^submodule\..*\.path$")
+        listed = await git.read_nul_terminated_entries(
+            "config", "-z", "--file=.gitmodules", "--get-regexp", r"^submodule\..*\.path$"
+        )
     except GitError:  # it lists none, or has conflict markers
         return {}
     pairs = (line.partition("\n") for line in listed)
     return {path: key.removeprefix("submodule.").removesuffix(".path") for key, _, path in pairs}
 
 
-async def write_working_tree(
+async def write_working_files_as_tree(
     git: Git, scratch: Path, base: str, set_up: Mapping[str, tuple[str, str]] | None = None
 ) -> str:
     """Write a git tree with all files of the working tree that git does not ignore, and return the tree's id.
@@ -88,7 +90,7 @@ async def commit_snapshot(
     return await git("commit-tree", tree, *words, send=message, GIT_AUTHOR_DATE=date, GIT_COMMITTER_DATE=date)
 
 
-async def read_ignored_trailers(git: Git, snapshot: str) -> tuple[str, ...]:
+async def read_ignored_files_from_trailers(git: Git, snapshot: str) -> tuple[str, ...]:
     """Return the ignored source files that a snapshot's trailers name."""
     trailers = f"--format=%(trailers:key={_IGNORED_TRAILER},valueonly)"
     return tuple(
@@ -101,7 +103,7 @@ async def diff_tree_entries(git: Git, before: str, after: str) -> dict[str, tupl
 
     Map the path of each differing file to its old and new entry, each written as ``MODE OBJECT``.
     """
-    fields = await git.read_entries("diff-tree", "-r", "-z", "--no-renames", before, after)
+    fields = await git.read_nul_terminated_entries("diff-tree", "-r", "-z", "--no-renames", before, after)
     rows = ((path, *about.removeprefix(":").split()) for about, path in zip(fields[::2], fields[1::2], strict=True))
     return {path: (f"{old_mode} {old}", f"{new_mode} {new}") for path, old_mode, new_mode, old, new, _ in rows}
 
@@ -109,8 +111,8 @@ async def diff_tree_entries(git: Git, before: str, after: str) -> dict[str, tupl
 async def _stage_and_write_tree(git: Git, scratch: Path, base: str, set_up: Mapping[str, tuple[str, str]]) -> str:
     with TemporaryDirectory(prefix="saving-", dir=scratch) as temporary:
         staging, entries = await _copy_index(git, Path(temporary, "index"), base)
-        await _clear_skip_flags(staging, entries)
-        await _update_index(
+        await _clear_index_skip_flags(staging, entries)
+        await _run_update_index(
             staging, "--assume-unchanged", await find_falsely_modified_files(staging, Path(temporary, "files"))
         )
         await _include_nested_repositories(staging, entries, base)
@@ -132,18 +134,18 @@ async def _copy_index(git: Git, copy: Path, base: str) -> tuple[Git, list[GitInd
         with suppress(GitError):
             return staging, await read_git_index(staging)
         copy.unlink()
-    await staging("read-tree", await git.resolve("HEAD") or base)
+    await staging("read-tree", await git.resolve_revision("HEAD") or base)
     return staging, await read_git_index(staging)
 
 
-async def _clear_skip_flags(git: Git, entries: Sequence[GitIndexEntry]) -> None:
+async def _clear_index_skip_flags(git: Git, entries: Sequence[GitIndexEntry]) -> None:
     """Clear the index flags assume-unchanged and skip-worktree, which make git overlook changes.
 
     Keep skip-worktree on missing files, so that a file outside a sparse checkout does not count as deleted.
     """
-    await _update_index(git, "--no-assume-unchanged", [each.path for each in entries if each.tag in "hs"])
+    await _run_update_index(git, "--no-assume-unchanged", [each.path for each in entries if each.tag in "hs"])
     skipped = [each.path for each in entries if each.tag in "Ss" and (git.folder / each.path).exists()]
-    await _update_index(git, "--no-skip-worktree", skipped)
+    await _run_update_index(git, "--no-skip-worktree", skipped)
 
 
 async def _include_nested_repositories(git: Git, entries: Sequence[GitIndexEntry], base: str) -> None:
@@ -155,12 +157,14 @@ async def _include_nested_repositories(git: Git, entries: Sequence[GitIndexEntry
     """
     linked = {each.path for each in entries if each.mode == GITLINK_MODE}
     if linked := linked - set(await read_submodule_names(git)):
-        listed = await git.read_entries("--literal-pathspecs", "ls-tree", "-z", base, "--", *sorted(linked))
+        listed = await git.read_nul_terminated_entries(
+            "--literal-pathspecs", "ls-tree", "-z", base, "--", *sorted(linked)
+        )
         linked -= {line.partition("\t")[2] for line in listed if line.startswith(GITLINK_MODE)}
-        await _update_index(git, "--force-remove", sorted(linked))
+        await _run_update_index(git, "--force-remove", sorted(linked))
     opened = set[str]()
     while True:  # a repository inside a nested one shows only once that is open
-        untracked = await git.read_entries("ls-files", "-z", "--others", "--exclude-standard")
+        untracked = await git.read_nul_terminated_entries("ls-files", "-z", "--others", "--exclude-standard")
         nested = {name for name in untracked if name.endswith("/")} - opened
         if not nested:
             return
@@ -179,6 +183,6 @@ async def _undo_setup_changes(git: Git, set_up: Mapping[str, tuple[str, str]]) -
     await git("update-index", "-z", "--index-info", send=join_nul_terminated(lines))
 
 
-async def _update_index(git: Git, option: str, paths: Sequence[str]) -> None:
+async def _run_update_index(git: Git, option: str, paths: Sequence[str]) -> None:
     if paths:
         await git("update-index", option, "-z", "--stdin", send=join_nul_terminated(paths))

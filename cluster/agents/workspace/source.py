@@ -45,7 +45,7 @@ class SourceRepository:
         refs = {name: held for name, held, target in rows if not target}
         return cls(top.resolve(), git_folder.resolve(), settings, refs, {row[0]: row[2] for row in rows if row[2]})
 
-    def without_replace_refs(self) -> SourceRepository:
+    def copy_without_replace_refs(self) -> SourceRepository:
         """Return a copy of this description without the refs of `git replace`, which could make a commit appear to
         have different files.
         """

@@ -24,7 +24,7 @@ async def find_stray_commits(git: Git, known: Iterable[str]) -> list[str]:
     """Return the newest commits of a private repository that neither a ``known`` commit nor a remote branch
     contains.
     """
-    made, left = await find_reflog_commits(git)
+    made, left = await find_created_and_abandoned_commits(git)
     stashed = (await git("stash", "list", "--format=%H")).split()
     excluded = "".join(f"^{commit}\n" for commit in known)
     asked = "".join(f"{commit}\n" for commit in (*left, *stashed)) + excluded
@@ -38,9 +38,11 @@ async def find_stray_commits(git: Git, known: Iterable[str]) -> list[str]:
     return sorted({commit for commit, *_ in commits} - parents - fetched)
 
 
-async def find_reflog_commits(git: Git) -> tuple[set[str], set[str]]:
-    """Read HEAD's reflog, and return two sets: the commits that were created in this repository, and the subset of
-    them that a checkout or an unfinished rebase has left behind.
+async def find_created_and_abandoned_commits(git: Git) -> tuple[set[str], set[str]]:
+    """Read HEAD's reflog, and return two sets of commits.
+
+    The first has all commits that were created in this repository. The second has those among them that a checkout or
+    an unfinished rebase has left behind.
     """
     logged = []
     with suppress(GitError):  # HEAD is on a branch that has no commit yet

@@ -17,11 +17,11 @@ from cluster.agents.workspace.snapshot import (
     commit_snapshot,
     read_git_index,
     read_submodule_names,
-    write_working_tree,
+    write_working_files_as_tree,
 )
 from cluster.agents.workspace.source import SourceRepository
 from cluster.agents.workspace.strays import find_stray_commits
-from cluster.agents.workspace.transfer import format_saved_ref, transfer_commits
+from cluster.agents.workspace.transfer import format_saved_work_ref, transfer_commits
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,7 @@ async def check_out_submodules(git: Git, source: SourceRepository) -> None:
     """
     for path, (name, commit) in (await _list_submodules(git)).items():
         module, inner = await _find_user_submodule(source, path, name), git.for_repository(git.folder / path)
-        if module and await module.git.resolve(f"{commit}^{{commit}}"):
+        if module and await module.git.resolve_revision(f"{commit}^{{commit}}"):
             if not (inner.folder / ".git").exists():
                 private.create(inner.folder / ".git", module, commit)
             await private.check_out_detached(inner, commit)
@@ -53,11 +53,11 @@ async def check_out_submodules(git: Git, source: SourceRepository) -> None:
             await check_out_submodules(inner, module)
         else:
             with suppress(GitError):
-                await git(*_build_origin_options(source), "submodule", "--quiet", "init", "--", path)
+                await git(*_build_submodule_url_options(source), "submodule", "--quiet", "init", "--", path)
                 await git("submodule", "--quiet", "update", "--init", "--force", "--recursive", "--", path)
 
 
-async def save_submodules(
+async def save_work_in_submodules(
     git: Git, source: SourceRepository, base: str, task: str, scratch: Path, seconds: int
 ) -> list[SubmoduleWork]:
     """Save the new commits and changed files in all submodules of a workspace, and return a description of the saved
@@ -68,29 +68,30 @@ async def save_submodules(
     found = []
     for path, (name, _) in (await _list_submodules(git)).items():
         inner = git.for_repository(git.folder / path)
-        if not (inner.folder / ".git").exists() or not (head := await inner.resolve("HEAD")):
+        if not (inner.folder / ".git").exists() or not (head := await inner.resolve_revision("HEAD")):
             continue
-        module, before = await _find_user_submodule(source, path, name), await git.resolve(f"{base}:{path}")
+        module, before = await _find_user_submodule(source, path, name), await git.resolve_revision(f"{base}:{path}")
         is_committed = head != before and bool(await inner("rev-list", "-1", head, "--not", "--remotes", "--tags"))
         commits = await find_stray_commits(inner, [*filter(None, [before]), *(module.refs.values() if module else ())])
-        tree = await write_working_tree(inner, scratch, head)
-        if tree != await inner.resolve(f"{head}^{{tree}}"):
+        tree = await write_working_files_as_tree(inner, scratch, head)
+        if tree != await inner.resolve_revision(f"{head}^{{tree}}"):
             commits.append(await commit_snapshot(inner, task, tree, [head], seconds))
         keeper = module or source
-        if refs := {format_saved_ref(task, commit): commit for commit in (*commits, *([head] if is_committed else []))}:
+        if refs := {
+            format_saved_work_ref(task, commit): commit for commit in (*commits, *([head] if is_committed else []))
+        }:
             await transfer_commits(inner, keeper, refs)
             found.append(SubmoduleWork(path, is_committed, tuple(refs), keeper.top))
-        for work in await save_submodules(inner, keeper, before or head, task, scratch, seconds):
+        for work in await save_work_in_submodules(inner, keeper, before or head, task, scratch, seconds):
             found.append(SubmoduleWork(f"{path}/{work.path}", work.is_committed, work.refs, work.saved_in))
     return found
 
 
-def _build_origin_options(source: SourceRepository) -> tuple[str, ...]:
-    """Return git options that make a relative submodule URL in ``.gitmodules`` resolve in the workspace as it does in
-    the user's checkout.
+def _build_submodule_url_options(source: SourceRepository) -> tuple[str, ...]:
+    """Return git options with which relative submodule URLs resolve in the workspace as they do in the user's checkout.
 
-    With a detached HEAD, git resolves such a URL against the remote ``origin``, or against the workspace's own folder
-    if there is no ``origin``.
+    With a detached HEAD, git resolves such a URL in ``.gitmodules`` against the remote ``origin``. If there is no
+    ``origin``, it uses the workspace's own folder.
     """
     if source.get_setting("remote.origin.url"):
         return ()

@@ -41,7 +41,7 @@ class ToolCaches:
         """Return the folder that contains all caches for this sandbox mode."""
         return self.root / TOOL_CACHES_FOLDER_NAME / ("strict" if self.mode is SandboxMode.STRICT else "default")
 
-    def create(self) -> None:
+    def create_cache_folder(self) -> None:
         """Create the folder for the caches.
 
         If a tool reads its settings from its cache folder, add links there to the user's settings.
@@ -51,7 +51,7 @@ class ToolCaches:
             if cache.settings and self._is_cache_redirected(cache) and not (self.folder / cache.name).is_symlink():
                 self._link_user_settings(cache)
 
-    def apply_to_environment(self, environment: Mapping[str, str]) -> dict[str, str]:
+    def add_cache_variables(self, environment: Mapping[str, str]) -> dict[str, str]:
         """Return the environment with the variables that make tools use the caches, and install into the workspace."""
         ecosystems = self._detect_ecosystems()
         result = {name: value for each in ecosystems for name, value in each.variables.items()} | dict(environment)
@@ -72,7 +72,7 @@ class ToolCaches:
         )
         return list(dict.fromkeys([self.folder, *filter(os.path.isdir, map(_get_user_cache_folder, kept))]))
 
-    def offline_variables(self) -> dict[str, str]:
+    def build_offline_variables(self) -> dict[str, str]:
         """Return the environment variables that make package managers and build tools work offline, using only
         their caches.
         """

@@ -14,11 +14,11 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.agents.git.command import Git, GitError, temporary_folder
+from cluster.agents.git.command import Git, GitError, create_temporary_git_folder
 from cluster.agents.workspace.private import create
 from cluster.agents.workspace.source import SourceRepository
-from cluster.runtime.durable import sync_tree
-from swoosh.hashing import digest_file, is_hex
+from cluster.runtime.durable import sync_tree_to_disk
+from swoosh.hashing import compute_file_digest, is_hex
 
 _FETCH_SETTINGS = (
     "protocol.version=2",
@@ -32,7 +32,7 @@ _ARRIVED, _NO_HEAD = "refs/arrived", "ref: refs/arrived/none"
 _CHUNK_BYTES = 1 << 20
 
 
-def format_saved_ref(task: str, commit: str) -> str:
+def format_saved_work_ref(task: str, commit: str) -> str:
     """Return the name of the ref that permanently keeps ``commit``, which an attempt at ``task`` has made.
 
     The ref is not a branch, so git neither lists it with the branches nor pushes it.
@@ -81,7 +81,7 @@ async def _open_receiving_repository(source: SourceRepository) -> AsyncIterator[
     """
     words = ("for-each-ref", "--format=%(refname) %(objectname)", *_KNOWN_REF_PREFIXES)
     refs = {name: held for line in (await source.git(*words)).split("\n") if line for name, held in [line.split(" ")]}
-    with temporary_folder(source.git_folder) as folder:
+    with create_temporary_git_folder(source.git_folder) as folder:
         create(folder, replace(source, refs=refs, symbolic_refs={}), _NO_HEAD)
         objects = str(source.git_folder / "objects")
         yield Git(folder).with_variables(GIT_DIR=str(folder), GIT_OBJECT_DIRECTORY=objects)
@@ -100,7 +100,7 @@ def _copy_lfs_objects(store: Path, target: Path) -> None:
         with TemporaryDirectory(dir=target) as temporary:
             draft = Path(shutil.copyfile(path, Path(temporary, path.name)))
             with draft.open("rb") as file:
-                is_whole = digest_file(iter(partial(file.read, _CHUNK_BYTES), b"")).endswith(path.name)
+                is_whole = compute_file_digest(iter(partial(file.read, _CHUNK_BYTES), b"")).endswith(path.name)
             if is_whole:
-                sync_tree(draft)
+                sync_tree_to_disk(draft)
                 draft.replace(copy)

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.agents.git.branches import Branches
+from cluster.agents.git.branches import SharedBranches
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
 
 UNPUSHED_REF_PREFIX = "refs/swoosh/unpushed/"
@@ -29,15 +29,17 @@ class TaskOwnerWork:
     snapshot: str
 
 
-class UnpushedWork:
+class UnpushedWorkRefs:
     """Manages the refs that hold the unpushed work on one task."""
 
-    def __init__(self, branches: Branches, task: str) -> None:
+    def __init__(self, branches: SharedBranches, task: str) -> None:
         self._branches, self._prefix = branches, f"{UNPUSHED_REF_PREFIX}{task}/"
 
     async def read(self) -> tuple[TaskOwnerWork | None, dict[str, str]]:
-        """Return the unpushed work of the task's owner, or None if there is no such work, and a map from short ref
-        names to commits for all other unpushed work on the task.
+        """Return the task's unpushed work in two parts.
+
+        The first is the work of the task's owner, or None if there is none. The second maps short ref names to commits
+        for all other unpushed work.
         """
         listed = await self._branches.git("for-each-ref", "--format=%(refname:lstrip=4) %(objectname)", self._prefix)
         refs = dict(line.split() for line in listed.splitlines())
@@ -47,7 +49,7 @@ class UnpushedWork:
     async def store_owner_work(self, work: TaskOwnerWork) -> None:
         """Store ``work`` as the newest unpushed work of the task's owner, and delete the refs that it supersedes."""
         await self._update_refs(
-            await self._plan_superseded_deletions(work) | {_WORK: work.commit, _SNAPSHOT: work.snapshot}
+            await self._plan_deletion_of_superseded_refs(work) | {_WORK: work.commit, _SNAPSHOT: work.snapshot}
         )
 
     async def store_other_work(self, commit: str) -> None:
@@ -58,9 +60,9 @@ class UnpushedWork:
         """Record that ``work`` has been pushed to the remote, by deleting the refs of the unpushed commits that it
         contains.
         """
-        await self._update_refs(await self._plan_superseded_deletions(work))
+        await self._update_refs(await self._plan_deletion_of_superseded_refs(work))
 
-    async def _plan_superseded_deletions(self, work: TaskOwnerWork) -> dict[str, str | None]:
+    async def _plan_deletion_of_superseded_refs(self, work: TaskOwnerWork) -> dict[str, str | None]:
         """Return the ref changes that delete the unpushed refs whose commits ``work`` contains.
 
         A value of None deletes a ref.
@@ -68,7 +70,7 @@ class UnpushedWork:
         If ``work`` does not contain the previously stored work of a task owner, the changes move that older work to a
         separate ref.
         """
-        (old, others), contains = await self.read(), self._branches.contains
+        (old, others), contains = await self.read(), self._branches.has_ancestor
         changes: dict[str, str | None] = {name: None for name, x in others.items() if await contains(work.snapshot, x)}
         if old:
             changes |= {_WORK: None, _SNAPSHOT: None}

@@ -15,9 +15,9 @@ from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
 
-from cluster.agents.git.command import Git, build_author_variables, inherited_environment
+from cluster.agents.git.command import Git, build_author_variables, build_inherited_environment
 from cluster.agents.git.settings import GitSetting
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import (
     AgentIdentity,
     PreparedCommand,
@@ -30,16 +30,16 @@ from cluster.agents.interfaces import (
 )
 from cluster.agents.policy.ecosystems.setups import (
     ADVICE_BY_INTERRUPTION,
-    KnownSetup,
-    detect_setup_interruption,
+    RecognizedSetupCommand,
+    detect_external_setup_failure,
     recognize_setup_command,
 )
 from cluster.agents.policy.rules import NOTIFY_URLS_VARIABLE
 from cluster.agents.policy.runs import CommandExit
-from cluster.agents.process import OutputFile, run_command
+from cluster.agents.process import CommandOutputFile, run_command
 from cluster.agents.workspace import agent_settings, includes, ports, private
 from cluster.agents.workspace.folders import delete_folders
-from cluster.agents.workspace.ignored import list_ignored_sources
+from cluster.agents.workspace.ignored import list_ignored_source_files
 from cluster.agents.workspace.location import choose_workspace_root
 from cluster.agents.workspace.lock_files import find_dependency_changes, update_lock_files
 from cluster.agents.workspace.python_path import build_python_path_variables
@@ -53,7 +53,7 @@ from cluster.agents.workspace.resume import EarlierWork, resume_earlier_work
 from cluster.agents.workspace.sandbox import Sandbox
 from cluster.agents.workspace.saving import WorkspaceSaver
 from cluster.agents.workspace.setup import SetupRun, build_setup_environment
-from cluster.agents.workspace.snapshot import diff_tree_entries, write_working_tree
+from cluster.agents.workspace.snapshot import diff_tree_entries, write_working_files_as_tree
 from cluster.agents.workspace.source import SourceRepository
 from cluster.agents.workspace.submodules import check_out_submodules
 from cluster.agents.workspace.tool_caches import ToolCaches
@@ -73,7 +73,7 @@ class GitWorkspace:
 
     def __init__(
         self,
-        home: Home,
+        home: RepositoryHome,
         clock: Clock,
         source: SourceRepository,
         record: WorkspaceRecord,
@@ -83,7 +83,7 @@ class GitWorkspace:
         self._records, self.record = WorkspaceRecordStore(home), record
         self._sandbox = Sandbox(record.sandbox, home, source, record)
         self._port_variables: dict[str, str] = {}
-        self._setup: KnownSetup | None = None
+        self._setup: RecognizedSetupCommand | None = None
         self._is_removed = self._has_log = False
         self._resumed_files: dict[str, int | None] = {}
         """When each file of the resumed work was last written before the agent started."""
@@ -108,12 +108,12 @@ class GitWorkspace:
         return self.record.start.resumed if self.record.start else None
 
     @property
-    def scratch(self) -> Path:
+    def scratch_folder(self) -> Path:
         """Return the workspace's scratch folder, which holds temporary files that are never saved."""
         return self.record.scratch
 
     @property
-    def settings(self) -> Sequence[GitSetting]:
+    def git_settings(self) -> Sequence[GitSetting]:
         """Return the user's git settings as they were when the workspace was created."""
         return self._source.settings
 
@@ -125,13 +125,13 @@ class GitWorkspace:
     @property
     def offline_variables(self) -> Mapping[str, str]:
         """Return the variables that make package managers and build tools work without a network."""
-        return self._tool_caches.offline_variables()
+        return self._tool_caches.build_offline_variables()
 
     @cached_property
     def _tool_caches(self) -> ToolCaches:
         caches = ToolCaches(choose_workspace_root(self._home), self.record.sandbox, self._source, self.folder)
-        with self._raise_as_repository_error("cannot be used"):
-            caches.create()
+        with self._convert_to_repository_error("cannot be used"):
+            caches.create_cache_folder()
         return caches
 
     def command(
@@ -146,8 +146,8 @@ class GitWorkspace:
         removed = (*self._sandbox.removed_variables, NOTIFY_URLS_VARIABLE)
         environment = {
             **({} if self.record.agent or is_hook else {"CI": "true"}),
-            **self._tool_caches.apply_to_environment(
-                {name: value for name, value in inherited_environment().items() if name not in removed}
+            **self._tool_caches.add_cache_variables(
+                {name: value for name, value in build_inherited_environment().items() if name not in removed}
             ),
             **build_author_variables(self.record.author),
             **self._port_variables,
@@ -179,19 +179,19 @@ class GitWorkspace:
 
     async def git(self, *words: str, send: str = "", **variables: str) -> str:
         """Run ``git WORDS`` in the workspace's sandbox. Raise GitError if it fails."""
-        with self._raise_as_repository_error("cannot be used"):
+        with self._convert_to_repository_error("cannot be used"):
             return await self._create_git_runner()(*words, send=send, **variables)
 
-    def sandboxed_git(self) -> Git:
+    def create_git_for_downloads(self) -> Git:
         """Return a ``Git`` that runs in the sandbox and may use the user's credentials to download missing files.
 
         Use it only before any agent or check has run in this workspace.
         """
         return self._create_git_runner(downloads=True)
 
-    async def checkout(self, commit: str) -> None:
+    async def check_out_commit(self, commit: str) -> None:
         """Check out a commit with a detached HEAD. Discard all changes except ignored files."""
-        with self._raise_as_repository_error("cannot be used"):
+        with self._convert_to_repository_error("cannot be used"):
             git = self._create_git_runner()
             await self._source.fetch_missing_blobs(commit)
             await private.check_out_detached(git, commit)
@@ -205,12 +205,12 @@ class GitWorkspace:
             SetupFailed: The command failed, or took too long.
         """
         if rules.setup:
-            with self._raise_as_repository_error("cannot be made"):
+            with self._convert_to_repository_error("cannot be made"):
                 output = self._open_setup_log(on_line)
-                if not (ended := await self.run_setup_script(rules.setup, output)).succeeded:
+                if not (ended := await self.run_or_restore_setup_script(rules.setup, output)).succeeded:
                     raise SetupFailed(_format_command_failure(f"the setup command `{rules.setup}`", ended, output))
 
-    async def run_setup_script(self, script: str, output: OutputFile) -> CommandExit:
+    async def run_or_restore_setup_script(self, script: str, output: CommandOutputFile) -> CommandExit:
         """Run the setup command ``script``, and return how it ended.
 
         If SWOOSH recognizes the script as a setup command that it has chosen itself, a cached result may be copied
@@ -233,8 +233,8 @@ class GitWorkspace:
             output,
         )
         installation = SetupRun(*parts, partial(self._run_setup_command, command, output))
-        ended = await installation.install(SETUP_TIMEOUT_SECONDS, is_untouched=is_first)
-        _raise_if_interrupted(f"the setup command `{script}`", ended, output)
+        ended = await installation.install_packages(SETUP_TIMEOUT_SECONDS, is_untouched=is_first)
+        _raise_if_setup_interrupted(f"the setup command `{script}`", ended, output)
         return ended
 
     async def update_dependencies(self, saved: SavedWork, rules: TaskRules) -> bool:
@@ -245,14 +245,14 @@ class GitWorkspace:
         changes = await find_dependency_changes(self._source.git, self.base, saved.tree, _join_project_commands(rules))
         if not changes.manifests or (start := self.record.start) is None:
             return False
-        with self._raise_as_repository_error("cannot be used"):
+        with self._convert_to_repository_error("cannot be used"):
             updated = await update_lock_files(self, changes, _join_project_commands(rules))
             set_up = dict(start.set_up)
             if rules.setup and (updated or not changes.locks):
-                before = await write_working_tree(self._create_git_runner(), self.scratch, self.base)
+                before = await write_working_files_as_tree(self._create_git_runner(), self.scratch_folder, self.base)
                 with suppress(SetupFailed):  # the check reports that
                     await self.run_setup(rules)
-                after = await write_working_tree(self._create_git_runner(), self.scratch, self.base)
+                after = await write_working_files_as_tree(self._create_git_runner(), self.scratch_folder, self.base)
                 for path, (old, new) in (await diff_tree_entries(self._create_git_runner(), before, after)).items():
                     set_up[path] = (set_up[path][0] if path in set_up and set_up[path][1] == old else old, new)
             for lock in changes.locks:  # it is part of the work now, also if the setup has written it
@@ -261,20 +261,22 @@ class GitWorkspace:
             self._records.write(self.record)
         return True
 
-    async def export_commit(self, commit: str, ref: str) -> None:
+    async def export_commit_to_user_repository(self, commit: str, ref: str) -> None:
         """Transfer a commit that was made here, with its Git LFS objects, to a ref of the user's repository."""
-        with self._raise_as_repository_error("cannot be saved"):
+        with self._convert_to_repository_error("cannot be saved"):
             await transfer_commits(self._create_git_runner(), self._source, {ref: commit})
 
-    async def save(self) -> SavedWork:
+    async def save_work(self) -> SavedWork:
         """Save all the attempt's work in this workspace on refs of the user's repository, as ``Workspace.save``
         describes.
         """
         if self.record.start is None:
             raise RepositoryError(f"the workspace {self.folder} belongs to no attempt, so it has nothing to save")
-        with self._raise_as_repository_error("cannot be saved"):
-            saved = await WorkspaceSaver(self._create_git_runner(), self._source, self.record, self.record.start).save()
-        if not self._records.has_live_record(
+        with self._convert_to_repository_error("cannot be saved"):
+            saved = await WorkspaceSaver(
+                self._create_git_runner(), self._source, self.record, self.record.start
+            ).save_work()
+        if not self._records.has_record_not_being_removed(
             self.folder
         ):  # some of its files may have been deleted before they were read
             raise RepositoryError(f"the workspace {self.folder} has been removed")
@@ -282,8 +284,8 @@ class GitWorkspace:
 
     def record_published_submission(self, saved: SavedWork, commit: str) -> None:
         """Record the submission that was published from this workspace."""
-        with self._raise_as_repository_error("cannot be saved"):
-            if self._records.has_live_record(self.folder):
+        with self._convert_to_repository_error("cannot be saved"):
+            if self._records.has_record_not_being_removed(self.folder):
                 self.record = replace(
                     self.record, submitted=WorkspaceSubmissionRecord(commit, saved.head, saved.snapshot, saved.tree)
                 )
@@ -293,18 +295,18 @@ class GitWorkspace:
         """Delete the workspace, its refs and its record."""
         if self._is_removed:  # the folder may belong to a newer workspace by now
             return
-        with self.held, self._raise_as_repository_error("cannot be deleted"):
-            self._records.begin_removal(self.folder)
-            await delete_folders(self.folder, self.scratch)
-            if left := [path for path in (self.folder, self.scratch) if os.path.lexists(path)]:
+        with self.held, self._convert_to_repository_error("cannot be deleted"):
+            self._records.mark_as_being_removed(self.folder)
+            await delete_folders(self.folder, self.scratch_folder)
+            if left := [path for path in (self.folder, self.scratch_folder) if os.path.lexists(path)]:
                 raise RepositoryError(f"{left[0]} cannot be deleted; it may have files of root, so use `sudo rm -r`")
             await self._source.git(
                 "update-ref", "--stdin", send="".join(f"delete {ref}\n" for ref in self.record.pin_refs)
             )
-            self._records.end_removal(self.folder)
+            self._records.delete_record_after_removal(self.folder)
             self._is_removed = True
 
-    async def discard(self) -> None:
+    async def remove_ignoring_errors(self) -> None:
         """Delete the workspace as far as possible, and ignore errors.
 
         Any remaining files are deleted later, like a workspace that a crash has left behind.
@@ -314,40 +316,40 @@ class GitWorkspace:
 
     # --- making it ----------------------------------------------------------------------------------------------------
 
-    async def create(self, earlier: EarlierWork | None = None) -> None:
+    async def create_on_disk(self, earlier: EarlierWork | None = None) -> None:
         """Create the folder and its private repository, and check out the base."""
         commits = (self.base, *([earlier.commit] if earlier else []))
-        with self._raise_as_repository_error("cannot be made"):
+        with self._convert_to_repository_error("cannot be made"):
             self._records.write(self.record)
             reserved = ports.reserve_port_range()
-            self.held.callback(reserved.release)
-            self._port_variables = reserved.variables
+            self.held.callback(reserved.release_ports)
+            self._port_variables = reserved.environment_variables
             pins = "".join(
                 f"update {ref} {commit}\n" for ref, commit in zip(self.record.pin_refs, commits, strict=False)
             )
             await self._source.git("update-ref", "--stdin", send=pins)
             await self._source.fetch_missing_blobs(self.base)
-            for folder in (self.folder, self.scratch):
+            for folder in (self.folder, self.scratch_folder):
                 folder.mkdir(parents=True, exist_ok=True)
             private.create(self.folder / ".git", self._source, self.base)
             self._home.configure_workspace(self.folder, self._agent)
             git = self._create_git_runner(downloads=True)
             await private.check_out_detached(git, self.base)
-            await includes.copy_hooks(git, self._source)
-            await includes.copy_included_files(git, self._source)
+            await includes.copy_git_hooks(git, self._source)
+            await includes.copy_worktreeinclude_files(git, self._source)
             await check_out_submodules(git, self._source)
 
-    async def prepare(self, rules: TaskRules) -> None:
+    async def run_checkout_hook_and_setup(self, rules: TaskRules) -> None:
         """Run the user's post-checkout hook, as `git worktree add` would, and then the setup command."""
         if hook := self._find_post_checkout_hook():
             words = includes.build_hook_command(hook, "0" * len(self.base), self.base, "1")
-            await self.run_step("the repository's post-checkout hook", words)
+            await self.run_preparation_command("the repository's post-checkout hook", words)
         await self.run_setup(rules)
-        self.replaced_settings = await agent_settings.apply_agent_settings(self.folder, self._source)
+        self.replaced_settings = await agent_settings.copy_user_agent_settings(self.folder, self._source)
 
     async def start_attempt(self, task: str, earlier: EarlierWork | None, rules: TaskRules) -> None:
         """Resume earlier work, prepare the workspace, and record the state from which the agent's changes count."""
-        with self._raise_as_repository_error("cannot be made"):
+        with self._convert_to_repository_error("cannot be made"):
             resumed, tree = await self._resume_earlier_work(self._create_git_runner(downloads=True), earlier)
             if resumed and not resumed.conflicts and rules.setup:  # it may have changed only a manifest
                 changes = await find_dependency_changes(
@@ -356,25 +358,27 @@ class GitWorkspace:
                 with suppress(SetupFailed):
                     await update_lock_files(self, changes, _join_project_commands(rules))
             try:
-                await self.prepare(rules)
+                await self.run_checkout_hook_and_setup(rules)
             except SetupFailed:
                 if not resumed:
                     raise
                 # The earlier work may break the setup, as conflict markers in package.json do. An agent can mend that.
-                await self.checkout(self.base)
-                await self.prepare(rules)
-                await self.checkout(self.base)
+                await self.check_out_commit(self.base)
+                await self.run_checkout_hook_and_setup(rules)
+                await self.check_out_commit(self.base)
                 resumed, tree = await self._resume_earlier_work(self._create_git_runner(), earlier)
             set_up = {}
             if rules.setup or self.replaced_settings or self._find_post_checkout_hook():
                 git = self._create_git_runner()
-                set_up = await diff_tree_entries(git, tree, await write_working_tree(git, self.scratch, self.base))
+                set_up = await diff_tree_entries(
+                    git, tree, await write_working_files_as_tree(git, self.scratch_folder, self.base)
+                )
             if resumed:
                 self._resumed_files = self._read_modification_times(
                     await diff_tree_entries(self._create_git_runner(), self.base, tree)
                 )
             known = tuple(sorted(set(self._source.refs.values())))
-            ignored = await list_ignored_sources(self._create_git_runner())
+            ignored = await list_ignored_source_files(self._create_git_runner())
             start = AttemptStartState(task, resumed, tree, set_up, known, self._clock.wall_us() // 1_000_000, ignored)
             self.record = replace(self.record, start=start)
             self._records.write(self.record)
@@ -388,7 +392,7 @@ class GitWorkspace:
             return None, await self._source.git("rev-parse", f"{self.base}^{{tree}}")
         resumed = await resume_earlier_work(git, earlier)
         await check_out_submodules(git, self._source)
-        return resumed, await write_working_tree(git, self.scratch, self.base)
+        return resumed, await write_working_files_as_tree(git, self.scratch_folder, self.base)
 
     def _read_modification_times(self, paths: Iterable[str]) -> dict[str, int | None]:
         """Return the modification time in nanoseconds of each of the workspace's files ``paths``, or None for a
@@ -401,26 +405,26 @@ class GitWorkspace:
         return times
 
     def _find_post_checkout_hook(self) -> Path | None:
-        hook = self.folder / (private.find_hooks_in_checkout(self._source) or ".git/hooks") / "post-checkout"
+        hook = self.folder / (private.find_hooks_folder_in_checkout(self._source) or ".git/hooks") / "post-checkout"
         return hook if os.access(hook, os.X_OK) else None
 
-    async def run_step(self, what: str, words: Sequence[str]) -> None:
+    async def run_preparation_command(self, what: str, words: Sequence[str]) -> None:
         """Run the command ``words``, which helps to prepare the workspace, such as a hook or a lock file update.
 
         If the command fails, raise ``SetupFailed`` with a message that begins with the description ``what``.
         """
-        with self._raise_as_repository_error("cannot be made"):
+        with self._convert_to_repository_error("cannot be made"):
             output = self._open_setup_log()
             ended = await self._run_setup_command(self.command(words, is_hook=True), output)
-            _raise_if_interrupted(what, ended, output)
+            _raise_if_setup_interrupted(what, ended, output)
             if not ended.succeeded:
                 raise SetupFailed(_format_command_failure(what, ended, output))
 
-    def _open_setup_log(self, on_line: Callable[[str], None] | None = None) -> OutputFile:
+    def _open_setup_log(self, on_line: Callable[[str], None] | None = None) -> CommandOutputFile:
         append, self._has_log = self._has_log, True
-        return OutputFile(self._home.folder / "logs" / f"{self.folder.name}.setup.log", on_line, append=append)
+        return CommandOutputFile(self._home.folder / "logs" / f"{self.folder.name}.setup.log", on_line, append=append)
 
-    async def _run_setup_command(self, command: PreparedCommand, output: OutputFile) -> CommandExit:
+    async def _run_setup_command(self, command: PreparedCommand, output: CommandOutputFile) -> CommandExit:
         held = [self._agent.lock] if self._agent and self._agent.lock is not None else []
         return await run_command(
             command, output=output, seconds=SETUP_TIMEOUT_SECONDS, clock=self._clock, pass_fds=held
@@ -437,7 +441,7 @@ class GitWorkspace:
         return Git(self.folder, sandbox.wrap_command(), build_author_variables(self.record.author))
 
     @contextmanager
-    def _raise_as_repository_error(self, what: str) -> Iterator[None]:
+    def _convert_to_repository_error(self, what: str) -> Iterator[None]:
         """Convert errors of the disk, and of a damaged ``cluster.toml``, into a ``RepositoryError``."""
         try:
             yield
@@ -454,10 +458,10 @@ def _join_project_commands(rules: TaskRules) -> str:
     return f"{rules.setup or ''}\n{rules.check}"
 
 
-def _format_command_failure(what: str, ended: CommandExit, output: OutputFile) -> str:
+def _format_command_failure(what: str, ended: CommandExit, output: CommandOutputFile) -> str:
     return f"{what} {ended} (all output: {output.path}):\n{output.read_sanitized_tail() or 'it printed nothing'}"
 
 
-def _raise_if_interrupted(what: str, ended: CommandExit, output: OutputFile) -> None:
-    if cause := detect_setup_interruption(ended, output.read_raw_tail()):
+def _raise_if_setup_interrupted(what: str, ended: CommandExit, output: CommandOutputFile) -> None:
+    if cause := detect_external_setup_failure(ended, output.read_raw_tail()):
         raise SetupInterrupted(f"{_format_command_failure(what, ended, output)}\n{ADVICE_BY_INTERRUPTION[cause]}")

@@ -20,11 +20,11 @@ from typing import NamedTuple
 from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalIdentity, Read
 from cluster.chaos.checker.order import TimedOperation, find_order_violations
 from cluster.chaos.checker.project import (
+    ChaosRunAssumptions,
     ProjectHistory,
-    RunConditions,
-    identify_attempt,
-    identify_record,
-    is_refused_on_state,
+    get_attempt_proposal_identity,
+    get_record_proposal_identity,
+    is_state_dependent_refusal,
 )
 from swoosh import wal
 from swoosh.hlc import HLC
@@ -120,7 +120,7 @@ def check_consistency(
             differs.
         A key that is used again after the retention period needs a new name.
     """
-    conditions = RunConditions(converged, skew_ms_max, unrecorded, doubled)
+    conditions = ChaosRunAssumptions(converged, skew_ms_max, unrecorded, doubled)
     by_project: dict[str, list[HistoryEvent]] = {project: [] for dump in dumps.values() for project in dump}
     for event in history:
         by_project.setdefault(event.project, []).append(event)
@@ -146,7 +146,7 @@ def _count_compared_items(project: ProjectHistory) -> Counter[str]:
     """
     if not project.has_readable_chain:
         return Counter()
-    acknowledged = {identify_attempt(attempt) for attempt in project.accepted}
+    acknowledged = {get_attempt_proposal_identity(attempt) for attempt in project.accepted}
     unknown = project.possibly_applied_proposals - acknowledged
     before_base = (
         sum(hashed not in project.state_positions for hashed in project.observed_state_hashes)
@@ -160,12 +160,12 @@ def _count_compared_items(project: ProjectHistory) -> Counter[str]:
             "unknown": len(unknown),
             "unknown, and applied": sum(key in project.held for key, *_ in unknown),
             "reads": len(project.read_operations),
-            "unverifiable": before_base + sum(map(project.is_before_chain_start, project.accepted)),
+            "unverifiable": before_base + sum(map(project.is_older_than_stored_records, project.accepted)),
         }
     )
 
 
-def _get_chain_position(of: WalRecord | Attempt) -> tuple[int, str, str]:
+def _get_seq_and_state_hashes(of: WalRecord | Attempt) -> tuple[int, str, str]:
     return of.seq, of.state_pre_hash, of.state_post_hash
 
 
@@ -200,13 +200,13 @@ def _get_first_seq(lines: list[bytes]) -> int:
 # --- what no chain may show, whatever callers were told ---------------------------------------------------------------
 
 
-def _find_keys_applied_twice(project: ProjectHistory) -> Iterator[str]:
+def _find_proposals_applied_twice(project: ProjectHistory) -> Iterator[str]:
     for key, count in Counter(record.idem_key for record in project.chain.records).items():
         if count > 1:
             yield f"key {key} has {count} records"
 
 
-def _find_repeated_states(project: ProjectHistory) -> Iterator[str]:
+def _find_repeated_state_hashes(project: ProjectHistory) -> Iterator[str]:
     reached = (record.state_post_hash for record in project.chain.records)
     for state_hash, count in Counter(chain([project.chain.initial_state_hash], reached)).items():
         if count > 1:
@@ -220,14 +220,14 @@ def _find_future_timestamps(project: ProjectHistory) -> Iterator[str]:
             yield f"seq {record.seq} has an hlc {ahead} ms ahead of the leader that stamped it"
 
 
-def _find_failed_guards(project: ProjectHistory) -> Iterator[str]:
+def _find_records_with_failed_guards(project: ProjectHistory) -> Iterator[str]:
     for record in project.chain.records:
         failed = [outcome.name for outcome in record.guard_outcomes if not outcome.ok]
         if failed:
             yield f"seq {record.seq}, {record.transition_name}, failed {', '.join(failed)}"
 
 
-def _find_time_regressions(project: ProjectHistory) -> Iterator[str]:
+def _find_timestamps_going_backwards(project: ProjectHistory) -> Iterator[str]:
     for before, after in pairwise(project.chain.records):
         if _get_ordering_key(after) <= _get_ordering_key(before):
             yield f"seq {after.seq} has {_get_ordering_key(after)} after {_get_ordering_key(before)}"
@@ -251,8 +251,10 @@ def _find_skipped_epochs(project: ProjectHistory) -> Iterator[str]:
 
 
 def _find_stale_region_writes(project: ProjectHistory) -> Iterator[str]:
-    """Yield a message for each accepted proposal that was based on one region's state, but was applied after that
-    region had advanced beyond the epoch which the caller had seen.
+    """Yield a message for each proposal that was accepted although it was based on an outdated region.
+
+    Such a proposal depends on the state of one region. It is outdated if that region has advanced beyond the epoch that
+    the caller had seen.
     """
     for attempt in project.accepted:
         record = project.held.get(attempt.key)
@@ -267,7 +269,7 @@ def _find_stale_region_writes(project: ProjectHistory) -> Iterator[str]:
 
 def _find_lost_writes(project: ProjectHistory) -> Iterator[str]:
     for attempt in project.accepted:
-        if attempt.key not in project.held and not project.is_before_chain_start(attempt):
+        if attempt.key not in project.held and not project.is_older_than_stored_records(attempt):
             yield f"{attempt.key} at seq {attempt.seq}, {attempt.state_post_hash}, by {attempt.node}"
 
 
@@ -276,9 +278,12 @@ def _find_mismatched_acknowledgements(project: ProjectHistory) -> Iterator[str]:
         record = project.held.get(attempt.key)
         if record is None:
             continue
-        if _get_chain_position(record) != _get_chain_position(attempt):
-            yield f"{attempt.key} was told {_get_chain_position(attempt)}, the chain has {_get_chain_position(record)}"
-        elif identify_record(record) != identify_attempt(attempt):
+        if _get_seq_and_state_hashes(record) != _get_seq_and_state_hashes(attempt):
+            yield (
+                f"{attempt.key} was told {_get_seq_and_state_hashes(attempt)}, "
+                f"the chain has {_get_seq_and_state_hashes(record)}"
+            )
+        elif get_record_proposal_identity(record) != get_attempt_proposal_identity(attempt):
             yield f"{attempt.key} was told of {record.transition_name}, asked under the same key"
 
 
@@ -289,9 +294,9 @@ def _find_conflicting_acknowledgements(project: ProjectHistory) -> Iterator[str]
     places: dict[str, tuple[int, str, str]] = {}
     followers: dict[str, str] = {}
     for attempt in project.accepted:
-        place = places.setdefault(attempt.key, _get_chain_position(attempt))
-        if place != _get_chain_position(attempt):
-            yield f"{attempt.key} was told {place} and {_get_chain_position(attempt)}"
+        place = places.setdefault(attempt.key, _get_seq_and_state_hashes(attempt))
+        if place != _get_seq_and_state_hashes(attempt):
+            yield f"{attempt.key} was told {place} and {_get_seq_and_state_hashes(attempt)}"
         first = followers.setdefault(attempt.state_pre_hash, attempt.key)
         if first != attempt.key:
             yield f"{first} and {attempt.key} both follow {attempt.state_pre_hash}"
@@ -304,16 +309,20 @@ def _find_refusals_after_acknowledgement(project: ProjectHistory) -> Iterator[st
     """
     first_end: dict[ProposalIdentity, float] = {}
     for attempt in project.accepted:
-        first_end[identify_attempt(attempt)] = min(attempt.end, first_end.get(identify_attempt(attempt), inf))
+        first_end[get_attempt_proposal_identity(attempt)] = min(
+            attempt.end, first_end.get(get_attempt_proposal_identity(attempt), inf)
+        )
     for attempt in project.attempts:
-        if is_refused_on_state(attempt) and attempt.start > first_end.get(identify_attempt(attempt), inf):
+        if is_state_dependent_refusal(attempt) and attempt.start > first_end.get(
+            get_attempt_proposal_identity(attempt), inf
+        ):
             yield f"{attempt.key} was acknowledged, then answered {attempt.code}"
 
 
-def _find_applied_despite_refusal(project: ProjectHistory) -> Iterator[str]:
+def _find_proposals_applied_despite_refusal(project: ProjectHistory) -> Iterator[str]:
     refused = project.all_proposals - project.possibly_applied_proposals
     for record in project.chain.records:
-        if identify_record(record) in refused:
+        if get_record_proposal_identity(record) in refused:
             yield f"{record.idem_key} at seq {record.seq}"
 
 
@@ -321,7 +330,7 @@ def _find_unrequested_records(project: ProjectHistory) -> Iterator[str]:
     for record in project.chain.records:
         made_by_nodes = record.idem_key.startswith(RESERVED_KEYS)
         unrecorded = made_by_nodes or record.transition_name in project.conditions.unrecorded
-        if not unrecorded and identify_record(record) not in project.all_proposals:
+        if not unrecorded and get_record_proposal_identity(record) not in project.all_proposals:
             yield f"{record.idem_key}, {record.transition_name} at seq {record.seq}"
 
 
@@ -358,7 +367,7 @@ def _describe_order_violation(later: TimedOperation, earlier: TimedOperation) ->
     return f"{later.name} at {later.position} began after {earlier.name} at {earlier.position} was over"
 
 
-def _find_node_regressions(project: ProjectHistory) -> Iterator[str]:
+def _find_node_reads_going_backwards(project: ProjectHistory) -> Iterator[str]:
     """Find reads in which a node returned an older state than it had returned before."""
     groups: dict[str, list[TimedOperation]] = {}
     for event in project.events:
@@ -366,10 +375,10 @@ def _find_node_regressions(project: ProjectHistory) -> Iterator[str]:
             position = project.state_positions[event.state_hash]
             operation = TimedOperation(event.start, event.end, position, True, f"read on {event.node}")
             groups.setdefault(event.node, []).append(operation)
-    yield from _find_regressing_reads(groups)
+    yield from _find_reads_going_backwards(groups)
 
 
-def _find_session_regressions(project: ProjectHistory) -> Iterator[str]:
+def _find_session_reads_going_backwards(project: ProjectHistory) -> Iterator[str]:
     """Find reads in which a session got an older state than it had read or written before."""
     groups: dict[str, list[TimedOperation]] = {}
     for event in project.events:
@@ -379,10 +388,10 @@ def _find_session_regressions(project: ProjectHistory) -> Iterator[str]:
             name = f"{'read' if is_read else 'write'} of {event.session} on {event.node}"
             operation = TimedOperation(event.start, event.end, project.state_positions[hashed], is_read, name)
             groups.setdefault(event.session, []).append(operation)
-    yield from _find_regressing_reads(groups)
+    yield from _find_reads_going_backwards(groups)
 
 
-def _find_regressing_reads(groups: Mapping[str, list[TimedOperation]]) -> Iterator[str]:
+def _find_reads_going_backwards(groups: Mapping[str, list[TimedOperation]]) -> Iterator[str]:
     for operations in groups.values():
         for later, earlier in find_order_violations(operations):
             if later.is_read:
@@ -393,24 +402,24 @@ VIOLATION_FINDERS: dict[ViolationKind, Callable[[ProjectHistory], Iterator[str]]
     ViolationKind.BROKEN_CHAIN: _find_broken_chains,
     ViolationKind.FORKED: _find_forked_chains,
     ViolationKind.NOT_CONVERGED: _find_unconverged_chains,
-    ViolationKind.APPLIED_TWICE: _find_keys_applied_twice,
-    ViolationKind.REPEATED_STATE: _find_repeated_states,
+    ViolationKind.APPLIED_TWICE: _find_proposals_applied_twice,
+    ViolationKind.REPEATED_STATE: _find_repeated_state_hashes,
     ViolationKind.AHEAD_OF_TIME: _find_future_timestamps,
-    ViolationKind.GUARD_FAILED: _find_failed_guards,
+    ViolationKind.GUARD_FAILED: _find_records_with_failed_guards,
     ViolationKind.UNSEEN: _find_stale_region_writes,
-    ViolationKind.TIME_RAN_BACK: _find_time_regressions,
+    ViolationKind.TIME_RAN_BACK: _find_timestamps_going_backwards,
     ViolationKind.EPOCH_SKIPPED: _find_skipped_epochs,
     ViolationKind.LOST: _find_lost_writes,
     ViolationKind.OTHERWISE: _find_mismatched_acknowledgements,
     ViolationKind.FORKED_ANSWERS: _find_conflicting_acknowledgements,
     ViolationKind.APPLIED_REFUSED: _find_refusals_after_acknowledgement,
-    ViolationKind.REFUSED_APPLIED: _find_applied_despite_refusal,
+    ViolationKind.REFUSED_APPLIED: _find_proposals_applied_despite_refusal,
     ViolationKind.UNASKED: _find_unrequested_records,
     ViolationKind.NEVER_WAS: _find_reads_of_unknown_states,
     ViolationKind.OUT_OF_ORDER: _find_out_of_order_writes,
     ViolationKind.FUTURE_READ: _find_future_reads,
     ViolationKind.STALE_READ: _find_stale_reads,
-    ViolationKind.NODE_WENT_BACK: _find_node_regressions,
-    ViolationKind.SESSION_WENT_BACK: _find_session_regressions,
+    ViolationKind.NODE_WENT_BACK: _find_node_reads_going_backwards,
+    ViolationKind.SESSION_WENT_BACK: _find_session_reads_going_backwards,
 }
 """Maps each kind of violation to the function that finds it in a project."""

@@ -13,7 +13,7 @@ from enum import StrEnum
 import msgspec
 
 
-class ProposalVerdict(StrEnum):
+class ProposalResponseKind(StrEnum):
     """Classifies the response to one attempt to send a proposal."""
 
     ACCEPTED = "accepted"
@@ -35,7 +35,7 @@ class Attempt(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
     node: str
     start: float
     end: float
-    verdict: ProposalVerdict
+    verdict: ProposalResponseKind
     code: str = ""
     state_pre_hash: str = ""
     state_post_hash: str = ""
@@ -56,7 +56,10 @@ class Attempt(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
 
 
 class Read(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
-    """Records a read of a project's state hash. The read is linearizable, or at most ``staleness`` seconds old."""
+    """Records one read of a project's state hash.
+
+    The read is linearizable, unless ``staleness`` gives the age in seconds that its result may have.
+    """
 
     project: str
     node: str
@@ -83,6 +86,6 @@ def count_outcomes(history: Iterable[HistoryEvent]) -> Counter[str]:
             counts["reads"] += 1
         else:
             counts[event.verdict] += 1
-            if event.verdict is ProposalVerdict.REFUSED:
+            if event.verdict is ProposalResponseKind.REFUSED:
                 counts[event.code] += 1
     return counts

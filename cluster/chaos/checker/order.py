@@ -27,11 +27,10 @@ class TimedOperation(NamedTuple):
 
 
 def find_order_violations(operations: Sequence[TimedOperation]) -> Iterator[tuple[TimedOperation, TimedOperation]]:
-    """Yield each pair of operations (later, earlier) in which ``earlier`` ended before ``later`` began, although their
-    positions put ``earlier`` after ``later``.
+    """Yield each pair of operations whose positions contradict real time.
 
-    If no pair is yielded, the operations can be ordered in a way that respects both real time and their positions, and
-    otherwise they cannot.
+    In a pair (later, earlier), ``earlier`` ended before ``later`` began, but has the later position. A valid order of
+    the operations exists exactly if no pair is yielded.
     """
     by_end = sorted(operations, key=lambda operation: operation.end)
     written = read = TimedOperation(-inf, -inf, -1, True)

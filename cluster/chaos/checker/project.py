@@ -10,7 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from cluster.chaos.checker.chain import RecordsByNode, merge_record_copies, split_intact_and_broken_chains
-from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalIdentity, ProposalVerdict, Read
+from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalIdentity, ProposalResponseKind, Read
 from cluster.chaos.checker.order import TimedOperation, find_order_violations
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
@@ -43,7 +43,7 @@ accepted if the request is based on only a part of the state (docs/decisions/003
 """
 
 
-class RunConditions(NamedTuple):
+class ChaosRunAssumptions(NamedTuple):
     """Holds the assumptions about a chaos run that decide what counts as a violation.
 
     ``check_consistency`` documents the fields, which are its parameters.
@@ -70,7 +70,7 @@ class ProjectHistory:
         name: str,
         events: Sequence[HistoryEvent],
         copies: RecordsByNode,
-        conditions: RunConditions,
+        conditions: ChaosRunAssumptions,
         keys: Mapping[int, str] | None = None,
     ) -> None:
         self.name, self.events, self.conditions = name, events, conditions
@@ -81,7 +81,7 @@ class ProjectHistory:
             self.chain = self.chain._replace(records=renamed)
         self.held = {record.idem_key: record for record in self.chain.records}
         self.attempts = [event for event in events if isinstance(event, Attempt)]
-        self.accepted = [attempt for attempt in self.attempts if attempt.verdict is ProposalVerdict.ACCEPTED]
+        self.accepted = [attempt for attempt in self.attempts if attempt.verdict is ProposalResponseKind.ACCEPTED]
 
     @property
     def has_readable_chain(self) -> bool:
@@ -94,12 +94,14 @@ class ProjectHistory:
     @cached_property
     def all_proposals(self) -> set[ProposalIdentity]:
         """Return the identities of all proposals that callers sent."""
-        return {identify_attempt(attempt) for attempt in self.attempts}
+        return {get_attempt_proposal_identity(attempt) for attempt in self.attempts}
 
     @cached_property
     def possibly_applied_proposals(self) -> set[ProposalIdentity]:
         """Return the identities of the proposals that may have been applied, judging by the responses."""
-        return {identify_attempt(attempt) for attempt in self.attempts if self.may_be_applied(attempt)}
+        return {
+            get_attempt_proposal_identity(attempt) for attempt in self.attempts if self.may_have_been_applied(attempt)
+        }
 
     @cached_property
     def observed_state_hashes(self) -> list[str]:
@@ -144,12 +146,12 @@ class ProjectHistory:
         records.
         """
         attempts: dict[ProposalIdentity, list[Attempt]] = {}
-        for attempt in filter(self.may_be_applied, self.attempts):
-            attempts.setdefault(identify_attempt(attempt), []).append(attempt)
-        places = {identify_record(record): record.seq for record in self.chain.records}
+        for attempt in filter(self.may_have_been_applied, self.attempts):
+            attempts.setdefault(get_attempt_proposal_identity(attempt), []).append(attempt)
+        places = {get_record_proposal_identity(record): record.seq for record in self.chain.records}
         found = []
         for intent, tried in attempts.items():
-            acknowledged = [attempt for attempt in tried if attempt.verdict is ProposalVerdict.ACCEPTED]
+            acknowledged = [attempt for attempt in tried if attempt.verdict is ProposalResponseKind.ACCEPTED]
             claimed = min((attempt.seq for attempt in acknowledged), default=0)
             if position := places.get(intent) or (claimed if claimed <= self.chain.base else 0):
                 start = min(attempt.start for attempt in tried)
@@ -164,26 +166,26 @@ class ProjectHistory:
         """
         return list(find_order_violations([*self.write_operations, *self.read_operations]))
 
-    def may_be_applied(self, attempt: Attempt) -> bool:
+    def may_have_been_applied(self, attempt: Attempt) -> bool:
         """Return whether the response to ``attempt`` leaves it possible that the cluster applied the proposal."""
-        if attempt.verdict is not ProposalVerdict.REFUSED:
-            return attempt.verdict in (ProposalVerdict.ACCEPTED, ProposalVerdict.UNKNOWN)
+        if attempt.verdict is not ProposalResponseKind.REFUSED:
+            return attempt.verdict in (ProposalResponseKind.ACCEPTED, ProposalResponseKind.UNKNOWN)
         record = self.held.get(attempt.key)
         names_a_part = record is not None and bool(record.decided_on)
         may_pass = attempt.code in TIME_DEPENDENT_REFUSALS or (names_a_part and attempt.code in HEAD_DEPENDENT_REFUSALS)
         return self.conditions.doubled and may_pass
 
-    def is_before_chain_start(self, attempt: Attempt) -> bool:
+    def is_older_than_stored_records(self, attempt: Attempt) -> bool:
         """Return whether the attempt's record precedes the first record that any node still stores."""
         return attempt.key not in self.held and 0 < attempt.seq <= self.chain.base
 
 
-def identify_attempt(attempt: Attempt) -> ProposalIdentity:
+def get_attempt_proposal_identity(attempt: Attempt) -> ProposalIdentity:
     """Return the identity of the proposal that the attempt sent."""
     return attempt.key, attempt.transition, attempt.inputs_hash
 
 
-def identify_record(record: WalRecord) -> ProposalIdentity:
+def get_record_proposal_identity(record: WalRecord) -> ProposalIdentity:
     """Return the identity of the proposal that the record applied."""
     return record.idem_key, record.transition_name, record.inputs_hash
 
@@ -192,9 +194,9 @@ def get_observed_state_hash(event: HistoryEvent) -> str:
     """Return the state hash that a response showed as current, or an empty string if it showed none."""
     if isinstance(event, Read):
         return event.state_hash
-    return event.head if is_refused_on_state(event) else ""
+    return event.head if is_state_dependent_refusal(event) else ""
 
 
-def is_refused_on_state(attempt: Attempt) -> bool:
+def is_state_dependent_refusal(attempt: Attempt) -> bool:
     """Return whether a leader refused the attempt based on the project's current state."""
-    return attempt.verdict is ProposalVerdict.REFUSED and attempt.code in STATE_DEPENDENT_REFUSALS
+    return attempt.verdict is ProposalResponseKind.REFUSED and attempt.code in STATE_DEPENDENT_REFUSALS

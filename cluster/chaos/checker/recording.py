@@ -35,7 +35,7 @@ class HistoryJournal:
         self.events: list[HistoryEvent] = []
         self._file = path.open("ab") if path else None
 
-    def add(self, event: HistoryEvent) -> None:
+    def record_event(self, event: HistoryEvent) -> None:
         """Record a request and its response. A request without a response is recorded too, with an unknown outcome."""
         self.events.append(event)
         if self._file:
@@ -52,7 +52,7 @@ def read_history(path: Path) -> list[HistoryEvent]:
         return [msgspec.json.decode(line, type=HistoryEvent) for line in file]
 
 
-def write_dumps(dumps: Mapping[str, NodeDump], directory: Path) -> None:
+def write_node_dumps(dumps: Mapping[str, NodeDump], directory: Path) -> None:
     """Write each node's records to disk, with one file per project. Identical files are hard links to one copy."""
     directory.mkdir()
     written: dict[bytes, Path] = {}
@@ -67,8 +67,8 @@ def write_dumps(dumps: Mapping[str, NodeDump], directory: Path) -> None:
                 written[lines] = file
 
 
-def read_dumps(directory: Path) -> dict[str, NodeDump]:
-    """Read each node's records from ``directory``, where ``write_dumps`` has written them."""
+def read_node_dumps(directory: Path) -> dict[str, NodeDump]:
+    """Read each node's records from ``directory``, where ``write_node_dumps`` has written them."""
     return {
         node.name: {project.name: project.read_bytes() for project in sorted(node.iterdir())}
         for node in sorted(directory.iterdir())

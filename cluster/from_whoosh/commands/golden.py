@@ -68,7 +68,7 @@ def capture(url: str, file: Path, requests: Path | None, token: str | None) -> N
     wanted = captures.parse_exchanges(read_user_file(requests)) if requests else []
     if requests:
         exit_if_nothing_to_check(wanted, f"{requests} holds no request")
-    found = run_async_command(_run_with_sender(url, token, lambda ask: captures.capture_responses(ask, wanted)))
+    found = run_async_command(_run_with_request_sender(url, token, lambda ask: captures.capture_responses(ask, wanted)))
     with exit_on_storage_error():
         file.write_text(captures.format_exchanges(found), encoding="utf-8")
     print_message(f"{len(found)} answers written to {file}")
@@ -97,8 +97,11 @@ def compare(file: Path, url: str, mask: str, token: str | None) -> None:
         exit_with_error(str(error))
     exit_if_nothing_to_check(captured, f"{file} holds no answer")
     changes = run_async_command(
-        _run_with_sender(
-            url, token, lambda ask: captures.compare_responses(captured, ask, hidden), {ANSWERED_BY_HEADER: "swoosh"}
+        _run_with_request_sender(
+            url,
+            token,
+            lambda ask: captures.resend_and_compare_responses(captured, ask, hidden),
+            {ANSWERED_BY_HEADER: "swoosh"},
         )
     )
     if changes:
@@ -108,7 +111,7 @@ def compare(file: Path, url: str, mask: str, token: str | None) -> None:
     print_message(f"all {len(captured)} answers are the same{f'; {errors} of them are errors' if errors else ''}")
 
 
-async def _run_with_sender(
+async def _run_with_request_sender(
     url: str,
     token: str | None,
     work: Callable[[RequestSender], Awaitable[T]],
@@ -157,10 +160,9 @@ async def open_request_sender(
 
 
 def build_document_reader(ask: RequestSender, who: str) -> DocumentReader:
-    """Return a function that reads JSON documents from WHOOSH's API through the request sender ``ask``, for
-    `cluster.from_whoosh.legacy`.
+    """Return a function that reads JSON documents from WHOOSH's API, for `cluster.from_whoosh.legacy`.
 
-    ``who`` names the system that is read, and begins the function's error messages.
+    ``ask`` sends the HTTP requests. ``who`` names the system that is read, and begins the function's error messages.
     """
     from cluster.from_whoosh.golden import HttpExchange
     from cluster.from_whoosh.legacy import WhooshReadError, parse_whoosh_response

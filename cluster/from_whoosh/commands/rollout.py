@@ -8,13 +8,13 @@ from typing import Any
 import click
 import msgspec
 
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error
 from cluster.cli.options import read_user_file
 from cluster.cli.output import print_json, print_table
-from cluster.cli.project_options import key_option
-from cluster.cli.propose import propose_cluster_step, report_outcome
+from cluster.cli.project_options import create_key_option
+from cluster.cli.propose import print_outcome_and_exit_on_failure, propose_cluster_wide_transition
 from cluster.cli.queries import fetch_active_chart
 from cluster.from_whoosh.parts import WHOOSH_PARTS
 from cluster.from_whoosh.stop_signs import STOP_SIGN_SOURCES
@@ -34,7 +34,7 @@ def rollout() -> None:
 
 
 @rollout.command(epilog="Example: swoosh rollout status")
-@connection_options
+@add_connection_options
 def status(connection: CommandConnection) -> None:
     """Show which system answers each part of WHOOSH's API.
 
@@ -58,7 +58,7 @@ def status(connection: CommandConnection) -> None:
             for part, seen in rollout_status["comparison"].items()
         ]
         print_table(STATUS_COLUMNS, rows)
-        click.echo(f"WHOOSH: {_describe_replaced_whoosh(rollout_status)}")
+        click.echo(f"WHOOSH: {_format_whoosh_url_or_reason(rollout_status)}")
         click.echo(f"Plan: {rollout_status['plan']['number'] if rollout_status['plan'] else 'none signed'}")
         if rollout_status["bypass_until_ms"]:
             click.echo(f"Bypass: everything goes to WHOOSH until {format_timestamp(rollout_status['bypass_until_ms'])}")
@@ -83,7 +83,7 @@ def status(connection: CommandConnection) -> None:
 
 @rollout.command(epilog="Example: swoosh rollout check council")
 @click.argument("part", type=click.Choice(WHOOSH_PARTS))
-@connection_options
+@add_connection_options
 def check(connection: CommandConnection, part: str) -> None:
     """Say whether PART may be switched to SWOOSH. Exit 0 if it may, else 1."""
     lacks = run_async_command(_fetch_rollout_status(connection))["lacks"][part]
@@ -97,22 +97,24 @@ def check(connection: CommandConnection, part: str) -> None:
 
 @rollout.command(epilog="Example: swoosh rollout resume rollout.yaml --key admin.pem")
 @click.argument("plan", type=click.Path(exists=True, dir_okay=False, path_type=Path))
-@key_option("An admin's key")
-@connection_options
+@create_key_option("An admin's key")
+@add_connection_options
 def resume(connection: CommandConnection, plan: Path, key: Key) -> None:
     """Begin a rollout, or resume a halted one.
 
     It signs and activates PLAN, a file that says when parts may be switched and what halts the rollout.
     """
     inputs = msgspec.to_builtins(_read_rollout_plan(plan))
-    report_outcome(connection, run_async_command(_propose_rollout_step(connection, key, "ROLLOUT_PLANNED", inputs)))
+    print_outcome_and_exit_on_failure(
+        connection, run_async_command(_propose_rollout_step(connection, key, "ROLLOUT_PLANNED", inputs))
+    )
 
 
 @rollout.command(epilog="Example: swoosh rollout switch council swoosh --key admin.pem")
 @click.argument("part", type=click.Choice([*WHOOSH_PARTS, "all"]))
 @click.argument("route", type=click.Choice(ROUTE_MODES))
-@key_option("An admin's key")
-@connection_options
+@create_key_option("An admin's key")
+@add_connection_options
 def switch(connection: CommandConnection, part: str, route: str, key: Key) -> None:
     """Choose which system answers the callers of PART.
 
@@ -120,10 +122,10 @@ def switch(connection: CommandConnection, part: str, route: str, key: Key) -> No
     `swoosh`, SWOOSH answers. `swoosh rollout status` lists the parts.
     """
     for each in WHOOSH_PARTS if part == "all" else (part,):
-        report_outcome(
+        print_outcome_and_exit_on_failure(
             connection,
             run_async_command(
-                propose_cluster_step(connection, key, "FLAG_SET", {"name": f"route.{each}", "value": route})
+                propose_cluster_wide_transition(connection, key, "FLAG_SET", {"name": f"route.{each}", "value": route})
             ),
         )
 
@@ -137,8 +139,8 @@ def switch(connection: CommandConnection, part: str, route: str, key: Key) -> No
     help="After how many minutes the bypass ends by itself.",
 )
 @click.option("--end", is_flag=True, help="End the bypass now.")
-@key_option("An admin's key")
-@connection_options
+@create_key_option("An admin's key")
+@add_connection_options
 def bypass(connection: CommandConnection, minutes: int, end: bool, key: Key) -> None:
     """Send everything back to WHOOSH at once, for a limited time."""
 
@@ -149,7 +151,7 @@ def bypass(connection: CommandConnection, minutes: int, end: bool, key: Key) -> 
         inputs = {"name": "bypass", **({"value": "off"} if end else on)}
         return await _propose_rollout_step(connection, key, "FLAG_SET", inputs)
 
-    report_outcome(connection, run_async_command(ask()))
+    print_outcome_and_exit_on_failure(connection, run_async_command(ask()))
 
 
 def _is_rollout_complete(said: dict[str, Any]) -> bool:
@@ -160,7 +162,7 @@ def _is_rollout_complete(said: dict[str, Any]) -> bool:
     return is_alone and said["plan"] is not None and set(said["routes"].values()) == {"swoosh"}
 
 
-def _describe_replaced_whoosh(said: dict[str, Any]) -> str:
+def _format_whoosh_url_or_reason(said: dict[str, Any]) -> str:
     """Return the URL of the WHOOSH that is being replaced, according to the rollout status ``said``.
 
     If the responding node has no such URL, return a text that explains why.
@@ -194,7 +196,7 @@ async def _propose_rollout_step(
             exit_with_error(
                 "this needs statechart 2, and the cluster runs 1; `swoosh upgrade activate` puts the new one into force"
             )
-    return await propose_cluster_step(connection, key, transition, inputs)
+    return await propose_cluster_wide_transition(connection, key, transition, inputs)
 
 
 def _read_rollout_plan(path: Path) -> RolloutPlan:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 import msgspec
 
-from cluster.cli.connection import CommandConnection, connection_options, token_option
+from cluster.cli.connection import CommandConnection, add_connection_options, token_option
 from cluster.cli.errors import exit_on_storage_error, run_async_command
 from cluster.cli.messages import exit_if_nothing_to_check, exit_with_error, print_message
 from cluster.cli.options import read_user_file
@@ -22,7 +22,7 @@ from cluster.from_whoosh.commands.golden import (
 from swoosh.errors import Malformed
 
 if TYPE_CHECKING:
-    from cluster.from_whoosh.record import ComparisonRecord
+    from cluster.from_whoosh.record import WhooshComparisonResults
 
 
 REPLAY_COMPARISON_ROUNDS = 3
@@ -47,17 +47,17 @@ def shadow() -> None:
 
 @shadow.command(epilog="Example: swoosh shadow report --html report.html")
 @html_option
-@connection_options
+@add_connection_options
 def report(connection: CommandConnection, html: Path | None) -> None:
     """Show where SWOOSH and WHOOSH differ.
 
     It also shows what was compared, and for how long there has been no difference.
     """
-    from cluster.from_whoosh.record import ComparisonRecord
+    from cluster.from_whoosh.record import WhooshComparisonResults
 
-    async def read() -> ComparisonRecord:
+    async def read() -> WhooshComparisonResults:
         async with connection.create_client() as client:
-            return msgspec.convert(await client.get("/shadow/report"), ComparisonRecord)
+            return msgspec.convert(await client.get("/shadow/report"), WhooshComparisonResults)
 
     _output_comparison_report(run_async_command(read()), html, as_json=connection.is_json_output)
 
@@ -78,30 +78,32 @@ def replay(file: Path, url: str, html: Path | None, token: str | None, output: s
     from cluster.config import packaged_chart
     from cluster.from_whoosh import golden
     from cluster.from_whoosh.comparison import GRACE_PERIOD_MS, ShadowComparison
-    from cluster.from_whoosh.copies import MirroredRequest, translate_request
-    from cluster.from_whoosh.record import ComparisonRecord
+    from cluster.from_whoosh.copies import MirroredRequest, translate_request_to_event
+    from cluster.from_whoosh.record import WhooshComparisonResults
     from cluster.providers.whoosh_settings import DISABLED_WHOOSH_SETTINGS
     from cluster.runtime.clock import SystemClock
 
-    async def compare(requests: list[golden.HttpExchange]) -> ComparisonRecord:
+    async def compare(requests: list[golden.HttpExchange]) -> WhooshComparisonResults:
         clock = SystemClock()
         comparison, now_ms = (
-            ShadowComparison(packaged_chart(), ComparisonRecord(), clock, from_nothing=True),
+            ShadowComparison(packaged_chart(), WhooshComparisonResults(), clock, from_nothing=True),
             clock.wall_us() // 1000,
         )
         for number, each in enumerate(requests):
             at_ms = each.at_ms or now_ms - (len(requests) - number) * GRACE_PERIOD_MS
             copy = MirroredRequest(at_ms, each.method, each.path, each.body.encode())
             try:
-                event = translate_request(copy, DISABLED_WHOOSH_SETTINGS) if copy.may_change_projects else None
-                comparison.add_events([event] if event else [])
+                event = translate_request_to_event(copy, DISABLED_WHOOSH_SETTINGS) if copy.may_change_projects else None
+                comparison.enqueue_events([event] if event else [])
             except Malformed as error:
-                comparison.record = comparison.record.with_unmapped_request(
+                comparison.record = comparison.record.with_untranslatable_request_added(
                     f"{each.method} {each.path}", at_ms, error.reason
                 )
         async with open_request_sender(url, token) as ask:
             for number in range(REPLAY_COMPARISON_ROUNDS):
-                await comparison.run_round(build_document_reader(ask, "WHOOSH"), now_ms + number * GRACE_PERIOD_MS)
+                await comparison.run_comparison_round(
+                    build_document_reader(ask, "WHOOSH"), now_ms + number * GRACE_PERIOD_MS
+                )
         return comparison.record
 
     try:
@@ -111,11 +113,11 @@ def replay(file: Path, url: str, html: Path | None, token: str | None, output: s
     exit_if_nothing_to_check(requests, f"{file} holds no request")
     record = run_async_command(compare(requests))
     _output_comparison_report(record, html, as_json=output == "json")
-    if not record.compared_count:
+    if not record.compared_event_count:
         exit_with_error(f"nothing was compared: none of the {len(requests)} requests in {file} changed a project")
 
 
-def _output_comparison_report(record: ComparisonRecord, html: Path | None, *, as_json: bool) -> None:
+def _output_comparison_report(record: WhooshComparisonResults, html: Path | None, *, as_json: bool) -> None:
     from cluster.from_whoosh import report as pages
     from cluster.runtime.clock import SystemClock
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import exit_on_storage_error, run_async_command
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import read_user_file
@@ -41,7 +41,7 @@ def whoosh() -> None:
 )
 @_dry_run_option
 @_whoosh_token_option
-@connection_options
+@add_connection_options
 def take(
     connection: CommandConnection, url: str, briefs: Path | None, dry_run: bool, whoosh_token: Path | None
 ) -> None:
@@ -78,7 +78,7 @@ def _write_brief(path: Path, text: str) -> None:
 @click.argument("url")
 @_dry_run_option
 @_whoosh_token_option
-@connection_options
+@add_connection_options
 def hand_back(connection: CommandConnection, url: str, dry_run: bool, whoosh_token: Path | None) -> None:
     """Copy the cluster's changes back to the WHOOSH at URL.
 
@@ -97,10 +97,10 @@ def hand_back(connection: CommandConnection, url: str, dry_run: bool, whoosh_tok
 async def _copy_missing_data(
     connection: CommandConnection, url: str, whoosh_token: Path | None, to: TaskDestination, *, dry_run: bool
 ) -> StepResults:
-    """Copy the projects, councils and tasks that only one system has between the WHOOSH at ``url`` and the cluster, in
-    the direction that ``to`` gives. Return the result of each copy step.
+    """Copy missing projects, councils and tasks between the WHOOSH at ``url`` and the cluster.
 
-    If the copy fails, print the steps that are done before raising the error.
+    ``to`` gives the direction. Return the result of each copy step. If the copy fails, print the steps that are done
+    before raising the error.
     """
     from cluster.from_whoosh import move
     from cluster.from_whoosh.legacy import WhooshReadError
@@ -120,14 +120,16 @@ async def _copy_missing_data(
         )
         source, target = (whoosh, cluster) if to_cluster else (cluster, whoosh)
         try:
-            source_data = await move.read_system_data(source, of_cluster=not to_cluster)
+            source_data = await move.read_data_for_migration(source, of_cluster=not to_cluster)
             if not to_cluster and (removed := (await cluster("/api/v1/tasks?limit=1") or {}).get("removed")):
                 print_message(
                     f"Finished tasks that were removed after the retention period are not handed back: {removed:,}. "
                     "Close those that WHOOSH still has as open, or its agents do them again."
                 )
             if dry_run:
-                due = move.plan_migration_steps(source_data, await move.read_system_data(target, like=source_data), to)
+                due = move.plan_migration_steps(
+                    source_data, await move.read_data_for_migration(target, like=source_data), to
+                )
                 results = dict.fromkeys(due, "")
             else:
                 await move.copy_missing_items(

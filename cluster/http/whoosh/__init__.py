@@ -35,7 +35,7 @@ def build_whoosh_routes() -> list[web.RouteDef]:
         web.post("/api/v1/projects", projects.post_project),
         web.get("/api/v1/projects", projects.get_projects),
         web.get("/api/v1/projects/{id}", projects.get_project),
-        web.post("/api/v1/opportunities/council", councils.post_council_opportunity),
+        web.post("/api/v1/opportunities/council", councils.post_council_formation_request),
         web.get("/api/v1/councils/{id}", councils.get_council),
         web.get("/api/v1/councils/{id}/artifacts", councils.get_council_artifacts),
         web.post("/api/v1/councils/{id}/claims", councils.post_role_claim),
@@ -57,7 +57,7 @@ def build_whoosh_routes() -> list[web.RouteDef]:
         web.get("/api/v1/assignments/{agent}", agents.get_agent_assignment),
         web.get("/api/v1/status", health.get_health),
         web.get("/admin/health/details", get_health_details),
-        *unserved.build_unserved_routes(),
+        *unserved.build_not_implemented_routes(),
     ]
 
 

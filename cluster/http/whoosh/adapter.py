@@ -24,14 +24,22 @@ from cluster.http.access import HttpAccessDenied, authorise_caller
 from cluster.http.request import NODE_APP_KEY, get_request_context, get_request_deadline, read_body
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.provider import ProposalRetry
+from cluster.providers.provider import ProposalRetryPolicy
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from cluster.security.bearer_tokens import BearerCaller
 from swoosh import limits, state, windows
 from swoosh.errors import Malformed
 from swoosh.hashing import compute_hex_digest
 from swoosh.hlc import HLC, ZERO_HLC
-from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable, build_not_admitted, build_unknown_outcome
+from swoosh.outcome import (
+    Accepted,
+    Answer,
+    Code,
+    Refused,
+    Unavailable,
+    build_not_admitted_response,
+    build_unknown_outcome_response,
+)
 from swoosh.proposal import FIELD_HEADERS, LEGACY_KEY
 from swoosh.regions.license import is_license_active
 from swoosh.state import Project, ProjectRegions
@@ -39,12 +47,12 @@ from swoosh.state import Project, ProjectRegions
 PROPOSAL_ATTEMPTS_MAX = 64
 BOOT_WAIT_SECONDS = 2.0
 EPOCHS_SEARCHED_MAX = 256
-"""Limits how many past epochs of a region are searched for the first response to a retried request.
+"""Limits how far back a node looks for the first response to a retried request.
 
-The limit applies to requests whose idempotency key is derived from the region's epoch.
+Some idempotency keys are derived from a region's epoch. For such a request, at most this many past epochs are tried.
 """
 _ANY_WINDOW_ID = "any"
-"""A proposal uses this window id in a cluster whose windows are always open, where every window id is accepted."""
+"""If a cluster's windows are always open, it accepts every window id. Proposals then use this id."""
 
 IdempotencyGeneration = tuple[int | str, ...]
 
@@ -90,7 +98,7 @@ class TransitionIntent(NamedTuple):
     may_be_overtaken: bool = False
 
 
-class AlreadyDone(NamedTuple):
+class AlreadyDoneDecision(NamedTuple):
     """Says that the project is already in the requested state, so there is nothing to propose.
 
     ``generations`` lists the values from which the request's idempotency key may have been derived earlier. If the same
@@ -103,7 +111,7 @@ class AlreadyDone(NamedTuple):
     asked: Mapping[str, Any] | None = None
 
 
-RequestDecision = TransitionIntent | AlreadyDone | web.Response
+RequestDecision = TransitionIntent | AlreadyDoneDecision | web.Response
 IntentResolver = Callable[[Project], RequestDecision]
 """Works out which transition a request stands for, given the project's state.
 
@@ -136,7 +144,7 @@ async def read_agent_request(request: web.Request, named: str = "") -> WhooshReq
         Malformed: The body is not valid, or names no agent.
     """
     call = await read_whoosh_request(request, "agent")
-    agent_in_body = lenient.get_text(
+    agent_in_body = lenient.get_first_text_field(
         call.document, "agent_id", "agent", "id", "agent_name", max_chars=limits.NAME_CHARS_MAX
     )
     return call._replace(principal=WHOOSH_PRINCIPAL_PREFIX + resolve_acting_agent(call.caller, named or agent_in_body))
@@ -172,19 +180,22 @@ async def propose_and_respond(
     is_current: bool = False,
     optimistic: bool = False,
 ) -> web.Response:
-    """Propose the transition that ``intent_for`` derives from a request and the project's state, so that it is applied
-    at most once. Return the HTTP response.
+    """Propose the transition that a request stands for, and return the HTTP response.
 
-    If the project has changed meanwhile, derive the transition again.
+    The transition is applied at most once.
 
-    ``is_current`` says that the caller has just done a linearizable read, so the first attempt needs no such read. With
-    ``optimistic``, the first attempt uses this node's state without a linearizable read. Use ``optimistic`` only for a
-    transition that names the hash of all the state that it was derived from, because the leader refuses a stale hash.
-    If the leader has not checked that hash, as with a retried request, the transition is derived again after a read.
+    ``intent_for`` derives the transition from the project's state. If the project has changed meanwhile, derive the
+    transition again.
+
+    ``is_current`` says that the caller has just done a linearizable read, so the first attempt needs no such read.
+
+    With ``optimistic``, the first attempt uses this node's state without a linearizable read. The leader refuses a
+    stale hash, so this is safe only if the transition names the hash of all the state that it was derived from. If the
+    leader has not checked that hash, as with a retried request, the transition is derived again after a read.
     """
     node = request.app[NODE_APP_KEY]
     get_request_context(request).project = project_id
-    attempts = ProposalRetry()
+    attempts = ProposalRetryPolicy()
     refused_inputs = None
     for attempt in range(PROPOSAL_ATTEMPTS_MAX):
         needs_read, may_be_stale = attempt or not (is_current or optimistic), optimistic and not attempt
@@ -193,16 +204,18 @@ async def propose_and_respond(
             and (missing := await node.reader.read("linearizable", get_request_deadline(request))) is not None
         ):
             return responses.build_outcome_response(missing)
-        intent = intent_for(node.machine.project(project_id) or state.build_absent_project(project_id))
+        intent = intent_for(node.machine.project(project_id) or state.build_uncreated_project_state(project_id))
         if not isinstance(intent, TransitionIntent):
             if may_be_stale:
                 continue
             return (
-                build_duplicate_response(request, call, project_id, intent)
-                if isinstance(intent, AlreadyDone)
+                build_already_done_response(request, call, project_id, intent)
+                if isinstance(intent, AlreadyDoneDecision)
                 else intent
             )
-        answer = await _propose_once(request, call, project_id, intent, in_log_time=attempts.in_log_time)
+        answer = await _propose_unless_already_applied(
+            request, call, project_id, intent, in_log_time=attempts.in_log_time
+        )
         if may_be_stale and _is_decided_by_idempotency_key(answer):
             continue
         if (
@@ -217,7 +230,7 @@ async def propose_and_respond(
             continue
         if not attempts.should_retry(answer) and not (intent.prepares and isinstance(answer, Accepted)):
             return responses.build_whoosh_response(answer, intent.says, created=intent.created)
-    crowded = build_not_admitted(Code.OVERLOADED, f"{project_id} changes faster than this request can follow")
+    crowded = build_not_admitted_response(Code.OVERLOADED, f"{project_id} changes faster than this request can follow")
     return responses.build_outcome_response(crowded)
 
 
@@ -229,15 +242,16 @@ def _is_decided_by_idempotency_key(answer: Answer) -> bool:
 
 
 async def _wait_for_project_boot(request: web.Request, project_id: str) -> bool:
-    """Wait until a new project has left its BOOT phase and accepts steps, since callers use a project as soon as they
-    have created it.
+    """Wait until a new project has left its BOOT phase and accepts steps, and then return True.
 
-    Return True once it has. Return False if the wait takes too long, or if the cluster has no active license.
+    Return False if the wait takes too long, or if the cluster has no active license.
+
+    The wait is needed because callers use a project as soon as they have created it.
     """
     node = request.app[NODE_APP_KEY]
     until = min(get_request_deadline(request), node.clock.monotonic() + BOOT_WAIT_SECONDS)
     while is_license_active(
-        node.machine.registry.fact("license", node.machine.cluster_id), node.clock.wall_us() // 1000
+        node.machine.registry.get_newest_fact("license", node.machine.cluster_id), node.clock.wall_us() // 1000
     ):
         project = node.machine.project(project_id)
         if project is not None and state.as_project(project.regions).lifecycle.phase != "BOOT":
@@ -248,8 +262,8 @@ async def _wait_for_project_boot(request: web.Request, project_id: str) -> bool:
     return False
 
 
-def build_duplicate_response(
-    request: web.Request, call: WhooshRequest, project_id: str, done: AlreadyDone
+def build_already_done_response(
+    request: web.Request, call: WhooshRequest, project_id: str, done: AlreadyDoneDecision
 ) -> web.Response:
     """Build the response to a request whose effect already exists.
 
@@ -258,14 +272,14 @@ def build_duplicate_response(
     """
     if (first := find_recorded_response(request, call, project_id, done)) is not None:
         return first
-    project = request.app[NODE_APP_KEY].machine.project(project_id) or state.build_absent_project(project_id)
+    project = request.app[NODE_APP_KEY].machine.project(project_id) or state.build_uncreated_project_state(project_id)
     return responses.build_ok_response(
         {"success": True, "duplicate": True, "state_hash": project.state_hash, **done.says}
     )
 
 
 def find_recorded_response(
-    request: web.Request, call: WhooshRequest, project_id: str, done: AlreadyDone
+    request: web.Request, call: WhooshRequest, project_id: str, done: AlreadyDoneDecision
 ) -> web.Response | None:
     """Return the response that the same request got when it was first applied, or None if no such outcome is recorded.
 
@@ -294,7 +308,7 @@ def build_warnings_field(warnings: Sequence[str]) -> dict[str, Any]:
     return {"warnings": list(warnings)} if warnings else {}
 
 
-async def _propose_once(
+async def _propose_unless_already_applied(
     request: web.Request, call: WhooshRequest, project_id: str, intent: TransitionIntent, *, in_log_time: bool
 ) -> Answer:
     """Return the recorded outcome if the same request was applied before.
@@ -314,7 +328,7 @@ async def _propose_once(
             return first
     if intent.late:
         return Refused(Code.MALFORMED, (intent.late,), project_id, intent.transition)
-    project = node.machine.project(project_id) or state.build_absent_project(project_id)
+    project = node.machine.project(project_id) or state.build_uncreated_project_state(project_id)
     document = node.signer.sign_proposal_document(
         *(project, intent.transition, intent.inputs),
         key=key,
@@ -324,7 +338,7 @@ async def _propose_once(
         in_log_time=in_log_time,
     )
     admitted = await checks.check_documents_for_admission(
-        request, partial(node.admission.check_proposal, signed_here=True), [document]
+        request, partial(node.admission.admit_or_refuse_proposal, signed_here=True), [document]
     )
     [answer] = await transition.submit_admitted_items(request, admitted)
     if isinstance(answer, Refused) and answer.code is Code.IDEM_KEY_REUSED and is_known_by_key:
@@ -337,7 +351,7 @@ async def _read_recorded_outcome(request: web.Request, project_id: str, key: str
     node = request.app[NODE_APP_KEY]
     missing = await node.reader.read("linearizable", get_request_deadline(request))
     if missing is not None:
-        return build_unknown_outcome(
+        return build_unknown_outcome_response(
             f"another node received the same request, and its outcome cannot be read: {missing.reason}"
         )
     return transition.find_recorded_outcome(node, project_id, key)

@@ -30,7 +30,7 @@ from swoosh.outcome import Answer, Code, FactAccepted, Refused, Unavailable
 AGENT_FACT_KIND = "agent"
 
 AgentFactBuilder = Callable[[StoredFact | None], dict[str, Any]]
-"""Builds the new content of an agent's fact from the stored fact."""
+"""Builds the new content of an agent's fact from the fact that is currently stored."""
 
 
 async def post_agent_registration(request: web.Request) -> web.Response:
@@ -39,13 +39,13 @@ async def post_agent_registration(request: web.Request) -> web.Response:
     Respond with 201 if the agent is new, and with 200 if it was already registered.
     """
     call = await adapter.read_agent_request(request)
-    return await _record_alive_and_respond(request, call, lambda _: build_registration_fact(call))
+    return await _record_liveness_and_respond(request, call, lambda _: build_registration_fact(call))
 
 
 async def post_agent_status(request: web.Request) -> web.Response:
     """Record that the agent is alive, and store its status as one word."""
     call = await adapter.read_agent_request(request, request.match_info["id"])
-    status = lenient.get_text(call.document, "status", "state", max_chars=limits.NAME_CHARS_MAX)
+    status = lenient.get_first_text_field(call.document, "status", "state", max_chars=limits.NAME_CHARS_MAX)
 
     def content(held: StoredFact | None) -> dict[str, Any]:
         if held is None:
@@ -57,10 +57,10 @@ async def post_agent_status(request: web.Request) -> web.Response:
             )
         return {**held.body, "status": status}
 
-    return await _record_alive_and_respond(request, call, content)
+    return await _record_liveness_and_respond(request, call, content)
 
 
-async def _record_alive_and_respond(
+async def _record_liveness_and_respond(
     request: web.Request, call: WhooshRequest, content_of: AgentFactBuilder
 ) -> web.Response:
     """Record that the agent is alive, and build the response."""
@@ -89,7 +89,7 @@ async def record_agent_activity(request: web.Request, call: WhooshRequest) -> we
     return responses.build_whoosh_response(answer, {}, created=False) if isinstance(answer, Unavailable) else None
 
 
-def is_activity_recorded(node: Node, call: WhooshRequest) -> bool:
+def has_fresh_agent_fact(node: Node, call: WhooshRequest) -> bool:
     """Return whether this node's state already has a fresh fact about the calling agent, so that
     `record_agent_activity` would have nothing to record.
     """
@@ -109,7 +109,9 @@ def _extract_endpoint_field(node: Node, call: WhooshRequest) -> dict[str, str]:
     Return an empty dict if the discovery of agents is turned off, or if the endpoint is missing or would get the fact
     refused.
     """
-    base = parse_base_url(lenient.get_text(call.document, "endpoint")) if node.config.whoosh.discover else None
+    base = (
+        parse_base_url(lenient.get_first_text_field(call.document, "endpoint")) if node.config.whoosh.discover else None
+    )
     if base is None or len(base) > limits.ADDRESS_CHARS_MAX or node.secret_check.scanner.scan(base):
         return {}
     return {"endpoint": base}
@@ -141,7 +143,7 @@ async def _submit_agent_fact(
         return previous_fact, None
     item = node.signer.sign_fact(AGENT_FACT_KIND, call.principal, body, lives_ms=life_ms)
     [admitted] = await checks.check_documents_for_admission(
-        request, node.admission.check_fact, [msgspec.json.decode(item.sent)]
+        request, node.admission.admit_or_refuse_fact, [msgspec.json.decode(item.sent)]
     )
     [answer] = await transition.submit_admitted_items(request, [admitted])
     if tries > 1 and isinstance(answer, Refused) and answer.code is Code.FACT_REFUSED:
@@ -154,15 +156,20 @@ def build_registration_fact(call: WhooshRequest) -> dict[str, Any]:
     fields, name_chars_max, address = call.document, limits.NAME_CHARS_MAX, limits.ADDRESS_CHARS_MAX
     capabilities_max, addresses_max = limits.AGENT_CAPABILITIES_MAX, limits.AGENT_ADDRESSES_MAX
     agent = AgentPresenceFact(
-        name=lenient.get_text(fields, "agent_name", "name", "display_name", max_chars=name_chars_max) or call.agent_id,
-        capabilities=lenient.get_text_list(
+        name=lenient.get_first_text_field(fields, "agent_name", "name", "display_name", max_chars=name_chars_max)
+        or call.agent_id,
+        capabilities=lenient.get_text_list_field(
             fields, "capabilities", "skills", "expertise", max_count=capabilities_max, max_chars=name_chars_max
         ),
-        endpoint=lenient.get_text(fields, "endpoint", "url", "http_endpoint", "address", max_chars=address),
-        multiaddrs=lenient.get_text_list(fields, "multiaddrs", "addresses", max_count=addresses_max, max_chars=address),
-        transport=lenient.get_text(fields, "transport", "transport_preference", max_chars=name_chars_max),
-        certificate_hash=lenient.get_text(fields, "certificate_hash", "cert_hash", max_chars=name_chars_max),
-        status=lenient.get_text(fields, "status", "state", max_chars=name_chars_max),
+        endpoint=lenient.get_first_text_field(fields, "endpoint", "url", "http_endpoint", "address", max_chars=address),
+        multiaddrs=lenient.get_text_list_field(
+            fields, "multiaddrs", "addresses", max_count=addresses_max, max_chars=address
+        ),
+        transport=lenient.get_first_text_field(fields, "transport", "transport_preference", max_chars=name_chars_max),
+        certificate_hash=lenient.get_first_text_field(
+            fields, "certificate_hash", "cert_hash", max_chars=name_chars_max
+        ),
+        status=lenient.get_first_text_field(fields, "status", "state", max_chars=name_chars_max),
     )
     return {name: list(value) if isinstance(value, tuple) else value for name, value in asdict(agent).items()}
 
@@ -170,7 +177,7 @@ def build_registration_fact(call: WhooshRequest) -> dict[str, Any]:
 # --- reads ------------------------------------------------------------------------------------------------------------
 
 
-@reading.wrap_read_handler
+@reading.require_token_and_consistency
 async def get_agents(request: web.Request) -> web.Response:
     """Respond with all agents, including those that recently went offline."""
     node = request.app[NODE_APP_KEY]
@@ -178,7 +185,7 @@ async def get_agents(request: web.Request) -> web.Response:
     return responses.build_ok_response({"agents": [_build_agent_row(node, known) for known in shown], **counts})
 
 
-@reading.wrap_read_handler
+@reading.require_token_and_consistency
 async def get_bootstrap_peers(request: web.Request) -> web.Response:
     """Respond with the online agents that have registered an address.
 
@@ -187,7 +194,7 @@ async def get_bootstrap_peers(request: web.Request) -> web.Response:
     return responses.build_ok_response({"bootstrap_peers": _list_bootstrap_peers(request.app[NODE_APP_KEY])})
 
 
-@reading.wrap_read_handler
+@reading.require_token_and_consistency
 async def get_topology(request: web.Request) -> web.Response:
     """Respond with the agents that are online, and the members of each council."""
     node = request.app[NODE_APP_KEY]
@@ -195,14 +202,16 @@ async def get_topology(request: web.Request) -> web.Response:
     rows = [
         {
             "council_id": name,
-            "members": [reading.format_agent_name(each.principal) for each in index.regions(name).council.members],
+            "members": [
+                reading.format_agent_name(each.principal) for each in index.get_indexed_regions(name).council.members
+            ],
         }
         for name in index.with_council
     ]
     return responses.build_ok_response({"nodes": _list_online_peers(node), "councils": rows})
 
 
-@reading.wrap_read_handler
+@reading.require_token_and_consistency
 async def get_agent_assignment(request: web.Request) -> web.Response:
     """Respond with one agent's council roles, and the entry points to the agents' peer-to-peer network.
 
@@ -216,7 +225,7 @@ async def get_agent_assignment(request: web.Request) -> web.Response:
     seats = [
         _build_assignment_row(node, agent, name, member.role)
         for name in index.find_by_council_member(known.subject)
-        for member in index.regions(name).council.members
+        for member in index.get_indexed_regions(name).council.members
         if member.principal == known.subject
     ]
     return responses.build_ok_response(
@@ -230,12 +239,14 @@ async def get_agent_assignment(request: web.Request) -> web.Response:
 
 
 def _build_assignment_row(node: Node, agent: str, project_id: str, role: str) -> dict[str, Any]:
-    regions = state.as_project((node.machine.project(project_id) or state.build_absent_project(project_id)).regions)
+    regions = state.as_project(
+        (node.machine.project(project_id) or state.build_uncreated_project_state(project_id)).regions
+    )
     return {
         "project_id": project_id,
         "council_id": project_id,
         "role_name": role,
-        "role_profile": resolve_role_profile(regions, role, node.config.whoosh.profiles).claim_fields,
+        "role_profile": resolve_role_profile(regions, role, node.config.whoosh.profiles).claim_response_fields,
         "ucxl_address": format_council_address(project_id, agent, role),
     }
 
@@ -250,7 +261,7 @@ def _is_agent_fact(known: StoredFact) -> bool:
 
 
 def _get_agent_fact(node: Node, principal: str) -> StoredFact | None:
-    return node.machine.registry.fact(AGENT_FACT_KIND, principal)
+    return node.machine.registry.get_newest_fact(AGENT_FACT_KIND, principal)
 
 
 def _decode_agent_fact(known: StoredFact) -> AgentPresenceFact:

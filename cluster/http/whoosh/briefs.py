@@ -29,7 +29,7 @@ def is_design_brief(event: IssueEvent) -> bool:
     return (
         event.is_open
         and BRIEF_ISSUE_LABEL in event.labels
-        and BRIEF_TITLE_KEYWORD in lenient.get_text(event.issue, "title").lower()
+        and BRIEF_TITLE_KEYWORD in lenient.get_first_text_field(event.issue, "title").lower()
     )
 
 
@@ -39,14 +39,14 @@ async def create_project_from_brief(request: web.Request, call: WhooshRequest, e
     missing = await node.reader.read("linearizable", get_request_deadline(request))
     if missing is not None:
         return responses.build_outcome_response(missing)
-    project_id = _find_project_with_old_id(node, event) or derive_brief_project_id(event)
+    project_id = _find_legacy_project_id(node, event) or derive_brief_project_id(event)
     wanted = councils.add_name_and_role_descriptions(
         node, build_council_request_from_brief(node.config.whoosh, node.signer.now_ms, event), "", {}
     )
     response = await adapter.propose_and_respond(
         request, call, project_id, lambda project: projects.build_new_project_intent(project, wanted), is_current=True
     )
-    if response.status == HTTPStatus.CONFLICT and lenient.get_text(call.document, "action") != "opened":
+    if response.status == HTTPStatus.CONFLICT and lenient.get_first_text_field(call.document, "action") != "opened":
         return responses.build_ignored_response(
             "the project of this issue exists already"
         )  # Gitea reports every later change, too
@@ -54,19 +54,18 @@ async def create_project_from_brief(request: web.Request, call: WhooshRequest, e
 
 
 def derive_brief_project_id(event: IssueEvent) -> str:
-    """Return the id of the project that an issue starts, which is ``OWNER.REPOSITORY-NUMBER``.
+    """Return the id of the project that a Design Brief issue starts. The id has the form ``OWNER.REPOSITORY-NUMBER``.
 
     If the owner's name has a dot, another repository could have the same id, so a hash is appended.
 
-    Raises:
-        Malformed: The issue has no number, or its repository has no name.
+    Raise ``Malformed`` if the issue has no number, or its repository has no name.
     """
     full = _get_repository_full_name(event)
     has_dot = "." in full.partition("/")[0] and "/" in full
     return lenient.derive_project_id(f"{full if has_dot else full.replace('/', '.')}-{event.number}")
 
 
-def _find_project_with_old_id(node: Node, event: IssueEvent) -> str | None:
+def _find_legacy_project_id(node: Node, event: IssueEvent) -> str | None:
     """Return the id of the project that an earlier release of SWOOSH created for this issue, or None if there is no
     such project.
 
@@ -82,10 +81,10 @@ def _find_project_with_old_id(node: Node, event: IssueEvent) -> str | None:
 
 
 def _get_repository_full_name(event: IssueEvent) -> str:
-    name = lenient.get_text(event.repository, "name")
+    name = lenient.get_first_text_field(event.repository, "name")
     if not name or not event.number:
         raise Malformed("the issue has no number, or its repository no name")
-    return (lenient.get_text(event.repository, "full_name") or name).lower()
+    return (lenient.get_first_text_field(event.repository, "full_name") or name).lower()
 
 
 def build_council_request_from_brief(whoosh: WhooshSettings, now_ms: int, event: IssueEvent) -> CouncilRequest:
@@ -93,10 +92,10 @@ def build_council_request_from_brief(whoosh: WhooshSettings, now_ms: int, event:
 
     Raise ``Malformed`` if the issue's text is too long.
     """
-    text = lenient.get_text(event.issue, "body", max_chars=limits.BRIEF_CHARS_MAX)
+    text = lenient.get_first_text_field(event.issue, "body", max_chars=limits.BRIEF_CHARS_MAX)
     optional = [name for name, profile in whoosh.profiles.items() if not profile.core]
     asked = {
-        "brief": f"{lenient.get_text(event.issue, 'title')}\n\n{text}".strip(),
+        "brief": f"{lenient.get_first_text_field(event.issue, 'title')}\n\n{text}".strip(),
         "repository": (*issues.list_repository_urls({"repository": event.repository}), "")[0],
         "optional_roles": [{"role_name": name} for name in optional],
     }

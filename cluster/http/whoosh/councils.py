@@ -17,7 +17,7 @@ from cluster.http import responses
 from cluster.http.request import NODE_APP_KEY, get_request_deadline
 from cluster.http.whoosh import adapter, agents, descriptions, reading
 from cluster.http.whoosh.adapter import (
-    AlreadyDone,
+    AlreadyDoneDecision,
     IdempotencyGeneration,
     RequestDecision,
     TransitionIntent,
@@ -56,16 +56,18 @@ class CouncilRequest(NamedTuple):
     warnings: tuple[str, ...] = ()
 
 
-async def post_council_opportunity(request: web.Request) -> web.Response:
+async def post_council_formation_request(request: web.Request) -> web.Response:
     """Handle a request to form a council: propose PROJECT_CREATED for a new project, or COUNCIL_PROFILES_LOADED for
     an existing project.
     """
     call = await adapter.read_whoosh_request(request, "developer", "service")
     node, fields = request.app[NODE_APP_KEY], call.document
-    project_id = lenient.derive_project_id(lenient.get_text(fields, "council_id", "project_id", "project_name", "name"))
+    project_id = lenient.derive_project_id(
+        lenient.get_first_text_field(fields, "council_id", "project_id", "project_name", "name")
+    )
     wanted = parse_council_with_descriptions(node, project_id, fields)
     return await adapter.propose_and_respond(
-        request, call, project_id, lambda project: _decide_opportunity(node, project, wanted)
+        request, call, project_id, lambda project: _decide_election_opening(node, project, wanted)
     )
 
 
@@ -76,19 +78,23 @@ def parse_council_with_descriptions(node: Node, project_id: str, said: Mapping[s
         Malformed: `parse_council_request` refuses the body.
     """
     wanted = parse_council_request(node.config.whoosh, node.signer.now_ms, said)
-    listed = (*lenient.get_object_list(said, "core_roles", "roles"), *lenient.get_object_list(said, "optional_roles"))
+    listed = (
+        *lenient.get_object_list_field(said, "core_roles", "roles"),
+        *lenient.get_object_list_field(said, "optional_roles"),
+    )
     roles = {
         role: descriptions.parse_role_description(role, each) for each in listed if (role := _read_role_name(each))
     }
-    name = lenient.get_text(said, "project_name", "name")
+    name = lenient.get_first_text_field(said, "project_name", "name")
     return add_name_and_role_descriptions(node, wanted, "" if name == project_id else name, roles)
 
 
 def add_name_and_role_descriptions(
     node: Node, wanted: CouncilRequest, name: str, roles: Mapping[str, CouncilRoleDescription]
 ) -> CouncilRequest:
-    """Return the council request ``wanted`` with the project's ``name`` and the descriptions in ``roles`` added, as far
-    as they can be stored.
+    """Return the council request ``wanted`` with the project's ``name`` and the descriptions in ``roles`` added.
+
+    Leave out values that cannot be stored.
 
     If councils work on the task board, their members can read only the log. So the descriptions are then completed from
     the node's role file, and the role that owns the brief is put first.
@@ -97,7 +103,7 @@ def add_name_and_role_descriptions(
         profiles = node.config.whoosh.profiles
         named = (*wanted.roles, *wanted.formation.optional_roles)
         roles = {
-            role: descriptions.complete_role_description(roles.get(role, CouncilRoleDescription(role)), profiles)
+            role: descriptions.fill_description_from_profile(roles.get(role, CouncilRoleDescription(role)), profiles)
             for role in named
         }
         required = sort_brief_owner_first(profiles.get(role, RoleProfile(role)) for role in wanted.roles)
@@ -115,20 +121,22 @@ def parse_council_request(whoosh: WhooshSettings, now_ms: int, said: Mapping[str
     Raises:
         Malformed: There are no roles to fill, or a name is not valid.
     """
-    listed = lenient.get_object_list(said, "core_roles", "roles")
+    listed = lenient.get_object_list_field(said, "core_roles", "roles")
     named = dict.fromkeys(
         [name for each in listed if (name := _read_role_name(each))]
-        + list(lenient.get_text_list(said, *_ROLE_LIST_FIELDS, max_count=limits.ROLES_MAX))
+        + list(lenient.get_text_list_field(said, *_ROLE_LIST_FIELDS, max_count=limits.ROLES_MAX))
     )
-    optional = {name for each in lenient.get_object_list(said, "optional_roles") if (name := _read_role_name(each))}
-    optional |= set(lenient.get_text_list(said, "optional_roles", max_count=limits.ROLES_MAX))
+    optional = {
+        name for each in lenient.get_object_list_field(said, "optional_roles") if (name := _read_role_name(each))
+    }
+    optional |= set(lenient.get_text_list_field(said, "optional_roles", max_count=limits.ROLES_MAX))
     optional |= {
         name for each in listed if lenient.is_field_false(each, "required") and (name := _read_role_name(each))
     }
     if not named and (unread := next((each for each in _ROLE_LIST_FIELDS if said.get(each)), None)):
         raise Malformed(f"{unread}: expected roles with a role_name, got {str(said[unread])[:80]}")
     roles = tuple(name for name in named if name not in optional) or _get_configured_core_roles(whoosh)
-    until_ms = lenient.get_time_ms(said, "formation_deadline")
+    until_ms = lenient.parse_time_field_ms(said, "formation_deadline")
     if not until_ms:
         until_ms = now_ms + whoosh.formation_seconds * 1000
     late = (
@@ -136,9 +144,13 @@ def parse_council_request(whoosh: WhooshSettings, now_ms: int, said: Mapping[str
         if until_ms > now_ms
         else f"formation_deadline: {format_timestamp(until_ms)} is over, so no agent would be asked"
     )
-    brief = lenient.get_text(said, "project_brief", "brief", "description", max_chars=limits.BRIEF_CHARS_MAX)
-    name = lenient.get_text(said, "project_name", "name")
-    where = lenient.get_text(said, "repository", "repository_url", "repo_url", max_chars=limits.ADDRESS_CHARS_MAX)
+    brief = lenient.get_first_text_field(
+        said, "project_brief", "brief", "description", max_chars=limits.BRIEF_CHARS_MAX
+    )
+    name = lenient.get_first_text_field(said, "project_name", "name")
+    where = lenient.get_first_text_field(
+        said, "repository", "repository_url", "repo_url", max_chars=limits.ADDRESS_CHARS_MAX
+    )
     return CouncilRequest(brief or name, where, roles, Formation(tuple(sorted(optional)), until_ms), late)
 
 
@@ -151,15 +163,16 @@ def _get_configured_core_roles(whoosh: WhooshSettings) -> tuple[str, ...]:
 
 
 def _read_role_name(role: Mapping[str, Any]) -> str:
-    name = lenient.get_text(role, "role_name", "name", "role", max_chars=limits.NAME_CHARS_MAX)
+    name = lenient.get_first_text_field(role, "role_name", "name", "role", max_chars=limits.NAME_CHARS_MAX)
     if name and not lenient.is_valid_name(name):
         raise Malformed(f"role_name: expected printable ASCII characters without spaces, got {name[:80]!r}")
     return name
 
 
-def _decide_opportunity(node: Node, project: Project, wanted: CouncilRequest) -> TransitionIntent | web.Response:
-    """Return the transition that opens the council election which the request ``wanted`` asks for, or a 409 response if
-    the project has electors of its own.
+def _decide_election_opening(node: Node, project: Project, wanted: CouncilRequest) -> TransitionIntent | web.Response:
+    """Return the transition that opens an election for the requested council.
+
+    Return a 409 response if the project has electors of its own.
 
     A retry refers to the election that the request has already opened. After a later election, the same request opens a
     new election.
@@ -168,7 +181,7 @@ def _decide_opportunity(node: Node, project: Project, wanted: CouncilRequest) ->
     election = regions.council.election
     generation, repeats = (election + 1,), ((election,),)
     if regions.meta.phase == "ABSENT":
-        return build_creation_intent(project.id, wanted, generation, repeats)
+        return build_project_creation_intent(project.id, wanted, generation, repeats)
     if regions.council.electorate and regions.council.formation is None:
         do = "somebody with a key signs COUNCIL_PROFILES_LOADED, which names the electors"
         return responses.build_conflict_response(
@@ -178,25 +191,25 @@ def _decide_opportunity(node: Node, project: Project, wanted: CouncilRequest) ->
         build_council_inputs(node.machine.registry, wanted.roles, wanted.formation),
         _build_council_response_fields(project.id, wanted),
     )
-    asked = _build_idempotency_content(project.id, wanted)
+    asked = _select_idempotency_key_values(project.id, wanted)
     return TransitionIntent("COUNCIL_PROFILES_LOADED", inputs, generation, repeats, says, asked=asked, late=wanted.late)
 
 
-def build_creation_intent(
+def build_project_creation_intent(
     project_id: str,
     wanted: CouncilRequest,
     generation: IdempotencyGeneration = (),
     repeats: tuple[IdempotencyGeneration, ...] = (),
 ) -> TransitionIntent:
     """Build the PROJECT_CREATED transition for a new project whose council the cluster forms."""
-    says, asked = _build_council_response_fields(project_id, wanted), _build_idempotency_content(project_id, wanted)
+    says, asked = _build_council_response_fields(project_id, wanted), _select_idempotency_key_values(project_id, wanted)
     inputs = {**asked, "formation": build_formation_inputs(wanted.formation)}
     return TransitionIntent(
         "PROJECT_CREATED", inputs, generation, repeats, says, created=True, asked=asked, late=wanted.late
     )
 
 
-def _build_idempotency_content(project_id: str, wanted: CouncilRequest) -> dict[str, Any]:
+def _select_idempotency_key_values(project_id: str, wanted: CouncilRequest) -> dict[str, Any]:
     """Return the values of a council request that go into its idempotency key.
 
     They are the same whether or not the project already exists.
@@ -226,7 +239,7 @@ async def post_role_claim(request: web.Request) -> web.Response:
     role is unknown.
     """
     call = await adapter.read_agent_request(request)
-    role = lenient.get_text(call.document, "role_name", "role", max_chars=limits.NAME_CHARS_MAX)
+    role = lenient.get_first_text_field(call.document, "role_name", "role", max_chars=limits.NAME_CHARS_MAX)
     if not role:
         raise Malformed("role_name: name the role to claim")
     node, project_id = request.app[NODE_APP_KEY], lenient.derive_project_id(request.match_info["id"])
@@ -245,11 +258,13 @@ async def _wait_for_council_roles(request: web.Request, project_id: str, role: s
     node = request.app[NODE_APP_KEY]
     until = min(get_request_deadline(request), node.clock.monotonic() + LOAD_SECONDS)
     if await node.reader.read("linearizable", until) is None:
-        while node.clock.monotonic() < until and _is_role_pending(node.machine.project(project_id), role):
+        while node.clock.monotonic() < until and _is_role_planned_but_not_loaded(
+            node.machine.project(project_id), role
+        ):
             await node.clock.sleep(LOOK_SECONDS)
 
 
-def _is_role_pending(project: Project | None, role: str) -> bool:
+def _is_role_planned_but_not_loaded(project: Project | None, role: str) -> bool:
     """Return whether ``role`` is planned for the project's council, but cannot be claimed yet because the council's
     roles are not loaded.
     """
@@ -271,15 +286,15 @@ def _decide_role_claim(node: Node, project: Project, call: WhooshRequest, role: 
         return responses.build_refusal_response(Code.NOT_FOUND, f"there is no council {project.id}")
     council = regions.council
     known = role in (*list_claimable_roles(council), *(member.role for member in council.members))
-    if not known and not _is_role_pending(project, role):
-        return responses.build_authoritative_404(
+    if not known and not _is_role_planned_but_not_loaded(project, role):
+        return responses.build_final_404_response(
             f"council {project.id} has no role {role}; it has {_format_role_list(council)}"
         )
-    says = _build_claim_fields(node, project.id, regions, role, call.agent_id)
+    says = _build_role_claim_response_fields(node, project.id, regions, role, call.agent_id)
     holder = _find_role_holder(council, role)
     generation = (council.election, council.releases.get(role, 0))
     if holder == call.principal:  # a member keeps its claim when another one is replaced in a new election
-        return AlreadyDone(says, ((election, generation[1]) for election in range(council.election, 0, -1)))
+        return AlreadyDoneDecision(says, ((election, generation[1]) for election in range(council.election, 0, -1)))
     if holder:
         return responses.build_conflict_response(
             f"role {role} of council {project.id} is taken by {reading.format_agent_name(holder)}"
@@ -299,7 +314,9 @@ def _format_role_list(council: Council) -> str:
     return ", ".join(list_claimable_roles(council)) or "none yet: its profiles are not loaded"
 
 
-def _build_claim_fields(node: Node, project_id: str, regions: ProjectRegions, role: str, agent: str) -> dict[str, Any]:
+def _build_role_claim_response_fields(
+    node: Node, project_id: str, regions: ProjectRegions, role: str, agent: str
+) -> dict[str, Any]:
     profile = resolve_role_profile(regions, role, node.config.whoosh.profiles)
     return {
         "council_id": project_id,
@@ -307,7 +324,7 @@ def _build_claim_fields(node: Node, project_id: str, regions: ProjectRegions, ro
         "agent_id": agent,
         "status": "accepted",
         "ucxl_address": format_council_address(project_id, agent, role),
-        "role_profile": profile.claim_fields,
+        "role_profile": profile.claim_response_fields,
         "council_brief": None,
         "assigned_at": format_timestamp(node.signer.now_ms),
     }
@@ -316,7 +333,7 @@ def _build_claim_fields(node: Node, project_id: str, regions: ProjectRegions, ro
 # --- reads ------------------------------------------------------------------------------------------------------------
 
 
-@reading.wrap_read_handler
+@reading.require_token_and_consistency
 async def get_council(request: web.Request) -> web.Response:
     """Respond with the status of a council and its members."""
     return await reading.serve_project_view(request, build_council_view, "council")
@@ -370,7 +387,7 @@ def _build_role_row(
     }
 
 
-@reading.wrap_read_handler
+@reading.require_token_and_consistency
 async def get_council_artifacts(request: web.Request) -> web.Response:
     """Respond with a council's results, which are its submissions and the evidence of its completed tasks."""
     return await reading.serve_project_view(request, build_artifacts_view, "council")
@@ -378,10 +395,13 @@ async def get_council_artifacts(request: web.Request) -> web.Response:
 
 def build_artifacts_view(_: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
     """List references to a council's results. The results themselves are stored elsewhere."""
-    return {"council_id": project_id, "artifacts": [*_list_task_evidence(regions), *_list_submitted_artifacts(regions)]}
+    return {
+        "council_id": project_id,
+        "artifacts": [*_list_completed_task_references(regions), *_list_submitted_artifacts(regions)],
+    }
 
 
-def _list_task_evidence(regions: ProjectRegions) -> Iterable[dict[str, Any]]:
+def _list_completed_task_references(regions: ProjectRegions) -> Iterable[dict[str, Any]]:
     finished = sorted((each.cycle, name, each.task) for name, each in regions.results.entries.entries())
     running = ((regions.cycle, name, task) for name, task in regions.execution.tasks.items() if task.state == "DONE")
     for cycle, name, task in (*finished, *running):

@@ -31,13 +31,13 @@ def parse_role_description(name: str, role: Mapping[str, Any]) -> CouncilRoleDes
     """Read the description from a role in WHOOSH's format."""
     return CouncilRoleDescription(
         role=name,
-        display_name=lenient.get_text(role, "agent_name", "display_name"),
-        description=lenient.get_text(role, "description"),
-        skills=lenient.get_text_list(role, "required_skills", "skills", "capabilities"),
+        display_name=lenient.get_first_text_field(role, "agent_name", "display_name"),
+        description=lenient.get_first_text_field(role, "description"),
+        skills=lenient.get_text_list_field(role, "required_skills", "skills", "capabilities"),
     )
 
 
-def complete_role_description(
+def fill_description_from_profile(
     role: CouncilRoleDescription, profiles: Mapping[str, RoleProfile]
 ) -> CouncilRoleDescription:
     """Return the description ``role`` with its empty fields filled in from the role's entry in ``profiles``."""

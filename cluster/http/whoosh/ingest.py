@@ -20,7 +20,13 @@ from aiohttp import web
 from cluster.http import responses
 from cluster.http.request import NODE_APP_KEY, get_request_deadline
 from cluster.http.whoosh import adapter, issues, reading, tasks
-from cluster.http.whoosh.adapter import AlreadyDone, IntentResolver, RequestDecision, TransitionIntent, WhooshRequest
+from cluster.http.whoosh.adapter import (
+    AlreadyDoneDecision,
+    IntentResolver,
+    RequestDecision,
+    TransitionIntent,
+    WhooshRequest,
+)
 from cluster.http.whoosh.issues import ReceivedIssue
 from cluster.network.repositories import normalize_repository_address
 from cluster.node.node import Node
@@ -54,7 +60,7 @@ async def post_ingest(request: web.Request) -> web.Response:
     wanted = listed or where[:1]
     if issue is None and not wanted:
         raise Malformed("sources: name what to ingest, or give an issue with a title, an issue_url or a repository")
-    named = lenient.get_text(fields, "project_id", "council_id", "project")
+    named = lenient.get_first_text_field(fields, "project_id", "council_id", "project")
     project_id = lenient.derive_project_id(named) if named else await find_project_by_repository(request, where)
     if project_id is None or node.machine.project(project_id) is None:
         reason = f"no project {named[:80] or 'with this repository'} exists"
@@ -75,13 +81,15 @@ async def post_ingest(request: web.Request) -> web.Response:
 def _decide_issue_addition(
     node: Node, issue: ReceivedIssue, sources: tuple[str, ...], project: Project
 ) -> RequestDecision:
-    regions, issue_details = as_project(project.regions), issues.select_storable_details(node, issue)
+    regions, issue_details = as_project(project.regions), issues.select_storable_issue_details(node, issue)
     name = issue.derive_task_id(regions)
     says = {"project_id": project.id, "sources": list(sources), "task_id": f"{project.id}.{name}"}
     says |= adapter.build_warnings_field(issue_details.warnings)
     if existing_task := regions.tasks.entries.get(name):
         return build_already_added_decision(name, says | tasks.build_removal_fields(existing_task))
-    return build_add_task_intent(name, issue, issues.build_issue_inputs(node, issue, issue_details, outside=True), says)
+    return build_add_task_intent(
+        name, issue, issues.build_issue_transition_inputs(node, issue, issue_details, outside=True), says
+    )
 
 
 def build_add_task_intent(
@@ -92,23 +100,23 @@ def build_add_task_intent(
     return TransitionIntent("TASKS_ADDED", inputs, ("task",), says=says, asked={"task": name}, may_be_overtaken=True)
 
 
-def build_already_added_decision(name: str, says: Mapping[str, Any]) -> AlreadyDone:
+def build_already_added_decision(name: str, says: Mapping[str, Any]) -> AlreadyDoneDecision:
     """Return the decision that nothing needs to be proposed, because the board already has the issue's task
     ``name`` as the request describes it.
     """
-    return AlreadyDone(says, [("task",)], asked={"task": name})
+    return AlreadyDoneDecision(says, [("task",)], asked={"task": name})
 
 
 async def find_project_by_repository(request: web.Request, spelled: tuple[str, ...]) -> str | None:
-    """Return the id of the project whose repository has one of the addresses in ``spelled``, ignoring differences in
-    spelling. Return None if there is no such project.
+    """Return the id of the project whose repository has one of the addresses in ``spelled``, or None.
 
-    Prefer projects that have not ended, and then projects that spell the address exactly as given.
+    Different spellings of an address match. If several projects match, prefer those that have not ended, and then those
+    with exactly the given spelling.
     """
     index = await reading.refresh_project_index(request)
 
     def rank(name: str) -> tuple[bool, bool, str]:
-        regions = index.regions(name)
+        regions = index.get_indexed_regions(name)
         return regions.lifecycle.phase == "TERMINATED", regions.meta.repository not in spelled, name
 
     return min({name for address in spelled for name in index.find_by_repository(address)}, key=rank, default=None)
@@ -120,7 +128,7 @@ async def find_project_by_repository(request: web.Request, spelled: tuple[str, .
 def read_listed_sources(said: Mapping[str, Any]) -> tuple[str, ...]:
     """Return the sources that a request body lists."""
     longest = limits.ADDRESS_CHARS_MAX
-    return lenient.get_text_list(said, "sources", "source_urls", max_count=limits.SOURCES_MAX, max_chars=longest)
+    return lenient.get_text_list_field(said, "sources", "source_urls", max_count=limits.SOURCES_MAX, max_chars=longest)
 
 
 def convert_issue_to_sources(issue: ReceivedIssue) -> tuple[str, ...]:
@@ -138,7 +146,7 @@ async def add_ingestion_sources(
 
     The caller must have just done a linearizable read.
     """
-    return await _change_sources(request, call, project_id, partial(_decide_next_ingestion_step, wanted))
+    return await _propose_source_change(request, call, project_id, partial(_decide_next_ingestion_step, wanted))
 
 
 async def try_add_repository_source(
@@ -152,7 +160,7 @@ async def try_add_repository_source(
     again. The caller must have just done a linearizable read.
     """
     project = request.app[NODE_APP_KEY].machine.project(project_id)
-    if project is None or _needs_repository_source(project, where):
+    if project is None or _should_add_repository_source(project, where):
         await add_repository_source(request, call, project_id, where)
 
 
@@ -167,30 +175,34 @@ async def add_repository_source(
     says = {"project_id": project_id, "sources": list(where[:1]), **adapter.build_warnings_field(warnings)}
 
     def intent_for(project: Project) -> RequestDecision:
-        if not _needs_repository_source(project, where):
-            return _build_sources_exist_decision(where[:1], project, says)
+        if not _should_add_repository_source(project, where):
+            return _build_sources_already_added_decision(where[:1], project, says)
         return _decide_next_ingestion_step(where[:1], project)._replace(says=says)
 
-    return await _change_sources(request, call, project_id, intent_for)
+    return await _propose_source_change(request, call, project_id, intent_for)
 
 
-def _build_sources_exist_decision(wanted: tuple[str, ...], project: Project, says: Mapping[str, Any]) -> AlreadyDone:
+def _build_sources_already_added_decision(
+    wanted: tuple[str, ...], project: Project, says: Mapping[str, Any]
+) -> AlreadyDoneDecision:
     generations = ((epoch,) for epoch in adapter.list_recent_epochs(project, "Ingestion"))
-    return AlreadyDone(says, generations, asked={"sources": list(wanted)})
+    return AlreadyDoneDecision(says, generations, asked={"sources": list(wanted)})
 
 
-async def _change_sources(
+async def _propose_source_change(
     request: web.Request, call: WhooshRequest, project_id: str, intent_for: IntentResolver
 ) -> web.Response:
     async with request.app[SOURCE_LOCKS].setdefault(project_id, asyncio.Lock()):
         return await adapter.propose_and_respond(request, call, project_id, intent_for, is_current=True)
 
 
-def _needs_repository_source(project: Project, where: tuple[str, ...]) -> bool:
-    """Return whether the project's ingestion sources lack the repository with the addresses ``where``, and have room
-    for it.
+def _should_add_repository_source(project: Project, where: tuple[str, ...]) -> bool:
+    """Return whether a repository should be added to the project's ingestion sources.
 
-    Return False while the council's plan is being carried out, because the ingested content must not change then.
+    ``where`` holds the repository's addresses.
+
+    It should be added if the sources lack it and have room for it. Return False while the council's plan is being
+    carried out, because the ingested content must not change then.
     """
     regions = as_project(project.regions)
     ingestion = regions.ingestion
@@ -208,9 +220,9 @@ def _needs_repository_source(project: Project, where: tuple[str, ...]) -> bool:
     )
 
 
-def _decide_next_ingestion_step(wanted: tuple[str, ...], project: Project) -> TransitionIntent | AlreadyDone:
-    """Return the next transition towards ingesting the ``wanted`` sources, or ``AlreadyDone`` if the project already
-    has them.
+def _decide_next_ingestion_step(wanted: tuple[str, ...], project: Project) -> TransitionIntent | AlreadyDoneDecision:
+    """Return the next transition towards ingesting the ``wanted`` sources, or an ``AlreadyDoneDecision`` if the project
+    already has them.
 
     Raise ``Malformed`` if the project would have too many sources.
     """
@@ -218,7 +230,7 @@ def _decide_next_ingestion_step(wanted: tuple[str, ...], project: Project) -> Tr
     says = {"project_id": project.id, "sources": list(wanted)}
     ingestion, epoch = regions.ingestion, regions.epoch.get("Ingestion", 0)
     if ingestion.phase != "DISCOVER" and set(wanted) <= set(ingestion.source_set):
-        return _build_sources_exist_decision(wanted, project, says)
+        return _build_sources_already_added_decision(wanted, project, says)
     if ingestion.phase == "DISCOVER" and ingestion.last_error != MORE_SOURCES_REASON:
         return TransitionIntent("INGESTION_SOURCES_RESOLVED", {"sources": list(wanted)}, (epoch,), says=says)
     every = sorted({*ingestion.source_set, *wanted})

@@ -40,10 +40,12 @@ class ReceivedIssue(NamedTuple):
         already has it.
         """
         if self.number:
-            return derive_numbered_task_id(regions, self.number, self.address, self.repositories)
+            return derive_task_id_from_issue_number(regions, self.number, self.address, self.repositories)
         return _make_task_id_unique(
             regions,
-            _qualify_task_id(regions, derive_task_id(lenient.strip_joiners(self.title)), self.repositories),
+            _qualify_task_id_by_repository(
+                regions, derive_task_id(lenient.strip_zero_width_joiners(self.title)), self.repositories
+            ),
             self.address,
         )
 
@@ -58,7 +60,7 @@ class StorableIssueDetails(NamedTuple):
     warnings: tuple[str, ...]
 
     def differs_from_task(self, task: BoardTask) -> bool:
-        """Return whether ``task`` has stored labels or a priority for its issue that differ from these details."""
+        """Return whether the labels or the priority that ``task`` has stored differ from these details."""
         return bool(task.issue and (task.issue.labels, task.issue.priority) != (self.labels, self.priority))
 
 
@@ -69,44 +71,48 @@ def parse_issue(said: Mapping[str, Any]) -> ReceivedIssue | None:
 
     Raise ``Malformed`` if a text is too long to be stored.
     """
-    inner = {**lenient.get_object(said, "task"), **lenient.get_object(said, "issue")}
+    inner = {**lenient.get_object_field(said, "task"), **lenient.get_object_field(said, "issue")}
     issue = {**said, **inner}
-    title = lenient.get_text(issue, "title", "task_title", max_chars=limits.TEXT_CHARS_MAX)
+    title = lenient.get_first_text_field(issue, "title", "task_title", max_chars=limits.TEXT_CHARS_MAX)
     addressed = issue if title else {"issue_url": said.get("issue_url"), **inner}
-    address = lenient.get_text(addressed, "html_url", "issue_url", "url", max_chars=limits.ADDRESS_CHARS_MAX)
+    address = lenient.get_first_text_field(
+        addressed, "html_url", "issue_url", "url", max_chars=limits.ADDRESS_CHARS_MAX
+    )
     if not (title or address):
         return None
-    number = lenient.get_text(issue, "number", "iid", "issue_number")
+    number = lenient.get_first_text_field(issue, "number", "iid", "issue_number")
     if not (title or number) and (last := address.rpartition("/")[2]).isdecimal():
         number = last
-    named = (lenient.get_text(label, "name", "title") for label in lenient.get_object_list(issue, "labels"))
+    named = (
+        lenient.get_first_text_field(label, "name", "title") for label in lenient.get_object_list_field(issue, "labels")
+    )
     return ReceivedIssue(
         number=number,
         title=title or address,
-        text=lenient.get_text(issue, "body", "description", max_chars=limits.BRIEF_CHARS_MAX),
+        text=lenient.get_first_text_field(issue, "body", "description", max_chars=limits.BRIEF_CHARS_MAX),
         address=address,
-        labels=tuple(dict.fromkeys(filter(None, (*lenient.get_text_list(issue, "labels"), *named)))),
-        priority=lenient.get_text(issue, "priority"),
+        labels=tuple(dict.fromkeys(filter(None, (*lenient.get_text_list_field(issue, "labels"), *named)))),
+        priority=lenient.get_first_text_field(issue, "priority"),
         repositories=list_repository_urls(said),
     )
 
 
 def list_repository_urls(said: Mapping[str, Any]) -> tuple[str, ...]:
     """Return every address of the repository in a body."""
-    there = lenient.get_object(said, "repository")
+    there = lenient.get_object_field(said, "repository")
     longest = limits.ADDRESS_CHARS_MAX
-    spelled = [lenient.get_text(said, "repository", "repository_url", "repo_url", max_chars=longest)]
-    spelled += [lenient.get_text(there, name, max_chars=longest) for name in _REPOSITORY_URL_FIELDS]
+    spelled = [lenient.get_first_text_field(said, "repository", "repository_url", "repo_url", max_chars=longest)]
+    spelled += [lenient.get_first_text_field(there, name, max_chars=longest) for name in _REPOSITORY_URL_FIELDS]
     return tuple(dict.fromkeys(each for each in spelled if each))
 
 
-def derive_numbered_task_id(regions: ProjectRegions, number: str, address: str, where: tuple[str, ...]) -> str:
+def derive_task_id_from_issue_number(regions: ProjectRegions, number: str, address: str, where: tuple[str, ...]) -> str:
     """Return the task id for the issue with ``number``.
 
     ``where`` holds the addresses of the issue's repository. If the issue or the project names no repository, the
     issue's ``address`` distinguishes it from another issue with the same number.
     """
-    name = _qualify_task_id(regions, derive_issue_task_id(number), where)
+    name = _qualify_task_id_by_repository(regions, derive_issue_task_id(number), where)
     return name if where and regions.meta.repository else _make_task_id_unique(regions, name, address)
 
 
@@ -126,7 +132,7 @@ def _make_task_id_unique(regions: ProjectRegions, name: str, address: str) -> st
     return name
 
 
-def _qualify_task_id(regions: ProjectRegions, name: str, where: tuple[str, ...]) -> str:
+def _qualify_task_id_by_repository(regions: ProjectRegions, name: str, where: tuple[str, ...]) -> str:
     return qualify_issue_task_id(
         name,
         normalize_repository_address(regions.meta.repository),
@@ -134,8 +140,10 @@ def _qualify_task_id(regions: ProjectRegions, name: str, where: tuple[str, ...])
     )
 
 
-def select_storable_details(node: Node, issue: ReceivedIssue) -> StorableIssueDetails:
-    """Return those labels and the priority of ``issue`` that can be stored, with warnings about the rest.
+def select_storable_issue_details(node: Node, issue: ReceivedIssue) -> StorableIssueDetails:
+    """Return the labels and the priority of ``issue``, as far as they can be stored.
+
+    Add a warning for each value that is left out.
 
     A value that cannot be stored never causes the issue to be refused.
     """
@@ -157,7 +165,7 @@ def select_storable_details(node: Node, issue: ReceivedIssue) -> StorableIssueDe
     return StorableIssueDetails(labels, priority, tuple(warnings))
 
 
-def build_issue_inputs(
+def build_issue_transition_inputs(
     node: Node, issue: ReceivedIssue, kept: StorableIssueDetails, *, outside: bool
 ) -> dict[str, Any]:
     """Build the inputs with which TASKS_ADDED and TASK_EDITED describe an issue.

@@ -10,7 +10,7 @@ from aiohttp import web
 
 from cluster.http import responses
 from cluster.http.request import NODE_APP_KEY
-from cluster.http.state import build_sliced_body
+from cluster.http.state import build_whole_or_streamed_body
 from cluster.http.whoosh import adapter, councils, reading
 from cluster.http.whoosh.adapter import TransitionIntent
 from cluster.http.whoosh.councils import CouncilRequest
@@ -28,7 +28,9 @@ async def post_project(request: web.Request) -> web.Response:
     """
     call = await adapter.read_whoosh_request(request, "developer", "service")
     fields, node = call.document, request.app[NODE_APP_KEY]
-    project_id = lenient.derive_project_id(lenient.get_text(fields, "project_id", "id", "name", "project_name"))
+    project_id = lenient.derive_project_id(
+        lenient.get_first_text_field(fields, "project_id", "id", "name", "project_name")
+    )
     wanted = councils.parse_council_with_descriptions(node, project_id, fields)
     return await adapter.propose_and_respond(
         request, call, project_id, lambda project: build_new_project_intent(project, wanted)
@@ -41,19 +43,19 @@ def build_new_project_intent(project: Project, wanted: CouncilRequest) -> Transi
     If the project already exists, a retry of the request that created it gets its first response, and any other request
     is refused.
     """
-    intent = councils.build_creation_intent(project.id, wanted)
+    intent = councils.build_project_creation_intent(project.id, wanted)
     name = wanted.formation.project_name or project.id
     return intent._replace(says={"id": project.id, "name": name, "repository": wanted.repository, **intent.says})
 
 
-@reading.wrap_read_handler
+@reading.require_token_and_consistency
 async def get_projects(request: web.Request) -> web.Response:
     """Respond with one page of the list of projects."""
     node, index = request.app[NODE_APP_KEY], await reading.refresh_project_index(request)
     names, counts = reading.paginate_rows(request, index.ids)
-    shown = [(name, index.regions(name)) for name in names]
+    shown = [(name, index.get_indexed_regions(name)) for name in names]
     return responses.build_encoded_json_response(
-        build_sliced_body(node.clock, _encode_project_list(node, shown, counts))
+        build_whole_or_streamed_body(node.clock, _encode_project_list(node, shown, counts))
     )
 
 
@@ -69,7 +71,7 @@ def _encode_project_list(
     yield b"]}"
 
 
-@reading.wrap_read_handler
+@reading.require_token_and_consistency
 async def get_project(request: web.Request) -> web.Response:
     """Respond with one project."""
     return await reading.serve_project_view(request, build_project_view, "project")

@@ -11,7 +11,13 @@ from aiohttp import web
 from cluster.http import responses
 from cluster.http.access import authorise_caller
 from cluster.http.project_status import build_project_status_fields
-from cluster.http.request import NODE_APP_KEY, Handler, get_request_context, parse_int_parameter, wait_for_consistency
+from cluster.http.request import (
+    NODE_APP_KEY,
+    Handler,
+    get_request_context,
+    parse_int_parameter,
+    wait_for_requested_consistency,
+)
 from cluster.node.indexes import ProjectIndex
 from cluster.node.node import Node
 from cluster.providers import lenient
@@ -29,7 +35,7 @@ Row = TypeVar("Row")
 ProjectViewBuilder = Callable[[Node, str, ProjectRegions], dict[str, Any]]
 
 
-def wrap_read_handler(handler: Handler) -> Handler:
+def require_token_and_consistency(handler: Handler) -> Handler:
     """Decorate a read route so that it checks the caller's token, and waits for the consistency that the query asks
     for.
     """
@@ -37,7 +43,7 @@ def wrap_read_handler(handler: Handler) -> Handler:
     @wraps(handler)
     async def read(request: web.Request) -> web.StreamResponse:
         authorise_caller(request, *READER_ROLES)
-        await wait_for_consistency(request)
+        await wait_for_requested_consistency(request)
         return await handler(request)
 
     return read
@@ -84,7 +90,7 @@ def find_visible_project(node: Node, named: str) -> Project | None:
 
 async def refresh_project_index(request: web.Request) -> ProjectIndex:
     """Bring the index of all created projects up to date, and return it."""
-    await request.app[PROJECT_INDEX].refresh()
+    await request.app[PROJECT_INDEX].reindex_changed_projects()
     return request.app[PROJECT_INDEX]
 
 

@@ -60,7 +60,7 @@ def parse_task_result(said: Mapping[str, Any], scanner: Scanner) -> ReportedTask
 
     Replace a value that cannot be stored with its hash, and add a warning.
     """
-    how, reference, warnings = parse_task_outcome(said), choose_evidence_reference(said), []
+    how, reference, warnings = parse_task_outcome(said), choose_result_reference(said), []
     if (status := _read_status_field(said)) and status not in _OUTCOME_BY_STATUS:
         warnings.append(f"status: not known, so it counts as {how.name.lower()}; send completed, failed or released")
     if how is ReportedTaskOutcome.COMPLETED and said.get("error"):
@@ -71,7 +71,7 @@ def parse_task_result(said: Mapping[str, Any], scanner: Scanner) -> ReportedTask
     if len(text) > limits.TEXT_CHARS_MAX:
         warnings.append(f"{field}: only its hash is kept, because it has more than {limits.TEXT_CHARS_MAX} characters")
         text = _hash_result_text(text)
-    elif text and _has_secret(scanner, said[field], text):
+    elif text and _contains_secret(scanner, said[field], text):
         warnings.append(f"{field}: {_SECRET_FOUND_WARNING}")
         text = _hash_result_text(text)
     if select_quarantining_findings(scanner.scan(reference)):
@@ -94,17 +94,20 @@ def parse_task_outcome(said: Mapping[str, Any]) -> ReportedTaskOutcome:
     )
 
 
-def choose_evidence_reference(said: Mapping[str, Any]) -> str:
+def choose_result_reference(said: Mapping[str, Any]) -> str:
     """Return a short reference to the result that the request body ``said`` reports.
 
     The reference is the first artifact address that is short enough to be stored. If there is no such address, the
     reference is the hash of the result's text or of the first artifact.
     """
-    artifact_objects = lenient.get_object_list(said, "artifacts")
+    artifact_objects = lenient.get_object_list_field(said, "artifacts")
     listed = [
-        *lenient.get_text_list(said, "artifacts")[:1],
-        *(lenient.get_text(each, "ucxl_address", "address", "url", "cid", "path") for each in artifact_objects),
-        lenient.get_text(said, "ucxl_address", "evidence"),
+        *lenient.get_text_list_field(said, "artifacts")[:1],
+        *(
+            lenient.get_first_text_field(each, "ucxl_address", "address", "url", "cid", "path")
+            for each in artifact_objects
+        ),
+        lenient.get_first_text_field(said, "ucxl_address", "evidence"),
     ]
     given = [each for each in listed if each]
     fitting = (each for each in given if len(each) <= limits.ADDRESS_CHARS_MAX)
@@ -112,7 +115,7 @@ def choose_evidence_reference(said: Mapping[str, Any]) -> str:
 
 
 def _read_status_field(said: Mapping[str, Any]) -> str:
-    return lenient.get_text(said, "status").lower()
+    return lenient.get_first_text_field(said, "status").lower()
 
 
 def _find_first_text_field(said: Mapping[str, Any], fields: tuple[str, ...]) -> tuple[str, str]:
@@ -121,7 +124,7 @@ def _find_first_text_field(said: Mapping[str, Any], fields: tuple[str, ...]) -> 
     If no field holds a text, use the first field that holds an object or a list, encoded as JSON.
     """
     for field in fields:
-        if text := lenient.get_text(said, field):
+        if text := lenient.get_first_text_field(said, field):
             return field, text
     for field in fields:
         if isinstance(value := said.get(field), dict | list) and value:
@@ -129,7 +132,7 @@ def _find_first_text_field(said: Mapping[str, Any], fields: tuple[str, ...]) -> 
     return fields[0], ""
 
 
-def _has_secret(scanner: Scanner, sent: object, kept: str) -> bool:
+def _contains_secret(scanner: Scanner, sent: object, kept: str) -> bool:
     """Return whether a reported value seems to contain a secret.
 
     ``sent`` is the value as it was received, and ``kept`` is the text that would be stored.

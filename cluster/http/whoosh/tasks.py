@@ -17,7 +17,7 @@ from cluster.http import responses
 from cluster.http.request import NODE_APP_KEY, get_request_context
 from cluster.http.whoosh import adapter, agents, reading, results
 from cluster.http.whoosh.adapter import (
-    AlreadyDone,
+    AlreadyDoneDecision,
     IdempotencyGeneration,
     RequestDecision,
     TransitionIntent,
@@ -30,7 +30,7 @@ from cluster.providers import lenient
 from cluster.providers.whoosh_settings import format_council_address
 from swoosh import limits, removed_tasks
 from swoosh.errors import Malformed
-from swoosh.hashing import is_commit, refers_to_result
+from swoosh.hashing import is_commit, refers_to_commit_or_evidence
 from swoosh.hlc import format_timestamp
 from swoosh.outcome import Code
 from swoosh.state import AttemptOutcome, BoardTask, FinishedTask, Project, ProjectRegions, Task, as_project
@@ -58,7 +58,7 @@ class LocatedTask(NamedTuple):
 # --- reads ------------------------------------------------------------------------------------------------------------
 
 
-@reading.wrap_read_handler
+@reading.require_token_and_consistency
 async def get_tasks(request: web.Request) -> web.Response:
     """Respond with one page of the tasks of all projects, sorted by project and name.
 
@@ -72,15 +72,18 @@ async def get_tasks(request: web.Request) -> web.Response:
         words = ", ".join(dict.fromkeys(STATUS.values()))
         raise Malformed(f"status: expected {words}, got {wanted[:40]!r}")
     index = request.app[TASK_STATUS_INDEX]
-    await index.refresh()
+    await index.reindex_changed_projects()
     keys, counts = reading.paginate_rows(request, index.by_status[wanted] if wanted else index.all)
-    shown = [build_task_view(key.project, index.regions(key.project), key.name, index.get_task(key)) for key in keys]
+    shown = [
+        build_task_view(key.project, index.get_indexed_regions(key.project), key.name, index.get_task(key))
+        for key in keys
+    ]
     return responses.build_ok_response(
         {"tasks": shown, **counts, **({"removed": index.removed} if index.removed else {})}
     )
 
 
-@reading.wrap_read_handler
+@reading.require_token_and_consistency
 async def get_task(request: web.Request) -> web.Response:
     """Respond with one task."""
     found = find_task_by_id(request.app[NODE_APP_KEY], request.match_info["id"])
@@ -211,9 +214,9 @@ async def post_task_review(request: web.Request) -> web.Response:
 async def _propose_task_step(request: web.Request, intent: TaskIntentResolver, *, usual_state: str) -> web.Response:
     """Propose the step on a task that an agent's request asks for, and return the HTTP response.
 
-    A step for a task on a board names the task's hash, so the leader refuses the step if this node's state is stale. If
-    this node has the task in ``usual_state``, the step is therefore proposed without a linearizable read, which saves a
-    round trip.
+    A step for a task on a board names the task's hash, so the leader refuses the step if this node's state is stale.
+    That allows a shortcut. If this node has the task in ``usual_state``, the step is proposed without a linearizable
+    read, which saves a round trip.
     """
     call = await adapter.read_agent_request(request)
     node, named = request.app[NODE_APP_KEY], request.match_info["id"]
@@ -222,7 +225,7 @@ async def _propose_task_step(request: web.Request, intent: TaskIntentResolver, *
     is_usual = (
         isinstance(local_task, BoardTask)
         and local_task.state == usual_state
-        and agents.is_activity_recorded(node, call)
+        and agents.has_fresh_agent_fact(node, call)
     )
     if not is_usual:
         if (failed := await agents.record_agent_activity(request, call)) is not None:
@@ -242,13 +245,15 @@ async def _propose_task_step(request: web.Request, intent: TaskIntentResolver, *
         if task is None:
             return build_unknown_task_response(named)
         if not isinstance(task, FinishedTask):
-            return intent(call, project, found, task, _compute_task_generation(project, task))
-        match intent(call, project, found, task.task, _compute_task_generation(project, task)):
-            case AlreadyDone() as repeat:
+            return intent(call, project, found, task, _compute_idempotency_generation(project, task))
+        match intent(call, project, found, task.task, _compute_idempotency_generation(project, task)):
+            case AlreadyDoneDecision() as repeat:
                 return repeat
             case TransitionIntent(says=says, repeats=repeats):
                 if (
-                    first := adapter.find_recorded_response(request, call, project.id, AlreadyDone(says, repeats))
+                    first := adapter.find_recorded_response(
+                        request, call, project.id, AlreadyDoneDecision(says, repeats)
+                    )
                 ) is not None:
                     return first
             case _:
@@ -269,7 +274,7 @@ def _decide_task_claim(
     says = _build_task_response_fields(found, call, "claimed")
     if task.state != "OPEN" and task.owner == call.principal:
         claimed_in = ("board", task.claims - 1) if isinstance(task, BoardTask) else generation
-        return AlreadyDone({**says, "status": STATUS[task.state]}, [claimed_in])
+        return AlreadyDoneDecision({**says, "status": STATUS[task.state]}, [claimed_in])
     if isinstance(task, BoardTask):
         inputs = {"task": found.name, "agent": call.agent_id, "lease_ms": CLAIM_LEASE_MS}
         return TransitionIntent("TASK_CLAIMED", inputs, generation, says=says)
@@ -295,9 +300,9 @@ def _decide_task_completion(
         and task.owner == call.principal
         and result.evidence in _list_submitted_references(task)
     ):
-        return AlreadyDone(says, [generation])
+        return AlreadyDoneDecision(says, [generation])
     if result.ending is not ReportedTaskOutcome.COMPLETED:
-        return _decide_task_return(call, project, found, task, generation, result)
+        return _decide_task_release(call, project, found, task, generation, result)
     inputs = {"task": found.name}
     is_late = node.chart.keeps_whoosh_details and _is_late_result(call, task, result)
     if isinstance(task, BoardTask):
@@ -317,14 +322,16 @@ def _decide_task_completion(
 
 
 def _list_earlier_cycle_generations(project: Project, name: str) -> tuple[IdempotencyGeneration, ...]:
-    """Return the idempotency generations of the finished tasks that had the id ``name`` in earlier cycles.
+    """Return the idempotency generations of the task ``name`` from earlier cycles, in which a task with that id was
+    finished.
 
-    An agent may still resend the results of those tasks.
+    An agent may still resend the results of those tasks. The generations let the node recognise such a request as a
+    retry.
     """
     regions = as_project(project.regions)
     cycles = range(regions.cycle - 1, max(0, regions.cycle - 1 - CYCLES_SEARCHED_MAX), -1)
     earlier = filter(None, (regions.results.entries.get(f"{name}@{cycle}") for cycle in cycles))
-    return tuple(_compute_task_generation(project, task) for task in earlier)
+    return tuple(_compute_idempotency_generation(project, task) for task in earlier)
 
 
 def _is_late_result(call: WhooshRequest, task: Task | BoardTask, result: ReportedTaskResult) -> bool:
@@ -343,7 +350,7 @@ def _is_late_result(call: WhooshRequest, task: Task | BoardTask, result: Reporte
     return last.outcome == AttemptOutcome.INTERRUPTED or result.evidence not in _list_submitted_references(task)
 
 
-def _decide_task_return(
+def _decide_task_release(
     call: WhooshRequest,
     project: Project,
     found: LocatedTask,
@@ -353,7 +360,7 @@ def _decide_task_return(
 ) -> RequestDecision:
     """Return the transition that reopens a task after its agent has failed or has given it back.
 
-    Return ``AlreadyDone`` if the agent's claim has already ended.
+    Return an ``AlreadyDoneDecision`` if the agent's claim has already ended.
     """
     says = {
         **_build_task_response_fields(found, call, "open"),
@@ -365,7 +372,7 @@ def _decide_task_return(
     owners = [task.last_owner] if isinstance(task, Task) else [each.owner for each in task.attempts or ()]
     if not has_it and call.principal in owners:
         now = {"status": STATUS[task.state], "claimed_by": reading.format_agent_name(task.owner) or None}
-        return AlreadyDone(says | now, _list_ended_claim_generations(call, task, generation))
+        return AlreadyDoneDecision(says | now, _list_ended_claim_generations(call, task, generation))
     if isinstance(task, Task):
         before = () if has_it else tuple(_list_ended_claim_generations(call, task, generation))
         return TransitionIntent("EXECUTION_TASK_RELEASED", {"task": found.name}, generation, repeats=before, says=says)
@@ -381,8 +388,10 @@ def _decide_task_return(
 def _decide_task_review(
     call: WhooshRequest, project: Project, found: LocatedTask, task: Task | BoardTask, generation: IdempotencyGeneration
 ) -> RequestDecision:
-    verdict = lenient.get_text(call.document, "verdict", "decision", max_chars=limits.NAME_CHARS_MAX).lower()
-    reason = lenient.get_text(call.document, "reason", "comment")
+    verdict = lenient.get_first_text_field(
+        call.document, "verdict", "decision", max_chars=limits.NAME_CHARS_MAX
+    ).lower()
+    reason = lenient.get_first_text_field(call.document, "reason", "comment")
     says = {
         **_build_task_response_fields(found, call, STATUS[task.state]),
         "claimed_by": reading.format_agent_name(task.owner),
@@ -391,9 +400,9 @@ def _decide_task_review(
     given = task.verdicts.get(call.principal)
     if given is not None and (given.verdict, given.reason) == (verdict, reason):
         in_plan = ((*generation, epoch) for epoch in adapter.list_recent_epochs(project, "Execution"))
-        return AlreadyDone(says, [generation] if isinstance(task, BoardTask) else in_plan)
-    read, results = lenient.get_text(call.document, "commit", "evidence"), _list_submitted_references(task)
-    if read and not any(refers_to_result(read, result) for result in results):
+        return AlreadyDoneDecision(says, [generation] if isinstance(task, BoardTask) else in_plan)
+    read, results = lenient.get_first_text_field(call.document, "commit", "evidence"), _list_submitted_references(task)
+    if read and not any(refers_to_commit_or_evidence(read, result) for result in results):
         return responses.build_conflict_response(
             f"the result is now {' '.join(results)}, not {read[:80]}; read it and judge again"
         )
@@ -417,7 +426,7 @@ def _list_submitted_references(task: Task | BoardTask) -> tuple[str, ...]:
     return tuple(filter(None, (task.evidence, task.commit if isinstance(task, BoardTask) else "")))
 
 
-def _compute_task_generation(project: Project, task: AnyTask) -> IdempotencyGeneration:
+def _compute_idempotency_generation(project: Project, task: AnyTask) -> IdempotencyGeneration:
     """Return a task's idempotency generation, which is the part of its state that tells a retried request from a new
     request.
 
@@ -437,7 +446,9 @@ def _compute_task_generation(project: Project, task: AnyTask) -> IdempotencyGene
 def _list_ended_claim_generations(
     call: WhooshRequest, task: Task | BoardTask, present: IdempotencyGeneration
 ) -> list[IdempotencyGeneration]:
-    """Return the idempotency generations of the calling agent's ended claims of ``task``, newest first.
+    """Return the idempotency generations of the calling agent's past claims of ``task``, newest first.
+
+    They let the node recognise a retry from such a claim.
 
     A task of a council's plan remembers only its last claim, so it has only one such generation.
     """

@@ -28,16 +28,14 @@ PING_INTERVAL_SECONDS = 15.0
 """The node pings a reader's WebSocket at this interval, and the reader has half of the interval to answer."""
 
 
-@reading.wrap_read_handler
+@reading.require_token_and_consistency
 async def get_team(request: web.Request) -> web.Response:
     """Respond with a summary of a team."""
     return await reading.serve_project_view(request, build_team_view, "team")
 
 
 def build_team_view(node: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
-    """Describe a team with the fields that WHOOSH's database schema has for teams, as far as SWOOSH has their
-    values.
-    """
+    """Describe a team in the format of WHOOSH's database schema. Include the fields for which SWOOSH has values."""
     council_view = councils.build_council_view(node, project_id, regions)
     meta, tasks, earlier = regions.meta, regions.execution.tasks, len(regions.results.entries)
     completed = earlier + sum(task.state == "DONE" for _, task in tasks.entries())
@@ -90,13 +88,13 @@ def parse_artifact_hashes(said: Mapping[str, Any]) -> list[str]:
     Raises:
         Malformed: There are no artifacts, or too many.
     """
-    listed = lenient.get_text_list(said, "artifacts")
+    listed = lenient.get_text_list_field(said, "artifacts")
     listed += tuple(
         found
-        for each in lenient.get_object_list(said, "artifacts")
-        if (found := lenient.get_text(each, "hash", "sha256", "cid", "ucxl_address", "address", "url"))
+        for each in lenient.get_object_list_field(said, "artifacts")
+        if (found := lenient.get_first_text_field(each, "hash", "sha256", "cid", "ucxl_address", "address", "url"))
     )
-    listed = listed or tuple(filter(None, [lenient.get_text(said, "hash", "cid", "ucxl_address")]))
+    listed = listed or tuple(filter(None, [lenient.get_first_text_field(said, "hash", "cid", "ucxl_address")]))
     if not listed:
         raise Malformed("artifacts: list the results by hash or address, or give a ucxl_address")
     hashes = list(dict.fromkeys(map(lenient.derive_artifact_hash, listed)))
@@ -125,7 +123,7 @@ def _decide_team_submission(call: WhooshRequest, project: Project, made: list[st
 # --- activity ---------------------------------------------------------------------------------------------------------
 
 
-@reading.wrap_read_handler
+@reading.require_token_and_consistency
 async def stream_team_activity(request: web.Request) -> web.StreamResponse:
     """Open a WebSocket that sends a message for each transition that the team's project accepts from now on.
 
@@ -153,7 +151,7 @@ async def stream_team_activity(request: web.Request) -> web.StreamResponse:
     return socket
 
 
-async def _wait_for_socket_close(socket: web.WebSocketResponse, watcher: watch.EventWatcher) -> None:
+async def _wait_for_socket_close(socket: web.WebSocketResponse, watcher: watch.ReaderEventQueue) -> None:
     """Read from ``socket`` until the reader closes it, and then end the stream of ``watcher``.
 
     Reading answers pings, and incoming messages are ignored.
@@ -163,7 +161,7 @@ async def _wait_for_socket_close(socket: web.WebSocketResponse, watcher: watch.E
     watcher.end_stream()
 
 
-async def _stream_activity_events(socket: web.WebSocketResponse, node: Node, watcher: watch.EventWatcher) -> None:
+async def _stream_activity_events(socket: web.WebSocketResponse, node: Node, watcher: watch.ReaderEventQueue) -> None:
     while not socket.closed:
         events = await watcher.wait_for_events(node.clock, watch.HEARTBEAT_SECONDS)
         if watcher.over or (not events and watch.is_cut_off_from_leader(node)):

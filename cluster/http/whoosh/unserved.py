@@ -30,12 +30,14 @@ UNSERVED_ROUTES: dict[tuple[str, str], tuple[str, str]] = {
 """Maps each method and path to the reason why it is not served, and to its alternative."""
 
 
-def build_unserved_routes() -> list[web.RouteDef]:
+def build_not_implemented_routes() -> list[web.RouteDef]:
     """Return the unserved routes, each with its own 501 response."""
-    return [web.route(method, path, _build_unserved_handler(*why)) for (method, path), why in UNSERVED_ROUTES.items()]
+    return [
+        web.route(method, path, _build_not_implemented_handler(*why)) for (method, path), why in UNSERVED_ROUTES.items()
+    ]
 
 
-def _build_unserved_handler(reason: str, instead: str) -> Callable[[web.Request], Awaitable[web.Response]]:
+def _build_not_implemented_handler(reason: str, instead: str) -> Callable[[web.Request], Awaitable[web.Response]]:
     async def not_served(request: web.Request) -> web.Response:
         return responses.build_not_implemented_response(
             f"{request.method} {request.path} is not served", reason, instead

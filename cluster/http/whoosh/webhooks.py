@@ -34,15 +34,15 @@ from cluster.agents.issues.policy.issue_tasks import (
     CLOSED,
     REOPENED,
     IssueCloseAction,
-    NoteTopic,
-    build_label_note,
+    IssueNoteTopic,
+    build_label_change_note,
     can_change_task_text,
-    decide_close_action,
+    decide_action_on_issue_close,
     hash_title_and_text,
-    read_latest_note,
+    read_latest_issue_note,
 )
 from cluster.http import responses
-from cluster.http.access import verify_webhook
+from cluster.http.access import read_and_verify_webhook
 from cluster.http.fatal_errors import exit_if_error_is_fatal
 from cluster.http.request import NODE_APP_KEY, check_media_type, get_request_context, get_request_deadline
 from cluster.http.whoosh import adapter, briefs, ingest, issues
@@ -52,7 +52,7 @@ from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
-from cluster.runtime.clock import wait_until_deadline
+from cluster.runtime.clock import wait_for_future_or_deadline
 from cluster.security.bearer_tokens import BearerCaller
 from swoosh import limits
 from swoosh.errors import Malformed
@@ -99,14 +99,14 @@ async def post_webhook(request: web.Request) -> web.Response:
             raise Malformed(f"an event about an issue may have {limits.BATCH_BODY_BYTES_MAX} bytes", Code.TOO_LARGE)
         body.extend(piece)
 
-    await verify_webhook(request, name, keep if is_about_issue else lambda _: None)
+    await read_and_verify_webhook(request, name, keep if is_about_issue else lambda _: None)
     if not is_about_issue:
         return responses.build_ignored_response("only events about issues change anything")
     fields = lenient.parse_json_object(bytes(body))
     call = WhooshRequest(
         BearerCaller(name, frozenset({"service"})), WHOOSH_PRINCIPAL_PREFIX + name, bytes(body), fields
     )
-    event = forge.read_event(LenientJson(fields))
+    event = forge.parse_issue_event(LenientJson(fields))
     if name == "gitea" and briefs.is_design_brief(event):
         return await _process_event_with_timeout(
             request, event, partial(briefs.create_project_from_brief, request, call, event)
@@ -157,11 +157,11 @@ async def _sync_board_with_issue(request: web.Request, call: WhooshRequest, even
     meaning = _ClassifiedIssueEvent.from_event(node.config.issues, forge, event)
     is_source = forge == "gitea" and GITEA_TASK_LABEL in event.labels and event.is_open
     if event.is_open and not (meaning.releases or meaning.reopens or is_source or meaning.is_label_unsure):
-        return responses.build_ignored_response(_explain_why_issue_is_no_task(node.config.issues.label, event))
+        return responses.build_ignored_response(_explain_why_issue_gets_no_task(node.config.issues.label, event))
     missing = await node.reader.read("linearizable", get_request_deadline(request))
     if missing is not None:
         return responses.build_outcome_response(missing)
-    where, named = issues.list_repository_urls(_convert_to_ingest_body(event)), request.query.get("project", "")
+    where, named = issues.list_repository_urls(_build_ingest_request_body(event)), request.query.get("project", "")
     project_id = lenient.derive_project_id(named) if named else await ingest.find_project_by_repository(request, where)
     if project_id is None or node.machine.project(project_id) is None:
         reason = f"no project {named[:80] or 'with this repository'} exists"
@@ -169,14 +169,14 @@ async def _sync_board_with_issue(request: web.Request, call: WhooshRequest, even
             return responses.build_refusal_response(Code.NOT_FOUND, reason, help=NO_PROJECT_ADVICE)
         return responses.build_ignored_response(f"{reason}; {NO_PROJECT_ADVICE}")
     if not _chart_supports_issue_tasks(node):
-        if is_source and (issue := issues.parse_issue(_convert_to_ingest_body(event))):
+        if is_source and (issue := issues.parse_issue(_build_ingest_request_body(event))):
             return await ingest.add_ingestion_sources(request, call, project_id, ingest.convert_issue_to_sources(issue))
         return responses.build_ignored_response(
             f"the statechart in force knows no tasks from issues; {NO_BOARD_ADVICE}"
         )
     if is_source and not (meaning.releases or meaning.reopens):
         return await ingest.add_repository_source(
-            request, call, project_id, where, [_explain_why_issue_is_no_task(GITEA_TASK_LABEL, event)]
+            request, call, project_id, where, [_explain_why_issue_gets_no_task(GITEA_TASK_LABEL, event)]
         )
     if is_source:
         await ingest.try_add_repository_source(request, call, project_id, where)
@@ -196,18 +196,18 @@ async def _sync_task_with_issue(
     if not event.is_open:
         return await propose(partial(_decide_on_closed_issue, event), is_current=True)
     if not (meaning.releases or meaning.reopens):
-        return responses.build_ignored_response(_explain_why_issue_is_no_task(node.config.issues.label, event))
+        return responses.build_ignored_response(_explain_why_issue_gets_no_task(node.config.issues.label, event))
     if meaning.reopens:
         response = await propose(partial(_decide_on_reopened_issue, event), is_current=True)
         if response.status != HTTPStatus.OK or not meaning.releases:
             return response
-    if (issue := issues.parse_issue(_convert_to_ingest_body(event))) is None:
+    if (issue := issues.parse_issue(_build_ingest_request_body(event))) is None:
         raise Malformed("the issue has neither a title nor an address")
-    released = partial(_decide_on_released_issue, node, issue, meaning, needs_label_off)
+    released = partial(_decide_on_eligible_issue, node, issue, meaning, needs_label_off)
     return await propose(released, is_current=not (needs_label_off or meaning.reopens))
 
 
-def _convert_to_ingest_body(event: IssueEvent) -> dict[str, Any]:
+def _build_ingest_request_body(event: IssueEvent) -> dict[str, Any]:
     """Return the event's issue in the format of `POST /api/v1/tasks/ingest`.
 
     Labels keep the spelling that the issue has.
@@ -216,7 +216,7 @@ def _convert_to_ingest_body(event: IssueEvent) -> dict[str, Any]:
     return {"issue": {**event.issue, "labels": labels or []}, "repository": event.repository}
 
 
-def _explain_why_issue_is_no_task(label: str, event: IssueEvent) -> str:
+def _explain_why_issue_gets_no_task(label: str, event: IssueEvent) -> str:
     """Explain why an open issue does not become a task."""
     if label not in event.labels:
         return f"issue {event.number} is not labelled {label}, and its author is not in issues.authors"
@@ -239,7 +239,7 @@ def _decide_on_reopened_issue(event: IssueEvent, project: Project) -> Transition
     if task is None or not (task.state in ("DROPPED", "MERGED") or task.is_completed_by_caller):
         return responses.build_ignored_response(f"there is no finished task {name}")
     if task.removed:
-        return _ignore_removed_task(name, task)
+        return _build_removed_task_response(name, task)
     inputs = {"task": name, "reason": REOPENED}
     return TransitionIntent(
         "TASK_REOPENED", inputs, ("reopened",), says=_build_task_id_fields(project, name), asked={"reopened": name}
@@ -249,14 +249,18 @@ def _decide_on_reopened_issue(event: IssueEvent, project: Project) -> Transition
 def _decide_on_label_change(
     event: IssueEvent, releasing: frozenset[str], project: Project
 ) -> TransitionIntent | web.Response:
-    """Return the transition TASK_STEERED with a note that one of the ``releasing`` labels, which turn an issue into a
-    task, was removed or added again. Return a response that ignores the event if neither has happened.
+    """Decide whether to record that a task label was removed from an issue or added again.
 
-    The note is needed because Gitea's events do not say which label has changed.
+    ``releasing`` holds the labels that turn an issue into a task.
+
+    If so, return the transition TASK_STEERED with a note about the change. Otherwise, return a response that ignores
+    the event. The note is needed because Gitea's events do not say which label has changed.
     """
     name, task = _find_issue_task(event, project)
-    text = hash_title_and_text(lenient.get_text(event.issue, "title"), lenient.get_text(event.issue, "body"))
-    if task is None or task.removed or not (events := build_label_note(task, event.labels, releasing, text)):
+    text = hash_title_and_text(
+        lenient.get_first_text_field(event.issue, "title"), lenient.get_first_text_field(event.issue, "body")
+    )
+    if task is None or task.removed or not (events := build_label_change_note(task, event.labels, releasing, text)):
         return responses.build_ignored_response("the label is as it was")
     inputs = {"task": name, "action": "nothing", "by": "gitea", "events": events}
     return TransitionIntent(
@@ -273,7 +277,7 @@ def _decide_on_closed_issue(event: IssueEvent, project: Project) -> TransitionIn
     name, task = _find_issue_task(event, project)
     if task is None:
         return responses.build_ignored_response(f"there is no task {name}")
-    match decide_close_action(task, as_project(project.regions).tasks.rules):
+    match decide_action_on_issue_close(task, as_project(project.regions).tasks.rules):
         case IssueCloseAction.KEEP:
             return responses.build_ignored_response(f"task {name} is {task.state}")
         case IssueCloseAction.DROP_UNLESS_MERGED:
@@ -287,7 +291,7 @@ def _decide_on_closed_issue(event: IssueEvent, project: Project) -> TransitionIn
             )
 
 
-def _decide_on_released_issue(
+def _decide_on_eligible_issue(
     node: Node, issue: ReceivedIssue, meaning: _ClassifiedIssueEvent, needs_label_off: bool, project: Project
 ) -> adapter.RequestDecision:
     """Decide what to do with an issue that may become a task: propose TASKS_ADDED or TASK_EDITED, or leave the board as
@@ -296,10 +300,10 @@ def _decide_on_released_issue(
     With ``needs_label_off``, an edited text is accepted only if the issue had that text when its label was last removed
     and added again.
     """
-    regions, issue_details = as_project(project.regions), issues.select_storable_details(node, issue)
+    regions, issue_details = as_project(project.regions), issues.select_storable_issue_details(node, issue)
     name, wording = (
         issue.derive_task_id(regions),
-        issues.build_issue_inputs(node, issue, issue_details, outside=not meaning.is_inside),
+        issues.build_issue_transition_inputs(node, issue, issue_details, outside=not meaning.is_inside),
     )
     task, says = (
         regions.tasks.entries.get(name),
@@ -308,11 +312,13 @@ def _decide_on_released_issue(
     if task is None:
         return ingest.build_add_task_intent(name, issue, wording, says)
     if task.removed:
-        return _ignore_removed_task(name, task)
+        return _build_removed_task_response(name, task)
     if (task.title, task.text, task.outside) == (issue.title, issue.text, wording["outside"]):
         if not (issue_details.differs_from_task(task) and can_change_task_text(task)):
             return ingest.build_already_added_decision(name, says)
-    elif needs_label_off and read_latest_note(task, NoteTopic.LABEL) != hash_title_and_text(issue.title, issue.text):
+    elif needs_label_off and read_latest_issue_note(task, IssueNoteTopic.LABEL) != hash_title_and_text(
+        issue.title, issue.text
+    ):
         return responses.build_ignored_response(
             f"task {name} keeps its text; take the label off and put it on again for the new one"
         )
@@ -321,16 +327,16 @@ def _decide_on_released_issue(
     return TransitionIntent("TASK_EDITED", {"task": name, **wording}, ("task",), says=says, asked={"task": name})
 
 
-def _ignore_removed_task(name: str, task: BoardTask) -> web.Response:
+def _build_removed_task_response(name: str, task: BoardTask) -> web.Response:
     return responses.build_ignored_response(f"{describe_removed_task(name, task)}; for more work, open a new issue")
 
 
 def _find_issue_task(event: IssueEvent, project: Project) -> tuple[str, BoardTask | None]:
     """Return the id of an issue's task, and the task if the board has it."""
     regions = as_project(project.regions)
-    address = lenient.get_text(event.issue, "html_url", "url")
-    name = issues.derive_numbered_task_id(
-        regions, event.number, address, issues.list_repository_urls(_convert_to_ingest_body(event))
+    address = lenient.get_first_text_field(event.issue, "html_url", "url")
+    name = issues.derive_task_id_from_issue_number(
+        regions, event.number, address, issues.list_repository_urls(_build_ingest_request_body(event))
     )
     return name, regions.tasks.entries.get(name)
 
@@ -348,11 +354,11 @@ async def _process_event_with_timeout(request: web.Request, event: IssueEvent, t
     If the event is not decided within `RESPONSE_TIMEOUT_SECONDS`, respond with 202 and keep processing it in the
     background.
     """
-    node, issue = request.app[NODE_APP_KEY], lenient.get_text(event.issue, "html_url", "url")
+    node, issue = request.app[NODE_APP_KEY], lenient.get_first_text_field(event.issue, "html_url", "url")
     issue_lock = request.app[ISSUE_LOCKS].setdefault(issue, asyncio.Lock())
     outcome: asyncio.Future[web.Response] = asyncio.get_running_loop().create_future()
     _ = node.spawn(_process_event_in_order(request, issue_lock, take, outcome))
-    if await wait_until_deadline(node.clock, node.clock.monotonic() + RESPONSE_TIMEOUT_SECONDS, outcome):
+    if await wait_for_future_or_deadline(node.clock, node.clock.monotonic() + RESPONSE_TIMEOUT_SECONDS, outcome):
         return outcome.result()
     request[LATE_RESPONSE_KEY] = outcome
     return responses.build_queued_response(

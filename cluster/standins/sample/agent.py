@@ -41,7 +41,7 @@ class ScriptedRun:
         self._tasks: dict[str, Any] = {task["id"]: task for task in read_sample_project()["tasks"]}
         self._name = os.environ["SWOOSH_TASK_ID"]
 
-    def play_script(self) -> None:
+    def perform_scripted_steps(self) -> None:
         """Perform the scripted steps that plan, implement or review the task."""
         if os.environ["SWOOSH_ROLE"] == "review":
             self._review_task(self._tasks.get(self._name, {}))
@@ -141,7 +141,7 @@ def main() -> None:
             case {"method": "session/new"}:
                 _send_json_rpc_message(id=request["id"], result={"sessionId": _SESSION_ID})
             case {"method": "session/prompt"}:
-                ScriptedRun().play_script()
+                ScriptedRun().perform_scripted_steps()
                 _send_json_rpc_message(id=request["id"], result={"stopReason": "end_turn"})
             case {"method": _, "id": number}:
                 _send_json_rpc_message(id=number, error={"code": -32601, "message": "Method not found"})

@@ -9,7 +9,7 @@ import shutil
 from pathlib import Path
 
 from cluster.agents.adapters.acp.adapter import SCRIPTED_AGENT_FLAG
-from cluster.agents.git.command import git
+from cluster.agents.git.command import run_git_in_folder
 from cluster.runtime.children import build_python_command
 from cluster.standins.sample import agent as scripted_agent
 
@@ -30,15 +30,15 @@ async def create_sample_repository(folder: Path) -> Path:
     for name, content in scripted_agent.read_sample_project()["files"].items():
         (draft / name).parent.mkdir(parents=True, exist_ok=True)
         (draft / name).write_text(content)
-    await git(draft, "init", "--quiet", "--initial-branch=main")
-    await git(draft, "config", "user.name", "Sample")
-    await git(draft, "config", "user.email", "sample@example.org")
-    await git(draft, "add", ".")
-    await git(draft, "commit", "--quiet", "--no-gpg-sign", "--no-verify", "--message", "Store links")
+    await run_git_in_folder(draft, "init", "--quiet", "--initial-branch=main")
+    await run_git_in_folder(draft, "config", "user.name", "Sample")
+    await run_git_in_folder(draft, "config", "user.email", "sample@example.org")
+    await run_git_in_folder(draft, "add", ".")
+    await run_git_in_folder(draft, "commit", "--quiet", "--no-gpg-sign", "--no-verify", "--message", "Store links")
     return draft.rename(top)
 
 
-def build_up_arguments(top: Path, agent: str | None = None) -> list[str]:
+def build_swoosh_up_arguments(top: Path, agent: str | None = None) -> list[str]:
     """Return the arguments of `swoosh up` for the sample repository at ``top``.
 
     If no ``agent`` is given, the scripted agent fills all council roles.

@@ -37,7 +37,7 @@ from swoosh.regions.board.tasks import replace_tasks
 from swoosh.state import PRIORITY_NORMAL, BoardTask, Goal, IssueDetails, PlanOrigin, Tasks
 
 
-class NewOrigin(Inputs, frozen=True):
+class PlanOriginInput(Inputs, frozen=True):
     """Names the plan file that a new task comes from. ``PlanOrigin`` explains the fields."""
 
     file: Path
@@ -46,7 +46,7 @@ class NewOrigin(Inputs, frozen=True):
     withdrawn: bool = False
 
 
-class NewIssueDetails(Inputs, frozen=True):
+class IssueDetailsInput(Inputs, frozen=True):
     """Gives the labels and the priority that a task's issue has at the forge.
 
     They are only for information, and no rule depends on them.
@@ -56,7 +56,7 @@ class NewIssueDetails(Inputs, frozen=True):
     priority: Word | None = None
 
 
-class NewTask(Inputs, frozen=True):
+class NewTaskInput(Inputs, frozen=True):
     """Describes a task to add to the board. ``BoardTask`` explains the fields.
 
     If ``goal`` is true, the task asks an agent to propose a plan of further tasks. If ``auto_accept`` is also true,
@@ -73,10 +73,10 @@ class NewTask(Inputs, frozen=True):
     source: Source = ""
     outside: bool = False
     order: Order | None = None
-    origin: NewOrigin | None = None
+    origin: PlanOriginInput | None = None
     goal: bool = False
     auto_accept: bool = False
-    issue: NewIssueDetails | None = None
+    issue: IssueDetailsInput | None = None
     acceptance: Text | UnsetType = UNSET
 
     def __post_init__(self) -> None:
@@ -93,7 +93,7 @@ class NewTask(Inputs, frozen=True):
 class TasksWithCommands(Inputs, frozen=True):
     """Lists the tasks to add to the board. They may depend on each other."""
 
-    tasks: Annotated[tuple[NewTask, ...], Meta(min_length=1, max_length=limits.MEMBERS_MAX)]
+    tasks: Annotated[tuple[NewTaskInput, ...], Meta(min_length=1, max_length=limits.MEMBERS_MAX)]
 
     def __post_init__(self) -> None:
         check_distinct("tasks", tuple(task.id for task in self.tasks))
@@ -110,21 +110,24 @@ def tasks_fit_v2(c: Context) -> Verdict:
 
 
 def describe_new_task_problems(board: Tasks, new: Sequence[tuple[str, tuple[str, ...]]]) -> list[str]:
-    """Return a sentence for each reason why the tasks ``new``, given as ids with their dependencies, cannot be
-    added: an id is taken, a dependency is unknown, or the dependencies form a cycle.
+    """Return a sentence for each reason why the tasks ``new`` cannot be added to the board.
+
+    Each item of ``new`` is a task's id and its dependencies. The possible reasons are an id that is taken, an unknown
+    dependency, and a dependency cycle.
     """
     graph, counts = dict(new), Counter(name for name, _ in new)
     taken = (name for name in graph if name in board.entries or counts[name] > 1)
     problems = [f"there already is a task {name}; choose another id" for name in taken]
     problems += dependencies.describe_unknown_dependencies(graph, board.entries)
-    if blocked := dependencies.find_blocked_by_cycles(graph):
+    if blocked := dependencies.find_tasks_blocked_by_cycles(graph):
         problems.append(f"tasks wait for each other: {', '.join(blocked)}")
     return problems
 
 
 def describe_task_limit_overflow(c: Context, more: int) -> list[str]:
-    """Return a list with one sentence if adding ``more`` unfinished tasks would exceed the board's limit, and otherwise
-    an empty list.
+    """Check whether adding ``more`` unfinished tasks would exceed the board's limit.
+
+    Return a list with one message if so, and otherwise an empty list.
 
     Since statechart version 6, the tasks that WHOOSH's callers have completed do not count toward the limit. The guards
     that call this function were not renamed for that change, because callers react to the names of guards.
@@ -192,7 +195,7 @@ def add_tasks_v3(c: Context) -> Mapping[str, Any]:
     return {"tasks": append_tasks(board, new, c.now_ms)}
 
 
-def _build_board_task(sent: NewTask, now_ms: int) -> BoardTask:
+def _build_board_task(sent: NewTaskInput, now_ms: int) -> BoardTask:
     return BoardTask(
         title=sent.title,
         text=sent.text,

@@ -17,8 +17,8 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.inputs import Count, Inputs, OptionalText, Word, check_hashes, check_member
 from swoosh.regions.board.fields import Amount, OptionalWord, check_commit_hashes
 from swoosh.regions.board.messages import mark_messages_read
-from swoosh.regions.board.tasks import get_named_task, list_authors, refuse_unknown_task, replace_named_task
-from swoosh.regions.board.usage import UsageReport, add_usage
+from swoosh.regions.board.tasks import collect_task_authors, get_proposal_task, refuse_unknown_task, store_proposal_task
+from swoosh.regions.board.usage import UsageReport, store_task_with_added_usage
 from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, Tasks, Usage, UsageTotal
 
 REASON_CHARS_KEPT = 300
@@ -66,11 +66,12 @@ def attempt_current(c: Context) -> Verdict:
     return passed("it is about the present attempt")
 
 
-def make_attempt_record(c: Context, outcome: str, *, cause: str = "", reason: str = "") -> Attempt:
-    """Build the record of the running attempt at the task that the step names, as an attempt that ends now with
-    ``outcome``.
+def build_attempt_record(c: Context, outcome: str, *, cause: str = "", reason: str = "") -> Attempt:
+    """Build the record of an attempt that ends now with ``outcome``.
+
+    The attempt is the one that is running on the task named in the proposal.
     """
-    task = get_named_task(c)
+    task = get_proposal_task(c)
     return Attempt(
         number=task.claims,
         role="work",
@@ -85,9 +86,9 @@ def make_attempt_record(c: Context, outcome: str, *, cause: str = "", reason: st
     )
 
 
-def end_attempt(c: Context, task: BoardTask, attempt: Attempt, report: AttemptReport | None) -> Tasks:
-    """Return the board in which ``task`` replaces the task that the step names, with the record ``attempt`` added to
-    its attempts.
+def record_ended_attempt(c: Context, task: BoardTask, attempt: Attempt, report: AttemptReport | None) -> Tasks:
+    """Add the record ``attempt`` to ``task``, and return the board with that task stored under the id named in the
+    proposal.
 
     The agent's ``report``, if there is one, completes the record. Any usage that no heartbeat has reported yet is added
     to the totals.
@@ -97,19 +98,19 @@ def end_attempt(c: Context, task: BoardTask, attempt: Attempt, report: AttemptRe
         task = mark_messages_read(task, report.messages or 0)
     unreported = replace(budgets.total_of(attempt), usage=budgets.growth(task.so_far or Usage(), attempt.usage))
     ended = replace(task, attempts=append_attempt(task, attempt), so_far=UNSET, request=UNSET)
-    return add_usage(c, ended, unreported, c.now_ms)
+    return store_task_with_added_usage(c, ended, unreported, c.now_ms)
 
 
-def interrupt_attempt(c: Context, task: BoardTask, reason: str) -> Tasks:
-    """Return the board in which ``task`` replaces the task that the step names.
+def store_task_and_interrupt_attempt(c: Context, task: BoardTask, reason: str) -> Tasks:
+    """Store ``task`` under the id named in the proposal, and return the updated board.
 
     If the task was claimed, also record that its running attempt was stopped for ``reason``.
     """
-    before = get_named_task(c)
+    before = get_proposal_task(c)
     if before.state != "CLAIMED":
-        return replace_named_task(c, task)
-    attempt = make_attempt_record(c, "interrupted", cause="stopped", reason=reason)
-    return end_attempt(c, replace(task, authors=list_authors(before)), attempt, None)
+        return store_proposal_task(c, task)
+    attempt = build_attempt_record(c, "interrupted", cause="stopped", reason=reason)
+    return record_ended_attempt(c, replace(task, authors=collect_task_authors(before)), attempt, None)
 
 
 # --- reviews and late reports -----------------------------------------------------------------------------------------
@@ -159,7 +160,7 @@ def record_attempt_v2(c: Context) -> Mapping[str, Any]:
 
     A worker that has changed something counts as an author of the task, however its claim has ended.
     """
-    task, sent, report = get_named_task(c), c.inputs, c.inputs.attempt
+    task, sent, report = get_proposal_task(c), c.inputs, c.inputs.attempt
     if sent.role == "work" and report.wrote:
         task = replace(task, authors={c.principal: report.number, **(task.authors or {})})
     recorded = _find_work_attempt(task, report.number) if sent.role == "work" else None
@@ -180,7 +181,7 @@ def record_attempt_v2(c: Context) -> Mapping[str, Any]:
         )
         attempt = _apply_attempt_report(attempt, report)
         records, more = append_attempt(task, attempt), budgets.total_of(attempt)
-    return {"tasks": add_usage(c, replace(task, attempts=records), more, attempt.ended_ms)}
+    return {"tasks": store_task_with_added_usage(c, replace(task, attempts=records), more, attempt.ended_ms)}
 
 
 def _compute_usage_correction(old: Attempt, new: Attempt) -> UsageTotal:
@@ -209,10 +210,10 @@ def replace_attempt(task: BoardTask, old: Attempt, new: Attempt) -> tuple[Attemp
     return tuple(new if each is old else each for each in task.attempts or ())
 
 
-def set_submitted_attempt_outcome(task: BoardTask, outcome: str, reason: str) -> tuple[Attempt, ...] | UnsetType:
-    """Return the task's attempt records after its submission was turned down.
+def revise_submitting_attempt_outcome(task: BoardTask, outcome: str, reason: str) -> tuple[Attempt, ...] | UnsetType:
+    """Change the outcome of the attempt that made the task's submission, after that submission was turned down.
 
-    The attempt that made the submission gets the given ``outcome`` and ``reason``.
+    Return all attempt records of the task, in which that attempt has the given ``outcome`` and ``reason``.
     """
     last = task.ended_claim
     if last is None or last.outcome != "submitted":

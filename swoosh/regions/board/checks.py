@@ -107,8 +107,8 @@ def record_check(c: Context) -> Mapping[str, Any]:
 def add_finished_check(board: Tasks, sent: CheckReport, now_ms: int) -> Tasks:
     """Return a copy of ``board`` with the finished check ``sent`` recorded in the merge queue and in the checked tasks.
 
-    The check is marked as flaky if it has passed, although the previous check of the same tree, with the same commands
-    and on the same machine, failed.
+    A passed check is marked as flaky if the same check failed the time before. It is the same check if the tree, the
+    commands and the machine are the same.
     """
     queue, rules, has_passed = board.queue or MergeQueue(), board.rules.check_hash, sent.outcome == CheckOutcome.PASSED
     alike = [each for each in queue.checks if (each.tree, each.rules, each.machine) == (sent.tree, rules, sent.machine)]

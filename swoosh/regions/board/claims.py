@@ -17,13 +17,13 @@ from swoosh.inputs import Count, Inputs, OptionalText, Text, Word
 from swoosh.regions.board.fields import LeaseMs
 from swoosh.regions.board.messages import mark_messages_read
 from swoosh.regions.board.tasks import (
-    append_reason,
-    get_named_task,
-    move_to_state,
+    append_reopen_reason,
+    change_task_state,
+    get_proposal_task,
     refuse_unknown_task,
-    replace_named_task,
+    store_proposal_task,
 )
-from swoosh.regions.board.usage import UsageReport, add_usage
+from swoosh.regions.board.usage import UsageReport, store_task_with_added_usage
 from swoosh.state import Usage, UsageTotal
 
 # --- claiming ---------------------------------------------------------------------------------------------------------
@@ -59,9 +59,9 @@ def take_task_v2(c: Context) -> Mapping[str, Any]:
 
     The branch and the commit of an earlier attempt stay, so that the work can go on from there.
     """
-    task = get_named_task(c)
+    task = get_proposal_task(c)
     claimed = replace(
-        move_to_state(task, "CLAIMED", c.now_ms),
+        change_task_state(task, "CLAIMED", c.now_ms),
         owner=c.principal,
         agent=c.inputs.agent,
         expires_ms=c.now_ms + c.inputs.lease_ms,
@@ -72,7 +72,7 @@ def take_task_v2(c: Context) -> Mapping[str, Any]:
         holds=UNSET,
         remarks=UNSET,
     )
-    return {"tasks": replace_named_task(c, claimed)}
+    return {"tasks": store_proposal_task(c, claimed)}
 
 
 # --- heartbeats -------------------------------------------------------------------------------------------------------
@@ -112,7 +112,7 @@ def task_held(c: Context) -> Verdict:
 @effect
 def extend_claim_v2(c: Context) -> Mapping[str, Any]:
     """Extend the claim from now, and record what the heartbeat reports. Add the usage that is new."""
-    task, sent = get_named_task(c), c.inputs
+    task, sent = get_proposal_task(c), c.inputs
     renewed = replace(task, expires_ms=c.now_ms + sent.lease_ms, note=sent.note or task.note)
     renewed = mark_messages_read(renewed, sent.messages)
     if sent.withdraws and task.open_request:
@@ -120,9 +120,9 @@ def extend_claim_v2(c: Context) -> Mapping[str, Any]:
     before = task.so_far or Usage()
     so_far = budgets.larger(before, sent.usage.usage)
     if so_far == before:
-        return {"tasks": replace_named_task(c, renewed)}
+        return {"tasks": store_proposal_task(c, renewed)}
     more = UsageTotal(budgets.growth(before, so_far))
-    return {"tasks": add_usage(c, replace(renewed, so_far=so_far), more, c.now_ms)}
+    return {"tasks": store_task_with_added_usage(c, replace(renewed, so_far=so_far), more, c.now_ms)}
 
 
 # --- another try within the same claim --------------------------------------------------------------------------------
@@ -148,6 +148,6 @@ def another_try_left(c: Context) -> Verdict:
 @effect
 def count_failed_try(c: Context) -> Mapping[str, Any]:
     """Count a failed attempt at the task, and record its reason. The agent keeps its claim."""
-    task = get_named_task(c)
-    failed = replace(task, failures=task.failures + 1, reasons=append_reason(task, c.inputs.reason))
-    return {"tasks": replace_named_task(c, failed)}
+    task = get_proposal_task(c)
+    failed = replace(task, failures=task.failures + 1, reasons=append_reopen_reason(task, c.inputs.reason))
+    return {"tasks": store_proposal_task(c, failed)}

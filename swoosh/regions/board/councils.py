@@ -9,7 +9,7 @@ from msgspec import UNSET, UnsetType
 
 from swoosh.board_council import BoardCouncil, ClaimObstacle
 from swoosh.catalog import Context, Verdict, guard, passed, refused
-from swoosh.council_description import describe_council, list_certified_members
+from swoosh.council_description import build_board_council, list_certified_members
 from swoosh.guards import signed_by_operator
 from swoosh.hlc import duration_text
 from swoosh.regions.board.tasks import refuse_unknown_task
@@ -21,7 +21,7 @@ _NO_COUNCIL_REASON = "no council works on the board"
 def council_allows_claim(c: Context) -> Verdict:
     """Reads the council, its plan and the window; refuses a claim without a seat, the task's role, a place in the
     locked plan, the phase WORK and its window. The brief's owner may claim a goal in any phase."""
-    council = describe_council(c.regions, c.registry, c.now_ms)
+    council = build_board_council(c.regions, c.registry, c.now_ms)
     if council is None:
         return passed(_NO_COUNCIL_REASON)
     name, seat = c.inputs.task, council.find_member_seat(c.principal)
@@ -30,7 +30,7 @@ def council_allows_claim(c: Context) -> Verdict:
         return refuse_unknown_task(name)
     if seat is None:
         return refused("only members of the project's council claim tasks; take a seat with `swoosh agent --role ROLE`")
-    if seat not in council.list_eligible_workers(task):
+    if seat not in council.list_members_eligible_to_claim(task):
         return refused(
             f"task {name} is for the role {' and '.join(council.list_required_roles(task))}, and you are {seat.role}"
         )

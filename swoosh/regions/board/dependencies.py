@@ -10,7 +10,7 @@ DependencyGraph = Mapping[str, tuple[str, ...]]
 """Maps the id of each task to the ids of the tasks that it depends on."""
 
 
-def depends_on(tasks: Mapping[str, BoardTask], name: str, other: str) -> bool:
+def is_or_depends_on_task(tasks: Mapping[str, BoardTask], name: str, other: str) -> bool:
     """Return whether the task ``name`` is the task ``other``, or depends on it directly or indirectly."""
     found, waiting = {name}, [name]
     while waiting:
@@ -31,7 +31,7 @@ def describe_unknown_dependencies(graph: DependencyGraph, tasks: Mapping[str, Bo
     ]
 
 
-def find_blocked_by_cycles(graph: DependencyGraph) -> list[str]:
+def find_tasks_blocked_by_cycles(graph: DependencyGraph) -> list[str]:
     """Return the ids of the tasks in ``graph`` that can never begin, because they are in a dependency cycle or
     depend on a task in a cycle. The search takes linear time.
     """
@@ -50,8 +50,9 @@ def find_blocked_by_cycles(graph: DependencyGraph) -> list[str]:
 
 
 def add_transitive_dependencies(graph: DependencyGraph, tasks: Mapping[str, BoardTask]) -> DependencyGraph:
-    """Return a copy of ``graph`` that also has every task in ``tasks`` on which the graph's tasks depend, directly
-    or indirectly, each with its own dependencies.
+    """Return a copy of ``graph`` that is extended by all direct and indirect dependencies of its tasks.
+
+    The added tasks, and their own dependencies, are looked up in ``tasks``.
     """
     found, waiting = dict(graph), [other for others in graph.values() for other in others]
     while waiting:

@@ -17,12 +17,12 @@ from swoosh.inputs import Inputs, OptionalText, Text, check_distinct
 from swoosh.regions.board import adding, dependencies, usage
 from swoosh.regions.board.fields import NEEDED_TASKS_MAX, Body, Dependencies, Labels, Order, Paths, Priority
 from swoosh.regions.board.tasks import (
-    get_named_task,
-    move_to_state,
+    change_task_state,
+    get_proposal_task,
     refuse_unknown_task,
     reopen,
-    replace_named_task,
     replace_tasks,
+    store_proposal_task,
 )
 from swoosh.state import BoardTask, PlanOrigin
 
@@ -37,7 +37,7 @@ class EditedTask(Inputs, frozen=True):
     title: Text
     text: Body = ""
     outside: bool = False
-    issue: adding.NewIssueDetails | None = None
+    issue: adding.IssueDetailsInput | None = None
 
 
 @guard
@@ -54,18 +54,18 @@ def task_unbegun(c: Context) -> Verdict:
 @effect
 def edit_task_v2(c: Context) -> Mapping[str, Any]:
     """Replace the title and the text, and the details of the issue if the task has some."""
-    task, sent = get_named_task(c), c.inputs
+    task, sent = get_proposal_task(c), c.inputs
     edited = replace(task, title=sent.title, text=sent.text, outside=sent.outside)
     if task.issue and sent.issue:
         issue = replace(task.issue, labels=sent.issue.labels, priority=sent.issue.priority)
-        edited = usage.enforce_budget(replace(edited, issue=issue), c.regions.tasks.rules, c.now_ms)
-    return {"tasks": replace_named_task(c, edited)}
+        edited = usage.mark_stuck_if_budget_spent(replace(edited, issue=issue), c.regions.tasks.rules, c.now_ms)
+    return {"tasks": store_proposal_task(c, edited)}
 
 
 # --- revising several tasks -------------------------------------------------------------------------------------------
 
 
-class Revision(Inputs, frozen=True):
+class TaskRevision(Inputs, frozen=True):
     """Describes the changes to one task. A field that is left out stays as it is.
 
     A non-empty ``drop`` or ``reopen`` drops or reopens the task, and gives the reason. An empty ``acceptance`` removes
@@ -80,7 +80,7 @@ class Revision(Inputs, frozen=True):
     labels: Labels | UnsetType = UNSET
     files: Paths | UnsetType = UNSET
     order: Order | UnsetType = UNSET
-    origin: adding.NewOrigin | UnsetType = UNSET
+    origin: adding.PlanOriginInput | UnsetType = UNSET
     drop: OptionalText = ""
     reopen: OptionalText = ""
     acceptance: OptionalText | UnsetType = UNSET
@@ -105,7 +105,7 @@ class Revision(Inputs, frozen=True):
 class RevisionsWithCommands(Inputs, frozen=True):
     """Lists changes to tasks. Either all of them are made, or none."""
 
-    tasks: Annotated[tuple[Revision, ...], Meta(min_length=1, max_length=limits.MEMBERS_MAX)]
+    tasks: Annotated[tuple[TaskRevision, ...], Meta(min_length=1, max_length=limits.MEMBERS_MAX)]
 
     def __post_init__(self) -> None:
         check_distinct("tasks", tuple(task.id for task in self.tasks))
@@ -121,13 +121,13 @@ def revisions_fit(c: Context) -> Verdict:
     problems += dependencies.describe_unknown_dependencies(graph, tasks)
     problems += adding.describe_task_limit_overflow(c, sum(bool(each.reopen) for each in revisions))
     if not problems and (
-        blocked := dependencies.find_blocked_by_cycles(dependencies.add_transitive_dependencies(graph, tasks))
+        blocked := dependencies.find_tasks_blocked_by_cycles(dependencies.add_transitive_dependencies(graph, tasks))
     ):
         problems.append(f"tasks would wait for each other: {', '.join(blocked[:NEEDED_TASKS_MAX])}")
     return refused(*problems) if problems else passed(f"{len(revisions)} tasks are revised")
 
 
-def _describe_revision_problem(task: BoardTask | None, sent: Revision) -> str | None:
+def _describe_revision_problem(task: BoardTask | None, sent: TaskRevision) -> str | None:
     if task is None:
         return f"there is no task {sent.id[:80]} on the board"
     if sent.reopen:
@@ -144,14 +144,14 @@ def revise_tasks_v2(c: Context) -> Mapping[str, Any]:
     for sent in c.inputs.tasks:
         task = replace(board.entries[sent.id], **_collect_revised_fields(sent))
         if sent.drop:
-            task = replace(move_to_state(task, "DROPPED", c.now_ms), note=sent.drop)
+            task = replace(change_task_state(task, "DROPPED", c.now_ms), note=sent.drop)
         elif sent.reopen:
             task = replace(reopen(task, sent.reopen, c.now_ms), failures=0, wait=UNSET)
-        revised.append((sent.id, usage.enforce_budget(task, board.rules, c.now_ms)))
+        revised.append((sent.id, usage.mark_stuck_if_budget_spent(task, board.rules, c.now_ms)))
     return {"tasks": replace_tasks(board, revised)}
 
 
-def _collect_revised_fields(sent: Revision) -> dict[str, Any]:
+def _collect_revised_fields(sent: TaskRevision) -> dict[str, Any]:
     """Return the task fields that the revision ``sent`` changes, with their values in the form that a task stores."""
     given = {name: value for name, value in asdict(sent).items() if value is not UNSET}
     changed: dict[str, Any] = {}

@@ -18,7 +18,7 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.inputs import Count, Inputs, check_member
 from swoosh.regions.board import removal, target
 from swoosh.regions.board.fields import Commits, RequiredBranch, check_commit_hashes, check_task_ids
-from swoosh.regions.board.tasks import append_keeping_latest, replace_tasks
+from swoosh.regions.board.tasks import append_names_keeping_latest, replace_tasks
 from swoosh.state import BoardTask, Following, MergeQueue, RebuildAnswer, RebuildChoice, TakenWork, Tasks
 
 _LEFT_OUT_OF_REBUILD_REASON = "its work was left out when the target was rebuilt on your branch"
@@ -37,16 +37,18 @@ def _get_following_record(board: Tasks) -> Following:
 
 
 def _store_following_record(board: Tasks, following: Following) -> Tasks:
-    """Return a copy of ``board`` that stores ``following``, the record of the user's branch, under the next version
-    number.
+    """Return a copy of ``board`` that stores ``following`` with its version number increased.
+
+    ``following`` records how the target branch follows the user's branch.
     """
     counted = replace(following, version=_get_following_record(board).version + 1)
     return replace(board, queue=replace(board.queue or MergeQueue(), following=counted))
 
 
-def _list_other_taken_work(task: BoardTask, merge: str) -> tuple[TakenWork, ...]:
-    """Return the task's records of commits with which the user has taken its work, except the record for the merge
-    commit ``merge``.
+def _list_taken_work_except_merge(task: BoardTask, merge: str) -> tuple[TakenWork, ...]:
+    """Return the records of the task's work that the user has taken into their own branch.
+
+    Leave out the record for the merge commit ``merge``.
     """
     return tuple(each for each in task.taken or () if each.merge != merge)
 
@@ -113,7 +115,10 @@ def locate_work(c: Context) -> Mapping[str, Any]:
     changed: dict[str, BoardTask] = {}
     for each in c.inputs.taken:
         if task := changed.get(each.task) or board.entries.get(each.task):
-            taken = (*_list_other_taken_work(task, each.merge), TakenWork(each.merge, each.commit, board.rules.base))
+            taken = (
+                *_list_taken_work_except_merge(task, each.merge),
+                TakenWork(each.merge, each.commit, board.rules.base),
+            )
             changed[each.task] = replace(task, taken=taken)
     for each in c.inputs.carried:
         task = changed.get(each.task) or board.entries.get(each.task)
@@ -125,7 +130,7 @@ def locate_work(c: Context) -> Mapping[str, Any]:
 # --- rebuilding the target --------------------------------------------------------------------------------------------
 
 
-class NewRebuildAnswer(Inputs, frozen=True):
+class RebuildAnswerInput(Inputs, frozen=True):
     """Gives a person's choice about what happens to one commit of the target branch when that branch is rebuilt.
 
     ``RebuildAnswer`` explains the fields.
@@ -150,7 +155,7 @@ class RebuildRequest(Inputs, frozen=True):
     commits stay.
     """
 
-    answers: Annotated[tuple[NewRebuildAnswer, ...], Meta(max_length=limits.LOCATIONS_MAX)] = ()
+    answers: Annotated[tuple[RebuildAnswerInput, ...], Meta(max_length=limits.LOCATIONS_MAX)] = ()
     version: Count = 0
 
 
@@ -196,7 +201,7 @@ def rebuild_target(c: Context) -> Mapping[str, Any]:
         task = changed.get(answer.task) or board.entries.get(answer.task)
         if not task or answer.choice == RebuildChoice.TAKEN:
             continue
-        task = replace(task, taken=_list_other_taken_work(task, answer.commit) or UNSET)
+        task = replace(task, taken=_list_taken_work_except_merge(task, answer.commit) or UNSET)
         if answer.choice != RebuildChoice.KEEP and (task.state, task.merged) == ("MERGED", answer.commit):
             task = target.reopen_or_drop_lost_task(
                 c, task, _LEFT_OUT_OF_REBUILD_REASON, drop=answer.choice == RebuildChoice.DROP
@@ -205,8 +210,8 @@ def rebuild_target(c: Context) -> Mapping[str, Any]:
     following = Following(
         branch=board.rules.base,
         commit=sent.base,
-        replaced=append_keeping_latest(before.replaced, sent.replaced, limits.TARGET_COMMITS_KEPT),
-        removed=append_keeping_latest(before.removed, sent.removed, limits.TARGET_COMMITS_KEPT),
+        replaced=append_names_keeping_latest(before.replaced, sent.replaced, limits.TARGET_COMMITS_KEPT),
+        removed=append_names_keeping_latest(before.removed, sent.removed, limits.TARGET_COMMITS_KEPT),
     )
     rebuilt = replace(
         queue,

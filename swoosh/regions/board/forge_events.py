@@ -17,7 +17,13 @@ from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Inputs, OptionalText, Word, check_member
 from swoosh.regions.board import attempts, messages, questions, stopping, usage
-from swoosh.regions.board.tasks import get_named_task, list_authors, refuse_unknown_task, reopen, replace_named_task
+from swoosh.regions.board.tasks import (
+    collect_task_authors,
+    get_proposal_task,
+    refuse_unknown_task,
+    reopen,
+    store_proposal_task,
+)
 from swoosh.state import BoardTask, HandledEvents, RequestKind, SteeringAction, TaskState
 
 EventTimeMs = Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
@@ -39,8 +45,8 @@ def events_unhandled(c: Context) -> Verdict:
 def add_handled_events(task: BoardTask, events: Mapping[str, int]) -> HandledEvents | UnsetType:
     """Return the task's record of handled forge events, with ``events`` added.
 
-    If there are too many events, the oldest are forgotten, and the record keeps only the time before which all events
-    count as handled.
+    If there are too many events, the oldest are dropped. The record then keeps a cutoff time instead, and all events
+    before it count as handled.
     """
     handled = task.handled or HandledEvents()
     oldest_first = sorted({**handled.latest, **events}.items(), key=lambda each: (each[1], each[0]))
@@ -85,7 +91,8 @@ def steering_possible(c: Context) -> Verdict:
         return refuse_unknown_task(sent.task)
     possible = {
         SteeringAction.MESSAGE: not task.is_finished,
-        SteeringAction.ANSWER: questions.is_waiting_for_answer(task) or _may_answer_request(task, sent.reason),
+        SteeringAction.ANSWER: questions.is_waiting_for_answer(task)
+        or _may_forge_comment_answer_request(task, sent.reason),
         SteeringAction.RETRY: task.state == "STUCK" or task.is_finished,
         SteeringAction.DROP: task.state not in ("MERGED", "DROPPED"),
         SteeringAction.NOTHING: True,
@@ -95,7 +102,7 @@ def steering_possible(c: Context) -> Verdict:
     return passed(f"task {sent.task} is {task.state}")
 
 
-def _may_answer_request(task: BoardTask, answer: str) -> bool:
+def _may_forge_comment_answer_request(task: BoardTask, answer: str) -> bool:
     """Return whether a comment at the forge may give ``answer`` to the open request of the task's running agent.
 
     A comment may answer only a question, because only an operator may grant a permission.
@@ -114,16 +121,16 @@ def steer_task(c: Context) -> Mapping[str, Any]:
     A task that has spent its budget gets no new budget.
     """
     sent, action = c.inputs, SteeringAction(c.inputs.action)
-    task = replace(get_named_task(c), handled=add_handled_events(get_named_task(c), sent.events))
+    task = replace(get_proposal_task(c), handled=add_handled_events(get_proposal_task(c), sent.events))
     if action == SteeringAction.DROP:
         dropped = stopping.drop(task, sent.reason, c.now_ms)
-        return {"tasks": attempts.interrupt_attempt(c, dropped, sent.reason)}
+        return {"tasks": attempts.store_task_and_interrupt_attempt(c, dropped, sent.reason)}
     if action == SteeringAction.MESSAGE:
         task = messages.append_message(task, sent.reason, sent.by, c.now_ms)
     elif action == SteeringAction.ANSWER and task.open_request:
         task = replace(task, request=replace(task.open_request, answer=sent.reason))
     elif action == SteeringAction.ANSWER:
-        task = questions.apply_answer(task, sent.reason, c.now_ms)
+        task = questions.reopen_with_answer(task, sent.reason, c.now_ms)
     elif action == SteeringAction.RETRY:
-        task = replace(reopen(task, sent.reason, c.now_ms), failures=0, authors=list_authors(task), wait=UNSET)
-    return {"tasks": replace_named_task(c, usage.enforce_budget(task, c.regions.tasks.rules, c.now_ms))}
+        task = replace(reopen(task, sent.reason, c.now_ms), failures=0, authors=collect_task_authors(task), wait=UNSET)
+    return {"tasks": store_proposal_task(c, usage.mark_stuck_if_budget_spent(task, c.regions.tasks.rules, c.now_ms))}

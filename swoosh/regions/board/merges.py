@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Count, Inputs, OptionalText, Word
 from swoosh.regions.board.fields import check_commit_hashes
-from swoosh.regions.board.tasks import get_named_task, move_to_state, refuse_unknown_task, replace_named_task
+from swoosh.regions.board.tasks import change_task_state, get_proposal_task, refuse_unknown_task, store_proposal_task
 from swoosh.state import BoardTask, Check, PullState
 
 
@@ -44,8 +44,8 @@ class DelayWithCause(Inputs, frozen=True):
 @effect
 def delay_merge_v2(c: Context) -> Mapping[str, Any]:
     """Record why the merge of the task's accepted commit is delayed."""
-    delayed = replace(get_named_task(c), delay=c.inputs.reason, delay_cause=c.inputs.cause or UNSET)
-    return {"tasks": replace_named_task(c, delayed)}
+    delayed = replace(get_proposal_task(c), delay=c.inputs.reason, delay_cause=c.inputs.cause or UNSET)
+    return {"tasks": store_proposal_task(c, delayed)}
 
 
 @inputs
@@ -86,9 +86,9 @@ def record_merge_v2(c: Context) -> Mapping[str, Any]:
 
     If the step names the task's open pull request, mark that pull request as merged too.
     """
-    task, sent = get_named_task(c), c.inputs
+    task, sent = get_proposal_task(c), c.inputs
     merged = replace(
-        move_to_state(task, "MERGED", c.now_ms),
+        change_task_state(task, "MERGED", c.now_ms),
         merged=sent.merged,
         checks=_find_passed_check(task, sent.check) or UNSET,
         check_failure=UNSET,
@@ -96,12 +96,12 @@ def record_merge_v2(c: Context) -> Mapping[str, Any]:
     )
     if task.open_pull_request and task.open_pull_request.number == sent.pull_request:
         merged = replace(merged, pull_request=replace(task.open_pull_request, state=PullState.MERGED.value))
-    return {"tasks": replace_named_task(c, merged)}
+    return {"tasks": store_proposal_task(c, merged)}
 
 
 def _find_passed_check(task: BoardTask, number: int) -> tuple[Check, ...]:
-    """Return a tuple with the task's check that has this ``number``, if the check has passed.
+    """Find the task's check with this ``number``.
 
-    Otherwise return an empty tuple.
+    Return it in a tuple of one item if it has passed, and otherwise return an empty tuple.
     """
     return tuple(each for each in task.checks or () if each.number == number and each.passed)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Inputs, Text
-from swoosh.regions.board.tasks import get_named_task, refuse_unknown_task, replace_named_task
+from swoosh.regions.board.tasks import get_proposal_task, refuse_unknown_task, store_proposal_task
 from swoosh.state import BoardTask, TaskMessage
 
 
@@ -39,7 +39,7 @@ def task_takes_messages(c: Context) -> Verdict:
 @effect
 def add_message(c: Context) -> Mapping[str, Any]:
     """Store the message in the task, for its running attempt and all later attempts."""
-    return {"tasks": replace_named_task(c, append_message(get_named_task(c), c.inputs.text, c.principal, c.now_ms))}
+    return {"tasks": store_proposal_task(c, append_message(get_proposal_task(c), c.inputs.text, c.principal, c.now_ms))}
 
 
 def append_message(task: BoardTask, text: str, by: str, now_ms: int) -> BoardTask:

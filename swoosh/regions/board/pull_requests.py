@@ -19,15 +19,15 @@ from swoosh.inputs import Inputs, Text, Word, check_member
 from swoosh.regions.board import attempts, forge_events, stopping, usage, verdicts
 from swoosh.regions.board.fields import Source, check_commit_hashes, check_task_ids
 from swoosh.regions.board.tasks import (
-    append_reason,
+    append_reopen_reason,
+    change_task_state,
+    collect_task_authors,
     count_failed_attempt,
-    get_named_task,
-    list_authors,
-    move_to_state,
+    get_proposal_task,
     refuse_unknown_task,
     reopen,
-    replace_named_task,
     replace_tasks,
+    store_proposal_task,
 )
 from swoosh.state import (
     BoardTask,
@@ -109,7 +109,7 @@ def _update_stackable_flag(pull: PullRequest, rules: TaskRules) -> PullRequest:
 # --- opening and updating a pull request ------------------------------------------------------------------------------
 
 
-class NewPullDependency(Inputs, frozen=True):
+class PullDependencyInput(Inputs, frozen=True):
     """Names an unmerged task on which a pull request builds.
 
     ``commit`` is that task's submission, if the pull request includes it.
@@ -124,12 +124,12 @@ class NewPullDependency(Inputs, frozen=True):
             check_commit_hashes("commit", self.commit)
 
 
-class NewPullContent(Inputs, frozen=True):
+class PullContentInput(Inputs, frozen=True):
     """Names the commits of a pull request. The task's own change is the difference between ``base`` and ``head``."""
 
     base: str
     head: str
-    dependencies: Annotated[tuple[NewPullDependency, ...], Meta(max_length=limits.DEPENDENCIES_MAX)] = ()
+    dependencies: Annotated[tuple[PullDependencyInput, ...], Meta(max_length=limits.DEPENDENCIES_MAX)] = ()
 
     def __post_init__(self) -> None:
         check_commit_hashes("base", self.base)
@@ -150,7 +150,7 @@ class PullRequestWithContent(Inputs, frozen=True):
     url: Source
     commit: str
     closed: bool = False
-    content: NewPullContent | None = None
+    content: PullContentInput | None = None
     altered: bool = False
 
     def __post_init__(self) -> None:
@@ -183,7 +183,7 @@ def record_pull_request_v2(c: Context) -> Mapping[str, Any]:
     The recorded commits of the pull request are kept if its number and submission are unchanged and the step names no
     others.
     """
-    task, sent = get_named_task(c), c.inputs
+    task, sent = get_proposal_task(c), c.inputs
     earlier = task.pull_request
     content = earlier.content if earlier and (earlier.number, earlier.commit) == (sent.number, sent.commit) else UNSET
     if sent.content:
@@ -192,7 +192,7 @@ def record_pull_request_v2(c: Context) -> Mapping[str, Any]:
     state = PullState.CLOSED if sent.closed else PullState.OPEN
     pull = PullRequest(sent.number, sent.url, sent.commit, state.value, content, altered=sent.altered or UNSET)
     return {
-        "tasks": replace_named_task(c, replace(task, pull_request=_update_stackable_flag(pull, c.regions.tasks.rules)))
+        "tasks": store_proposal_task(c, replace(task, pull_request=_update_stackable_flag(pull, c.regions.tasks.rules)))
     }
 
 
@@ -220,15 +220,17 @@ class ChangeRequest(Inputs, frozen=True):
 @effect
 def request_changes(c: Context) -> Mapping[str, Any]:
     """Record a rejection with its comments, count the attempt as failed, and open the task again."""
-    task, sent, rules = get_named_task(c), c.inputs, c.regions.tasks.rules
+    task, sent, rules = get_proposal_task(c), c.inputs, c.regions.tasks.rules
     rejected = replace(
         count_failed_attempt(reopen(task, sent.reason, c.now_ms), rules),
-        attempts=attempts.set_submitted_attempt_outcome(task, "failed", sent.reason),
-        authors=list_authors(task),
-        past_verdicts=verdicts.append_past_verdict(task, verdicts.make_past_verdict(c, verdicts.REJECT, sent.by)),
+        attempts=attempts.revise_submitting_attempt_outcome(task, "failed", sent.reason),
+        authors=collect_task_authors(task),
+        past_verdicts=verdicts.append_past_verdict(
+            task, verdicts.build_verdict_history_entry(c, verdicts.REJECT, sent.by)
+        ),
         handled=forge_events.add_handled_events(task, sent.events),
     )
-    return {"tasks": replace_named_task(c, usage.enforce_budget(rejected, rules, c.now_ms))}
+    return {"tasks": store_proposal_task(c, usage.mark_stuck_if_budget_spent(rejected, rules, c.now_ms))}
 
 
 # --- the end of a pull request ----------------------------------------------------------------------------------------
@@ -270,38 +272,39 @@ def pull_request_open(c: Context) -> Verdict:
 @effect
 def decline_task(c: Context) -> Mapping[str, Any]:
     """Record the pull request as closed, and let the task wait for a person."""
-    return {"tasks": _mark_task_declined(c, PullState.CLOSED)}
+    return {"tasks": _mark_task_stuck_after_pull_ended(c, PullState.CLOSED)}
 
 
 @effect
 def record_missed_merge(c: Context) -> Mapping[str, Any]:
     """Record the pull request as merged, although the base branch lacks its change. Let the task wait for a person,
     unless it is finished."""
-    task = get_named_task(c)
+    task = get_proposal_task(c)
     if task.is_finished:
         return {
-            "tasks": replace_named_task(
+            "tasks": store_proposal_task(
                 c, replace(task, pull_request=_build_ended_pull_request(task, PullState.MERGED))
             )
         }
-    return {"tasks": _mark_task_declined(c, PullState.MERGED)}
+    return {"tasks": _mark_task_stuck_after_pull_ended(c, PullState.MERGED)}
 
 
-def _mark_task_declined(c: Context, pull_state: PullState) -> Tasks:
-    """Return the board in which the task that the step names is stuck, and its pull request has the state
-    ``pull_state``.
+def _mark_task_stuck_after_pull_ended(c: Context, pull_state: PullState) -> Tasks:
+    """Mark the task named in the proposal as stuck, and give its pull request the state ``pull_state``.
 
-    Any running attempt is ended, and the step's reason is stored for later attempts.
+    Return the updated board.
+
+    Any running attempt is ended, and the proposal's reason is stored for later attempts.
     """
-    task, sent = get_named_task(c), c.inputs
+    task, sent = get_proposal_task(c), c.inputs
     declined = replace(
         stopping.mark_task_stuck(task, WaitCause.DECLINED, sent.reason, c.now_ms),
-        authors=list_authors(task),
-        reasons=append_reason(task, sent.reason),
+        authors=collect_task_authors(task),
+        reasons=append_reopen_reason(task, sent.reason),
         pull_request=_build_ended_pull_request(task, pull_state),
         handled=forge_events.add_handled_events(task, sent.events),
     )
-    return attempts.interrupt_attempt(c, declined, "its pull request was closed")
+    return attempts.store_task_and_interrupt_attempt(c, declined, "its pull request was closed")
 
 
 @effect
@@ -310,10 +313,10 @@ def record_forge_merge(c: Context) -> Mapping[str, Any]:
 
     End the task's running attempt, if there is one.
     """
-    task, sent = get_named_task(c), c.inputs
+    task, sent = get_proposal_task(c), c.inputs
     pull = _build_ended_pull_request(task, PullState.MERGED)
     merged = replace(
-        move_to_state(task, "MERGED", c.now_ms),
+        change_task_state(task, "MERGED", c.now_ms),
         merged=sent.merged,
         commit=pull.commit,
         pull_request=pull,
@@ -326,7 +329,7 @@ def record_forge_merge(c: Context) -> Mapping[str, Any]:
     )
     if task.commit != pull.commit:  # the verdicts and the signature belong to a later submission
         merged = replace(merged, verdicts={}, signature=UNSET)
-    return {"tasks": attempts.interrupt_attempt(c, merged, f"pull request {sent.number} was merged")}
+    return {"tasks": attempts.store_task_and_interrupt_attempt(c, merged, f"pull request {sent.number} was merged")}
 
 
 def _build_ended_pull_request(task: BoardTask, state: PullState) -> PullRequest:

@@ -16,11 +16,11 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.inputs import Inputs, Text, check_member
 from swoosh.regions.board import removal, retries
 from swoosh.regions.board.fields import Branch, check_commit_hashes
-from swoosh.regions.board.tasks import get_named_task, refuse_unknown_task, replace_named_task
+from swoosh.regions.board.tasks import get_proposal_task, refuse_unknown_task, store_proposal_task
 from swoosh.state import PushCause
 
 
-class NewUnpushed(Inputs, frozen=True):
+class UnpushedSubmissionInput(Inputs, frozen=True):
     """Names the machine that has a submitted commit, and says why the commit has not been pushed to the shared remote.
 
     ``Unpushed`` explains the fields.
@@ -88,10 +88,10 @@ def allow_push(c: Context) -> Mapping[str, Any]:
 
     The submission still needs to be approved.
     """
-    task = get_named_task(c)
+    task = get_proposal_task(c)
     assert task.unpushed, "push_awaited has seen it"
     allowed = replace(task.unpushed, allowed=True, since_ms=c.now_ms)
-    return {"tasks": replace_named_task(c, replace(task, unpushed=allowed))}
+    return {"tasks": store_proposal_task(c, replace(task, unpushed=allowed))}
 
 
 @effect
@@ -100,16 +100,16 @@ def record_push(c: Context) -> Mapping[str, Any]:
 
     The submission can be reviewed and merged from now on.
     """
-    return {"tasks": replace_named_task(c, replace(get_named_task(c), unpushed=UNSET, branch=c.inputs.branch))}
+    return {"tasks": store_proposal_task(c, replace(get_proposal_task(c), unpushed=UNSET, branch=c.inputs.branch))}
 
 
 @effect
 def record_failed_push(c: Context) -> Mapping[str, Any]:
     """Record why the remote has refused the push. If the work is the cause, count a failure and open the task again."""
-    task, sent = get_named_task(c), c.inputs
+    task, sent = get_proposal_task(c), c.inputs
     if sent.failed:
-        return {"tasks": removal.keep_removed_tasks_empty(c, replace_named_task(c, retries.reopen_after_failure(c)))}
+        return {"tasks": removal.keep_removed_tasks_empty(c, store_proposal_task(c, retries.reopen_after_failure(c)))}
     assert task.unpushed, "push_awaited has seen it"
     since_ms = task.unpushed.since_ms if task.unpushed.cause == PushCause.REFUSED else c.now_ms
     unpushed = replace(task.unpushed, cause=PushCause.REFUSED.value, reason=sent.reason, since_ms=since_ms)
-    return {"tasks": replace_named_task(c, replace(task, unpushed=unpushed))}
+    return {"tasks": store_proposal_task(c, replace(task, unpushed=unpushed))}

@@ -16,7 +16,7 @@ from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Count, Inputs, OptionalText, Text, Word, check_distinct, check_member
 from swoosh.regions.board import attempts, usage
-from swoosh.regions.board.tasks import get_named_task, move_to_state, refuse_unknown_task, replace_named_task
+from swoosh.regions.board.tasks import change_task_state, get_proposal_task, refuse_unknown_task, store_proposal_task
 from swoosh.state import AgentInputRequest, AnsweredQuestion, BoardTask, Choice, RequestKind
 
 CHOICES_MAX = 16
@@ -45,7 +45,7 @@ def question_asked(c: Context) -> Verdict:
 
 
 def is_waiting_for_answer(task: BoardTask) -> bool:
-    """Say whether the task is stuck because its last attempt has ended with a question."""
+    """Return whether the task is stuck because its last attempt has ended with a question."""
     return task.state == "STUCK" and task.wait is not UNSET and task.wait.outcome == "question"
 
 
@@ -55,24 +55,26 @@ def answer_question(c: Context) -> Mapping[str, Any]:
 
     The task's count of failed attempts does not change.
     """
-    task, sent, rules = get_named_task(c), c.inputs, c.regions.tasks.rules
-    board = replace_named_task(c, usage.enforce_budget(apply_answer(task, sent.answer, c.now_ms), rules, c.now_ms))
+    task, sent, rules = get_proposal_task(c), c.inputs, c.regions.tasks.rules
+    board = store_proposal_task(
+        c, usage.mark_stuck_if_budget_spent(reopen_with_answer(task, sent.answer, c.now_ms), rules, c.now_ms)
+    )
     if sent.for_all:
-        answers = (*(rules.answers or ()), make_shared_answer(_get_pending_question(task), sent.answer))
+        answers = (*(rules.answers or ()), build_shared_answer(_get_pending_question(task), sent.answer))
         board = replace(board, rules=replace(rules, answers=answers[-limits.ANSWERS_KEPT :]))
     return {"tasks": board}
 
 
-def apply_answer(task: BoardTask, answer: str, now_ms: int) -> BoardTask:
+def reopen_with_answer(task: BoardTask, answer: str, now_ms: int) -> BoardTask:
     """Return a copy of ``task`` that is open again, and that stores ``answer`` together with the question that the
     task was waiting on.
     """
     answers = (*(task.answers or ()), AnsweredQuestion(_get_pending_question(task), answer))
-    return replace(move_to_state(task, "OPEN", now_ms), wait=UNSET, answers=answers[-limits.ANSWERS_KEPT :])
+    return replace(change_task_state(task, "OPEN", now_ms), wait=UNSET, answers=answers[-limits.ANSWERS_KEPT :])
 
 
-def make_shared_answer(question: str, answer: str) -> AnsweredQuestion:
-    """Build an answered question for the board's rules, from which the agents of all tasks get it.
+def build_shared_answer(question: str, answer: str) -> AnsweredQuestion:
+    """Build a question and answer that the agents of all tasks will get. It is meant to be stored in the board's rules.
 
     A long ``question`` is truncated.
     """
@@ -121,11 +123,11 @@ def record_request(c: Context) -> Mapping[str, Any]:
     """Store the agent's request in the task, where it stays until the agent makes another request or the attempt
     ends.
     """
-    task, sent = get_named_task(c), c.inputs
+    task, sent = get_proposal_task(c), c.inputs
     choices = tuple(Choice(each.id, each.label, each.allows) for each in sent.choices)
     number = task.request.number + 1 if task.request else 1
     request = AgentInputRequest(number, sent.kind, sent.text, sent.detail, choices, c.now_ms)
-    return {"tasks": replace_named_task(c, replace(task, request=request))}
+    return {"tasks": store_proposal_task(c, replace(task, request=request))}
 
 
 @inputs
@@ -160,6 +162,6 @@ def request_open(c: Context) -> Verdict:
 @effect
 def answer_request(c: Context) -> Mapping[str, Any]:
     """Record the answer, which the agent reads from the board."""
-    task = get_named_task(c)
+    task = get_proposal_task(c)
     assert task.request, "request_open has seen it"
-    return {"tasks": replace_named_task(c, replace(task, request=replace(task.request, answer=c.inputs.answer)))}
+    return {"tasks": store_proposal_task(c, replace(task, request=replace(task.request, answer=c.inputs.answer)))}

@@ -19,7 +19,7 @@ from swoosh.hlc import format_timestamp
 from swoosh.inputs import Inputs, check_distinct
 from swoosh.regions.board.fields import check_task_ids
 from swoosh.regions.board.tasks import refuse_unknown_task, replace_tasks
-from swoosh.removed_tasks import build_removed_task, describe_removed_task_refusal
+from swoosh.removed_tasks import describe_removed_task_refusal, strip_task_after_retention
 from swoosh.state import BoardTask, Tasks
 
 # --- removing tasks ---------------------------------------------------------------------------------------------------
@@ -59,8 +59,9 @@ def _is_ended_and_not_removed(task: BoardTask) -> bool:
 
 
 def _list_tasks_with_rebuild_answers(board: Tasks) -> set[str]:
-    """Return the ids of the tasks for which a person has chosen what the next rebuild of the target branch does
-    with their work.
+    """Return the ids of the tasks that a person has made a rebuild choice for.
+
+    Such a choice says what the next rebuild of the target branch does with the task's work.
     """
     following = board.queue.following if board.queue else None
     return {each.task for each in following.answers} if following else set()
@@ -107,7 +108,11 @@ def tasks_expired(c: Context) -> Verdict:
 def remove_tasks(c: Context) -> Mapping[str, Any]:
     """Remove the details of the named tasks, keeping only their ids, outcomes and commits."""
     board = c.regions.tasks
-    return {"tasks": replace_tasks(board, ((name, build_removed_task(board.entries[name])) for name in c.inputs.tasks))}
+    return {
+        "tasks": replace_tasks(
+            board, ((name, strip_task_after_retention(board.entries[name])) for name in c.inputs.tasks)
+        )
+    }
 
 
 # --- removed tasks stay removed ---------------------------------------------------------------------------------------
@@ -124,12 +129,14 @@ def task_kept(c: Context) -> Verdict:
 
 
 def keep_removed_tasks_empty(c: Context, board: Tasks) -> Tasks:
-    """Return ``board``, the result of an effect, without any text that the effect has added to tasks which were
-    removed after the retention period. A removed task that the effect has reopened is dropped instead.
+    """Undo an effect's changes to tasks that were removed after the retention period, and return the corrected board.
+
+    ``board`` is the effect's result. Delete any text that the effect has added to a removed task. If the effect has
+    reopened such a task, drop it instead.
     """
     emptied = [
-        (name, build_removed_task(task if task.is_finished else replace(task, state="DROPPED")))
-        for name, task in board.entries.changes_since(c.regions.tasks.entries)
+        (name, strip_task_after_retention(task if task.is_finished else replace(task, state="DROPPED")))
+        for name, task in board.entries.iter_changes_since(c.regions.tasks.entries)
         if task and task.removed
     ]
     return replace_tasks(board, emptied)

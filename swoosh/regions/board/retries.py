@@ -21,14 +21,14 @@ from swoosh.inputs import Inputs, Text, check_member
 from swoosh.regions.board import attempts, removal, usage
 from swoosh.regions.board.fields import check_commit_hashes, check_task_ids
 from swoosh.regions.board.tasks import (
-    append_keeping_latest,
+    append_names_keeping_latest,
+    collect_task_authors,
     count_failed_attempt,
-    get_named_task,
-    list_authors,
+    get_proposal_task,
     refuse_unknown_task,
     reopen,
-    replace_named_task,
     replace_tasks,
+    store_proposal_task,
 )
 from swoosh.state import BoardTask, ConflictCause, ConflictSource, Tasks, Wait, WaitCause
 
@@ -102,72 +102,74 @@ def reopen_task_v3(c: Context) -> Mapping[str, Any]:
     """
     sent = c.inputs
     if sent.conflict:
-        return {"tasks": replace_named_task(c, _reopen_after_conflict(c))}
+        return {"tasks": store_proposal_task(c, _reopen_after_conflict(c))}
     if not sent.failed:
-        return {"tasks": replace_named_task(c, _reopen_for_retry(c))}
-    board = replace_named_task(c, reopen_after_failure(c))
+        return {"tasks": store_proposal_task(c, _reopen_without_counting_failure(c))}
+    board = store_proposal_task(c, reopen_after_failure(c))
     if sent.fails_with in board.entries and sent.fails_with != sent.task:
-        board = removal.keep_removed_tasks_empty(c, _link_failing_tasks(board, sent.task, sent.fails_with))
+        board = removal.keep_removed_tasks_empty(c, _record_tasks_fail_together(board, sent.task, sent.fails_with))
     return {"tasks": board}
 
 
 def _reopen_after_conflict(c: Context) -> BoardTask:
-    """Return the task that the step names, reopened because its submission has a merge conflict.
+    """Reopen the task named in the proposal, because its submission has a merge conflict. Return the reopened task.
 
     If an earlier attempt had the same conflict, count a failed attempt.
     """
-    task, sent, rules = get_named_task(c), c.inputs, c.regions.tasks.rules
+    task, sent, rules = get_proposal_task(c), c.inputs, c.regions.tasks.rules
     source = ConflictSource(sent.cause, sent.against) if sent.cause else UNSET
     is_repeated = bool(source) and any(each.conflict == source for each in task.attempts or ())
     records = tuple(
         replace(each, conflict=source) if (each.role, each.number) == ("work", task.claims) else each
-        for each in attempts.set_submitted_attempt_outcome(task, "failed" if is_repeated else "conflict", sent.reason)
+        for each in attempts.revise_submitting_attempt_outcome(
+            task, "failed" if is_repeated else "conflict", sent.reason
+        )
         or ()
     )
     opened = reopen_for_next_attempt(task, sent.reason, c.now_ms)
     opened = replace(opened, attempts=records or UNSET, conflicts=sent.files or UNSET)
     if is_repeated:
-        return usage.enforce_budget(count_failed_attempt(opened, rules), rules, c.now_ms)
+        return usage.mark_stuck_if_budget_spent(count_failed_attempt(opened, rules), rules, c.now_ms)
     waiting = replace(opened, wait=Wait("conflict", sent.reason))
-    return count_free_retry(usage.enforce_budget(waiting, rules, c.now_ms), sent.reason)
+    return count_free_retry(usage.mark_stuck_if_budget_spent(waiting, rules, c.now_ms), sent.reason)
 
 
-def _reopen_for_retry(c: Context) -> BoardTask:
-    """Return the task that the step names, reopened without counting a failed attempt.
+def _reopen_without_counting_failure(c: Context) -> BoardTask:
+    """Reopen the task named in the proposal without counting a failed attempt. Return the reopened task.
 
     If an operator signs, the task's counts of failures and of free retries are reset. A stuck or finished task that has
     spent its budget then also gets a new budget.
     """
-    task, rules = get_named_task(c), c.regions.tasks.rules
+    task, rules = get_proposal_task(c), c.regions.tasks.rules
     opened = replace(reopen_for_next_attempt(task, c.inputs.reason, c.now_ms), wait=UNSET)
     if signed_by_operator(c):
         opened = replace(opened, failures=0, free_retries=UNSET)
         if (task.state == "STUCK" or task.is_finished) and task.used and budgets.task_spent(rules, task):
             opened = replace(opened, budget_start=task.used.usage)
-    return usage.enforce_budget(opened, rules, c.now_ms)
+    return usage.mark_stuck_if_budget_spent(opened, rules, c.now_ms)
 
 
 def reopen_after_failure(c: Context) -> BoardTask:
-    """Return the task that the step names, with a failed attempt counted for its submission.
+    """Count a failed attempt for the submission of the task named in the proposal, and return the updated task.
 
     The task is open again, or stuck if it has reached its retry limit or spent its budget.
     """
-    task, reason, rules = get_named_task(c), c.inputs.reason, c.regions.tasks.rules
+    task, reason, rules = get_proposal_task(c), c.inputs.reason, c.regions.tasks.rules
     failed = replace(
         count_failed_attempt(reopen_for_next_attempt(task, reason, c.now_ms), rules),
-        attempts=attempts.set_submitted_attempt_outcome(task, "failed", reason),
+        attempts=attempts.revise_submitting_attempt_outcome(task, "failed", reason),
         wait=UNSET,
     )
-    return usage.enforce_budget(failed, rules, c.now_ms)
+    return usage.mark_stuck_if_budget_spent(failed, rules, c.now_ms)
 
 
-def _link_failing_tasks(board: Tasks, one: str, other: str) -> Tasks:
+def _record_tasks_fail_together(board: Tasks, one: str, other: str) -> Tasks:
     """Return a copy of ``board`` in which the tasks ``one`` and ``other`` list each other in ``fails_with``,
     because the check fails when both are merged.
     """
     for name, partner in (one, other), (other, one):
         task = board.entries[name]
-        partners = append_keeping_latest(task.fails_with or (), [partner], limits.CONFLICTS_KEPT)
+        partners = append_names_keeping_latest(task.fails_with or (), [partner], limits.CONFLICTS_KEPT)
         board = replace_tasks(board, [(name, replace(task, fails_with=partners))])
     return board
 
@@ -180,16 +182,16 @@ def reopen_for_next_attempt(task: BoardTask, reason: str, now_ms: int) -> BoardT
     """
     is_continued = task.state in ("DONE", "ACCEPTED") and task.commit and task.note
     summary = task.note if is_continued else task.earlier_summary
-    return replace(reopen(task, reason, now_ms), authors=list_authors(task), earlier_summary=summary)
+    return replace(reopen(task, reason, now_ms), authors=collect_task_authors(task), earlier_summary=summary)
 
 
 def count_free_retry(task: BoardTask, reason: str) -> BoardTask:
-    """Return a copy of the open ``task`` with one more free retry counted, which is a retry that is no failed attempt.
+    """Count one more free retry for the open ``task``, and return the updated copy.
 
-    A task that is not open is returned unchanged.
+    A free retry is one that does not count as a failed attempt.
 
-    At ``FREE_RETRIES_MAX``, the task becomes stuck and waits for a person. The count is then reset, so that the task
-    has all its free retries again however it is reopened.
+    A task that is not open is returned unchanged. At ``FREE_RETRIES_MAX``, the task becomes stuck and waits for a
+    person. The count is then reset, so that the task has all its free retries again however it is reopened.
     """
     if task.state != "OPEN":
         return task

@@ -26,9 +26,9 @@ from swoosh.inputs import Count, Inputs, Text, check_member
 from swoosh.regions.board import attempts, dependencies, retries, usage
 from swoosh.regions.board.fields import NEEDED_TASKS_MAX, Amount, check_task_ids
 from swoosh.regions.board.tasks import (
+    collect_task_authors,
     count_failed_attempt,
-    get_named_task,
-    list_authors,
+    get_proposal_task,
     refuse_unknown_task,
     reopen,
     replace_tasks,
@@ -105,13 +105,13 @@ def task_returnable(c: Context) -> Verdict:
 def return_task_v3(c: Context) -> Mapping[str, Any]:
     """Record the attempt, and open the task again. It waits for a person instead if its agent has asked a question, or
     if its tries, its budget or its free retries are used up."""
-    task, sent, rules = get_named_task(c), c.inputs, c.regions.tasks.rules
-    outcome, cause = _decide_outcome_and_cause(c)
-    attempt = attempts.make_attempt_record(c, outcome, cause=cause, reason=sent.reason)
+    task, sent, rules = get_proposal_task(c), c.inputs, c.regions.tasks.rules
+    outcome, cause = _decide_attempt_outcome_and_cause(c)
+    attempt = attempts.build_attempt_record(c, outcome, cause=cause, reason=sent.reason)
     leases_lost = _count_leases_lost_in_a_row(attempts.append_attempt(task, attempt))
     is_failure = outcome == "failed" or leases_lost > FREE_LOST_LEASES_MAX
 
-    returned = replace(reopen(task, sent.reason, c.now_ms), authors=_list_remaining_authors(c))
+    returned = replace(reopen(task, sent.reason, c.now_ms), authors=_compute_authors_after_attempt(c))
     if is_failure:
         returned = count_failed_attempt(returned, rules)
     if outcome in ("blocked", "question", "unavailable"):
@@ -121,8 +121,8 @@ def return_task_v3(c: Context) -> Mapping[str, Any]:
     if outcome == "question":
         returned = replace(returned, state="STUCK", reasons=task.reasons)
     # If the heartbeats have already spent the budget, the task's `wait` gives the figure that they have reported.
-    returned = usage.enforce_budget(returned, rules, c.now_ms)
-    board = attempts.end_attempt(c, returned, attempt, sent.attempt)
+    returned = usage.mark_stuck_if_budget_spent(returned, rules, c.now_ms)
+    board = attempts.record_ended_attempt(c, returned, attempt, sent.attempt)
 
     is_reported = sent.outcome and c.principal == task.owner  # a plain return may be repeated at will
     if not is_failure and (cause == AttemptCause.LEASE or (is_reported and cause not in _BOARD_WIDE_CAUSES)):
@@ -130,13 +130,13 @@ def return_task_v3(c: Context) -> Mapping[str, Any]:
     return {"tasks": board}
 
 
-def _decide_outcome_and_cause(c: Context) -> tuple[str, str]:
+def _decide_attempt_outcome_and_cause(c: Context) -> tuple[str, str]:
     """Return the outcome and the cause of the attempt that ends now.
 
     The values in the inputs count only if the claim's owner or an operator signs. For any other signer, the attempt
     counts as interrupted by a lost lease.
     """
-    sent, is_owner = c.inputs, c.principal == get_named_task(c).owner
+    sent, is_owner = c.inputs, c.principal == get_proposal_task(c).owner
     if not is_owner and not signed_by_operator(c):
         return "interrupted", "lease"
     outcome = sent.outcome or ("failed" if sent.failed else "interrupted")
@@ -149,7 +149,7 @@ def _count_leases_lost_in_a_row(records: tuple[Attempt, ...]) -> int:
     return next((count for count, is_lost in enumerate(reversed(lost)) if not is_lost), len(lost))
 
 
-def _list_remaining_authors(c: Context) -> dict[str, int] | UnsetType:
+def _compute_authors_after_attempt(c: Context) -> dict[str, int] | UnsetType:
     """Return the task's authors after the attempt that ends now.
 
     The claim's owner is removed from the authors if it has changed nothing, in this attempt or in an earlier one.
@@ -157,13 +157,13 @@ def _list_remaining_authors(c: Context) -> dict[str, int] | UnsetType:
     An owner that gives the task back without any report is assumed to have changed nothing. Older programs have no
     other way to say so, while the agents that SWOOSH starts always report.
     """
-    task, sent = get_named_task(c), c.inputs
+    task, sent = get_proposal_task(c), c.inputs
     if sent.attempt is not None:
         wrote_nothing = not sent.attempt.wrote
     else:
         has_reported = sent.outcome or sent.failed or task.so_far
         wrote_nothing = c.principal == task.owner and c.principal in (task.authors or ()) and not has_reported
-    authors = dict(list_authors(task) or {})
+    authors = dict(collect_task_authors(task) or {})
     if wrote_nothing and authors[task.owner] == task.claims:
         del authors[task.owner]
     return authors or UNSET
@@ -174,8 +174,8 @@ def _add_needed_dependencies(c: Context) -> tuple[str, ...]:
 
     A needed task is skipped if it is unknown or would create a dependency cycle.
     """
-    tasks, after = c.regions.tasks.entries, get_named_task(c).after
+    tasks, after = c.regions.tasks.entries, get_proposal_task(c).after
     for name in c.inputs.needs:
-        if name in tasks and name not in after and not dependencies.depends_on(tasks, name, c.inputs.task):
+        if name in tasks and name not in after and not dependencies.is_or_depends_on_task(tasks, name, c.inputs.task):
             after = (*after, name)
     return after[: limits.DEPENDENCIES_MAX]

@@ -63,7 +63,7 @@ def set_branches(c: Context) -> Mapping[str, Any]:
     return {"tasks": replace(board, rules=rules)}
 
 
-class ProjectAnswer(Inputs, frozen=True):
+class SharedAnswerInput(Inputs, frozen=True):
     """Gives a question and its answer, which the agents of every task get."""
 
     question: OptionalText
@@ -78,7 +78,7 @@ class RuleChanges(Inputs, frozen=True):
     """
 
     follow_ups: Count | UnsetType | None = UNSET
-    answers: Annotated[tuple[ProjectAnswer, ...], Meta(max_length=limits.ANSWERS_KEPT)] | UnsetType = UNSET
+    answers: Annotated[tuple[SharedAnswerInput, ...], Meta(max_length=limits.ANSWERS_KEPT)] | UnsetType = UNSET
     setup: OptionalText | UnsetType = UNSET
     protected: Annotated[tuple[Text, ...], Meta(max_length=limits.PROTECTED_PATHS_MAX)] | UnsetType = UNSET
     caches: Annotated[tuple[Text, ...], Meta(max_length=limits.CACHES_MAX)] | UnsetType = UNSET
@@ -96,7 +96,7 @@ def change_task_rules(c: Context) -> Mapping[str, Any]:
     changes = {name: UNSET if value in (None, "", ()) else value for name, value in sent.items() if value is not UNSET}
     if c.inputs.answers:
         changes["answers"] = tuple(
-            questions.make_shared_answer(each.question, each.answer) for each in c.inputs.answers
+            questions.build_shared_answer(each.question, each.answer) for each in c.inputs.answers
         )
     return {"tasks": _replace_rules(board, replace(board.rules, **changes))}
 

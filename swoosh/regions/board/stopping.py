@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Inputs, Text
 from swoosh.regions.board import attempts
-from swoosh.regions.board.tasks import clear_owner, get_named_task, move_to_state, refuse_unknown_task
+from swoosh.regions.board.tasks import change_task_state, clear_owner, get_proposal_task, refuse_unknown_task
 from swoosh.state import AgentPause, BoardTask, Wait, WaitCause
 
 # --- pausing all agents -----------------------------------------------------------------------------------------------
@@ -81,15 +81,15 @@ def stop_task(c: Context) -> Mapping[str, Any]:
 
     The stop does not count as a failed attempt.
     """
-    task = mark_task_stuck(get_named_task(c), WaitCause.STOPPED, c.inputs.reason, c.now_ms)
-    return {"tasks": attempts.interrupt_attempt(c, task, c.inputs.reason)}
+    task = mark_task_stuck(get_proposal_task(c), WaitCause.STOPPED, c.inputs.reason, c.now_ms)
+    return {"tasks": attempts.store_task_and_interrupt_attempt(c, task, c.inputs.reason)}
 
 
 def mark_task_stuck(task: BoardTask, cause: WaitCause, reason: str, now_ms: int) -> BoardTask:
     """Return a copy of ``task`` that is stuck, has no owner, and waits for a person because of ``cause`` and
     ``reason``.
     """
-    return replace(clear_owner(move_to_state(task, "STUCK", now_ms)), wait=Wait(cause.value, reason))
+    return replace(clear_owner(change_task_state(task, "STUCK", now_ms)), wait=Wait(cause.value, reason))
 
 
 # --- dropping a task --------------------------------------------------------------------------------------------------
@@ -121,10 +121,10 @@ def task_unfinished(c: Context) -> Verdict:
 @effect
 def drop_task_v2(c: Context) -> Mapping[str, Any]:
     """Drop the task, and end its attempt if there is one. No other task waits for it any more."""
-    task = drop(get_named_task(c), c.inputs.reason, c.now_ms)
-    return {"tasks": attempts.interrupt_attempt(c, task, c.inputs.reason)}
+    task = drop(get_proposal_task(c), c.inputs.reason, c.now_ms)
+    return {"tasks": attempts.store_task_and_interrupt_attempt(c, task, c.inputs.reason)}
 
 
 def drop(task: BoardTask, reason: str, now_ms: int) -> BoardTask:
     """Return a copy of ``task`` in the state DROPPED, with ``reason`` as its note."""
-    return replace(move_to_state(task, "DROPPED", now_ms), note=reason, expires_ms=0)
+    return replace(change_task_state(task, "DROPPED", now_ms), note=reason, expires_ms=0)

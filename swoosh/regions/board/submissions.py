@@ -21,7 +21,7 @@ from swoosh.hashing import is_hex
 from swoosh.inputs import Count, Inputs, OptionalText, Text, Word, check_distinct
 from swoosh.regions.board import attempts, councils, goals, pushes
 from swoosh.regions.board.fields import Amount, Branch, Source, check_commit_hashes, check_signature_format
-from swoosh.regions.board.tasks import get_named_task, move_to_state, refuse_unknown_task, replace_named_task
+from swoosh.regions.board.tasks import change_task_state, get_proposal_task, refuse_unknown_task, store_proposal_task
 from swoosh.state import BoardTask, EvidenceRun, Finding, PushCause, Unpushed
 
 SUBMISSION_NOTES_MAX = 16
@@ -71,7 +71,7 @@ def _replace_submitted_work(task: BoardTask, work: TaskWork) -> BoardTask:
 # --- work from the owner of the claim ---------------------------------------------------------------------------------
 
 
-class NewFinding(Inputs, frozen=True):
+class FindingInput(Inputs, frozen=True):
     """Reports something that was noticed about a submission. ``Finding`` explains the fields."""
 
     kind: Word
@@ -79,7 +79,7 @@ class NewFinding(Inputs, frozen=True):
     more: Count = 0
 
 
-class NewEvidenceRun(Inputs, frozen=True):
+class EvidenceRunInput(Inputs, frozen=True):
     """Reports one result of testing a submission. ``EvidenceRun`` explains the fields."""
 
     kind: Word
@@ -104,11 +104,11 @@ class SubmissionWithEvidence(TaskWork, frozen=True):
     attempt: attempts.AttemptReport | None = None
     signature: str = ""
     proposal: goals.TaskDrafts = ()
-    findings: Annotated[tuple[NewFinding, ...], Meta(max_length=limits.TASK_FINDINGS_MAX)] = ()
-    runs: Annotated[tuple[NewEvidenceRun, ...], Meta(max_length=limits.TASK_RUNS_MAX)] = ()
+    findings: Annotated[tuple[FindingInput, ...], Meta(max_length=limits.TASK_FINDINGS_MAX)] = ()
+    runs: Annotated[tuple[EvidenceRunInput, ...], Meta(max_length=limits.TASK_RUNS_MAX)] = ()
     base: str = ""
     change: str = ""
-    unpushed: pushes.NewUnpushed | None = None
+    unpushed: pushes.UnpushedSubmissionInput | None = None
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -131,7 +131,7 @@ def proposal_fits(c: Context) -> Verdict:
         return passed("no tasks are proposed")
     if not task.goal or sent.commit:
         return refused(f"only a goal proposes tasks, and it has no commit; submit work on {sent.task} without them")
-    return goals.require_plan_fits(c, sent.proposal)
+    return goals.check_plan_can_be_added(c, sent.proposal)
 
 
 @effect
@@ -142,12 +142,12 @@ def finish_task_with_evidence_v2(c: Context) -> Mapping[str, Any]:
     A submission with holds always waits for a person. A proposed plan is held too, unless its goal accepts plans
     unreviewed. In that case its tasks are added now.
     """
-    task, sent = get_named_task(c), c.inputs
+    task, sent = get_proposal_task(c), c.inputs
     plan = goals.convert_to_proposed_tasks(sent.proposal)
     holds = (PLAN_HOLD_REASON, *sent.holds) if plan and task.goal and not task.goal.auto_accept else sent.holds
     is_accepted = not holds and (plan or not (c.regions.tasks.rules.approvals or c.regions.council.board))
     submitted = replace(
-        _replace_submitted_work(move_to_state(task, "ACCEPTED" if is_accepted else "DONE", c.now_ms), sent),
+        _replace_submitted_work(change_task_state(task, "ACCEPTED" if is_accepted else "DONE", c.now_ms), sent),
         holds=holds or UNSET,
         remarks=sent.remarks or UNSET,
         signature=sent.signature or UNSET,
@@ -160,7 +160,7 @@ def finish_task_with_evidence_v2(c: Context) -> Mapping[str, Any]:
         earlier_summary=UNSET,
         submitted_as=councils.find_signer_council_role(c),
     )
-    board = attempts.end_attempt(c, submitted, attempts.make_attempt_record(c, "submitted"), sent.attempt)
+    board = attempts.record_ended_attempt(c, submitted, attempts.build_attempt_record(c, "submitted"), sent.attempt)
     if task.goal and is_accepted:
         board = goals.add_planned_tasks(board, sent.task, plan, c.now_ms, by_operator=False)
     return {"tasks": board}
@@ -192,13 +192,13 @@ def task_held_last(c: Context) -> Verdict:
 @effect
 def finish_task_late(c: Context) -> Mapping[str, Any]:
     """Record the work as the result of the last attempt. The task is accepted if the board needs no approvals."""
-    task = get_named_task(c)
+    task = get_proposal_task(c)
     last = task.ended_claim
     assert last is not None, "task_held_last has seen it"
     completed = replace(last, outcome="submitted", cause="", reason="", ended_ms=c.now_ms)
     submitted = replace(
         _replace_submitted_work(
-            move_to_state(task, "DONE" if c.regions.tasks.rules.approvals else "ACCEPTED", c.now_ms), c.inputs
+            change_task_state(task, "DONE" if c.regions.tasks.rules.approvals else "ACCEPTED", c.now_ms), c.inputs
         ),
         owner=last.owner,
         agent=last.agent,
@@ -210,4 +210,4 @@ def finish_task_late(c: Context) -> Mapping[str, Any]:
         base=UNSET,
         change=UNSET,
     )
-    return {"tasks": replace_named_task(c, submitted)}
+    return {"tasks": store_proposal_task(c, submitted)}

@@ -17,7 +17,13 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.inputs import Count, Inputs, Text
 from swoosh.regions.board import removal, usage
 from swoosh.regions.board.fields import Commits, RequiredBranch, check_commit_hashes, check_task_ids
-from swoosh.regions.board.tasks import append_keeping_latest, list_authors, move_to_state, reopen, replace_tasks
+from swoosh.regions.board.tasks import (
+    append_names_keeping_latest,
+    change_task_state,
+    collect_task_authors,
+    reopen,
+    replace_tasks,
+)
 from swoosh.state import BoardTask, MergeQueue
 
 
@@ -60,7 +66,7 @@ def record_target(c: Context) -> Mapping[str, Any]:
     """Record the target branch's new commit, and the commits on it that no merger has made."""
     board, sent = c.regions.tasks, c.inputs
     queue = board.queue or MergeQueue()
-    foreign = append_keeping_latest(queue.foreign, sent.foreign, limits.TARGET_COMMITS_KEPT)
+    foreign = append_names_keeping_latest(queue.foreign, sent.foreign, limits.TARGET_COMMITS_KEPT)
     moved = replace(queue, branch=sent.branch, commit=sent.commit, foreign=foreign, target_failure="", resetting=False)
     return {"tasks": replace(board, queue=moved)}
 
@@ -101,7 +107,7 @@ def reset_target_v2(c: Context) -> Mapping[str, Any]:
         branch=sent.branch,
         commit=sent.commit,
         foreign=tuple(each for each in queue.foreign if each not in sent.foreign),
-        discarded=append_keeping_latest(queue.discarded, [sent.discarded], limits.TARGET_COMMITS_KEPT),
+        discarded=append_names_keeping_latest(queue.discarded, [sent.discarded], limits.TARGET_COMMITS_KEPT),
         target_failure="",
         resetting=True,
         resets=queue.resets + 1,
@@ -109,12 +115,12 @@ def reset_target_v2(c: Context) -> Mapping[str, Any]:
     lost = [
         (name, reopen_or_drop_lost_task(c, task, sent.reason, drop=sent.drop))
         for name in sent.tasks
-        if (task := board.entries.get(name)) and _may_be_on_target(task)
+        if (task := board.entries.get(name)) and _may_work_be_on_target_branch(task)
     ]
     return {"tasks": removal.keep_removed_tasks_empty(c, replace_tasks(replace(board, queue=reset), lost))}
 
 
-def _may_be_on_target(task: BoardTask) -> bool:
+def _may_work_be_on_target_branch(task: BoardTask) -> bool:
     """Return whether the target branch may contain the task's work.
 
     That includes an accepted task, because a merger moves the branch before it reports the merge. A reset must reopen
@@ -130,6 +136,6 @@ def reopen_or_drop_lost_task(c: Context, task: BoardTask, reason: str, *, drop: 
     """
     task = replace(task, merged="", checks=UNSET, check_failure=UNSET, conflicts=UNSET)
     if drop:
-        return replace(move_to_state(task, "DROPPED", c.now_ms), note=reason)
-    opened = replace(reopen(task, reason, c.now_ms), failures=0, authors=list_authors(task))
-    return usage.enforce_budget(opened, c.regions.tasks.rules, c.now_ms)
+        return replace(change_task_state(task, "DROPPED", c.now_ms), note=reason)
+    opened = replace(reopen(task, reason, c.now_ms), failures=0, authors=collect_task_authors(task))
+    return usage.mark_stuck_if_budget_spent(opened, c.regions.tasks.rules, c.now_ms)

@@ -17,7 +17,7 @@ def refuse_unknown_task(name: str) -> Verdict:
     return refused(f"there is no task {name[:80]} on the board")
 
 
-def get_named_task(c: Context) -> BoardTask:
+def get_proposal_task(c: Context) -> BoardTask:
     """Return the task whose id is in the proposal's input ``task``, as it was before the transition.
 
     A guard must already have checked that the task exists.
@@ -25,8 +25,8 @@ def get_named_task(c: Context) -> BoardTask:
     return c.regions.tasks.entries[c.inputs.task]
 
 
-def replace_named_task(c: Context, task: BoardTask) -> Tasks:
-    """Return the board in which ``task`` replaces the task whose id is in the proposal's input ``task``."""
+def store_proposal_task(c: Context, task: BoardTask) -> Tasks:
+    """Store ``task`` under the id in the proposal's input ``task``, and return the updated board."""
     return replace_tasks(c.regions.tasks, [(c.inputs.task, task)])
 
 
@@ -37,7 +37,7 @@ def replace_tasks(board: Tasks, tasks: Iterable[tuple[str, BoardTask]]) -> Tasks
     return replace(board, entries=board.entries.update(tasks))
 
 
-def move_to_state(task: BoardTask, state: str, now_ms: int) -> BoardTask:
+def change_task_state(task: BoardTask, state: str, now_ms: int) -> BoardTask:
     """Return a copy of ``task`` that has been in ``state`` since ``now_ms``.
 
     Any recorded reason for a delayed merge is cleared.
@@ -55,10 +55,10 @@ def reopen(task: BoardTask, reason: str, now_ms: int) -> BoardTask:
 
     ``reason`` is stored in the task for later attempts to read.
     """
-    return replace(clear_owner(move_to_state(task, "OPEN", now_ms)), reasons=append_reason(task, reason))
+    return replace(clear_owner(change_task_state(task, "OPEN", now_ms)), reasons=append_reopen_reason(task, reason))
 
 
-def append_reason(task: BoardTask, reason: str) -> tuple[str, ...]:
+def append_reopen_reason(task: BoardTask, reason: str) -> tuple[str, ...]:
     """Return the task's stored reasons for being reopened, with ``reason`` appended.
 
     An earlier copy of the same reason is removed, and the oldest reasons are dropped if there are too many.
@@ -76,7 +76,7 @@ def count_failed_attempt(task: BoardTask, rules: TaskRules) -> BoardTask:
     return replace(task, failures=failures, state="STUCK" if failures >= rules.tries else task.state)
 
 
-def list_authors(task: BoardTask) -> dict[str, int] | UnsetType:
+def collect_task_authors(task: BoardTask) -> dict[str, int] | UnsetType:
     """Return the task's authors, each with the number of its first claim, or UNSET if there are none.
 
     The current owner is always included, because a claim from before statechart version 5 did not record its owner as
@@ -86,7 +86,7 @@ def list_authors(task: BoardTask) -> dict[str, int] | UnsetType:
     return owner | (task.authors or {}) or UNSET
 
 
-def append_keeping_latest(earlier: Iterable[str], new: Iterable[str], most: int) -> tuple[str, ...]:
+def append_names_keeping_latest(earlier: Iterable[str], new: Iterable[str], most: int) -> tuple[str, ...]:
     """Append the names ``new`` to ``earlier``, and return the last ``most`` names.
 
     A name that occurs again is kept only at its latest position.

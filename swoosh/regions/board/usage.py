@@ -17,7 +17,7 @@ from swoosh import budgets, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Inputs
 from swoosh.regions.board.fields import Amount
-from swoosh.regions.board.tasks import replace_named_task, replace_tasks
+from swoosh.regions.board.tasks import replace_tasks, store_proposal_task
 from swoosh.state import BoardTask, Budget, TaskRules, Tasks, Usage, UsageTotal, Wait, WaitCause
 
 # --- counting ---------------------------------------------------------------------------------------------------------
@@ -37,22 +37,23 @@ class UsageReport(Inputs, frozen=True):
         return Usage(**asdict(self))
 
 
-def add_usage(c: Context, task: BoardTask, more: UsageTotal, used_at_ms: int) -> Tasks:
-    """Return the board in which ``task`` replaces the task that the step names, with the usage ``more`` added.
+def store_task_with_added_usage(c: Context, task: BoardTask, more: UsageTotal, used_at_ms: int) -> Tasks:
+    """Add the usage ``more`` to ``task``, store the task under the id named in the proposal, and return the updated
+    board.
 
-    The usage is added to the task, to the project, and to the day of ``used_at_ms``. An open task that has thereby
+    The usage is also added to the project's total, and to the day of ``used_at_ms``. An open task that has thereby
     spent its budget becomes stuck.
     """
     board = c.regions.tasks
     charged = replace(task, used=budgets.summed([task.used or UsageTotal(), more]))
-    changed = replace_named_task(c, enforce_budget(charged, board.rules, c.now_ms))
+    changed = store_proposal_task(c, mark_stuck_if_budget_spent(charged, board.rules, c.now_ms))
     return replace(changed, usage=budgets.with_use(board.usage, more, used_at_ms))
 
 
 # --- budgets ----------------------------------------------------------------------------------------------------------
 
 
-def enforce_budget(task: BoardTask, rules: TaskRules, now_ms: int) -> BoardTask:
+def mark_stuck_if_budget_spent(task: BoardTask, rules: TaskRules, now_ms: int) -> BoardTask:
     """Return ``task`` unchanged, unless it is open and has spent its budget.
 
     In that case, return a copy that is stuck, with the spent budget as the reason.
@@ -101,20 +102,24 @@ def set_budgets(c: Context) -> Mapping[str, Any]:
     """
     board, sent = c.regions.tasks, c.inputs
     named = {"task_budget": sent.task, "day_budget": sent.day}
-    rules = replace(board.rules, **{name: _convert_budget(each) for name, each in named.items() if each is not UNSET})
+    rules = replace(
+        board.rules, **{name: _convert_to_stored_budget(each) for name, each in named.items() if each is not UNSET}
+    )
     used = [(name, task) for name, task in board.iter_unfinished_tasks() if task.used]
-    changed = [(name, new) for name, task in used if (new := _apply_new_budget(task, rules, c.now_ms)) != task]
+    changed = [
+        (name, new) for name, task in used if (new := _update_task_state_for_new_budget(task, rules, c.now_ms)) != task
+    ]
     return {"tasks": replace_tasks(replace(board, rules=rules), changed)}
 
 
-def _convert_budget(sent: BudgetLimits) -> Budget | UnsetType:
+def _convert_to_stored_budget(sent: BudgetLimits) -> Budget | UnsetType:
     return Budget(sent.tokens, sent.cost_micros) if sent.tokens or sent.cost_micros else UNSET
 
 
-def _apply_new_budget(task: BoardTask, rules: TaskRules, now_ms: int) -> BoardTask:
+def _update_task_state_for_new_budget(task: BoardTask, rules: TaskRules, now_ms: int) -> BoardTask:
     waits_for_budget = task.state == "STUCK" and task.wait and task.wait.outcome == WaitCause.BUDGET
     if not waits_for_budget:
-        return enforce_budget(task, rules, now_ms)
+        return mark_stuck_if_budget_spent(task, rules, now_ms)
     if spent := budgets.task_spent(rules, task):
         return replace(task, wait=Wait(WaitCause.BUDGET.value, spent))
     return replace(task, state="OPEN", wait=UNSET, since_ms=now_ms)

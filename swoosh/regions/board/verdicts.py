@@ -20,11 +20,11 @@ from swoosh.inputs import Count, Inputs, OptionalText, Text
 from swoosh.regions.board import attempts, councils, goals, retries, usage
 from swoosh.regions.board.fields import check_signature_format
 from swoosh.regions.board.tasks import (
+    change_task_state,
     count_failed_attempt,
-    get_named_task,
-    move_to_state,
+    get_proposal_task,
     refuse_unknown_task,
-    replace_named_task,
+    store_proposal_task,
 )
 from swoosh.state import BoardTask, LineComment, PastVerdict
 from swoosh.state import Verdict as Review
@@ -33,7 +33,7 @@ APPROVE, REJECT = "approve", "reject"
 QUOTE_CHARS_MAX = 1_000
 
 
-class NewLineComment(Inputs, frozen=True):
+class LineCommentInput(Inputs, frozen=True):
     """Holds a comment on a line of a submission. ``LineComment`` explains the fields."""
 
     file: Text
@@ -43,7 +43,7 @@ class NewLineComment(Inputs, frozen=True):
     removed: bool = False
 
 
-NewLineComments = Annotated[tuple[NewLineComment, ...], Meta(max_length=limits.COMMENTS_MAX)]
+NewLineComments = Annotated[tuple[LineCommentInput, ...], Meta(max_length=limits.COMMENTS_MAX)]
 
 
 @inputs
@@ -116,7 +116,7 @@ def plan_fits(c: Context) -> Verdict:
         return refused("only an operator's approval of a proposed plan can name other tasks; leave them out")
     if not proposal or sent.verdict != APPROVE:
         return passed("no plan is approved")
-    return goals.require_plan_fits(c, sent.tasks or proposal)
+    return goals.check_plan_can_be_added(c, sent.tasks or proposal)
 
 
 @effect
@@ -128,7 +128,7 @@ def judge_task_v5(c: Context) -> Mapping[str, Any]:
     tasks of its plan are added. If a council works on the board, approved work stays DONE until the council's phase
     REVERB.
     """
-    task, sent, rules = get_named_task(c), c.inputs, c.regions.tasks.rules
+    task, sent, rules = get_proposal_task(c), c.inputs, c.regions.tasks.rules
     is_operator, is_rejection = signed_by_operator(c), sent.verdict == REJECT
     verdicts = {by: review for by, review in task.verdicts.items() if not is_revoked(c, by)}
     has_council, signature = bool(c.regions.council.board), UNSET if is_rejection else sent.signature or UNSET
@@ -137,19 +137,21 @@ def judge_task_v5(c: Context) -> Mapping[str, Any]:
         sent.verdict, sent.reason, signature, by_operator, councils.find_signer_council_role(c)
     )
     cycle = c.regions.cycle if has_council and c.regions.execution.plan else UNSET
-    given = replace(make_past_verdict(c, sent.verdict, c.principal), base=task.base, change=task.change, cycle=cycle)
+    given = replace(
+        build_verdict_history_entry(c, sent.verdict, c.principal), base=task.base, change=task.change, cycle=cycle
+    )
     judged = replace(task, verdicts=verdicts, past_verdicts=append_past_verdict(task, given))
 
     if is_rejection:
         judged = retries.reopen_for_next_attempt(judged, sent.reason, c.now_ms)
-        judged = replace(judged, attempts=attempts.set_submitted_attempt_outcome(task, "failed", sent.reason))
+        judged = replace(judged, attempts=attempts.revise_submitting_attempt_outcome(task, "failed", sent.reason))
         if not (task.goal and is_operator):  # asking for another plan is an ordinary part of planning
             judged = count_failed_attempt(judged, rules)
-        return {"tasks": replace_named_task(c, usage.enforce_budget(judged, rules, c.now_ms))}
+        return {"tasks": store_proposal_task(c, usage.mark_stuck_if_budget_spent(judged, rules, c.now_ms))}
 
     is_approved = is_operator or (len(verdicts) >= rules.approvals and not task.holds)
     is_accepted = is_approved and (is_goal_being_planned(task) or not has_council)
-    board = replace_named_task(c, move_to_state(judged, "ACCEPTED", c.now_ms) if is_accepted else judged)
+    board = store_proposal_task(c, change_task_state(judged, "ACCEPTED", c.now_ms) if is_accepted else judged)
     if task.goal and is_accepted:
         edited_plan = goals.convert_to_proposed_tasks(sent.tasks)  # plan_fits has seen that only an operator sends one
         plan = edited_plan or task.goal.proposal
@@ -157,13 +159,14 @@ def judge_task_v5(c: Context) -> Mapping[str, Any]:
     return {"tasks": board}
 
 
-def make_past_verdict(c: Context, verdict: str, by: str) -> PastVerdict:
-    """Build the entry for a task's history of verdicts, from ``verdict``, its author ``by``, and the commit, reason
-    and comments in the step's inputs.
+def build_verdict_history_entry(c: Context, verdict: str, by: str) -> PastVerdict:
+    """Build an entry for a task's history of verdicts. ``by`` is the author of the ``verdict``.
+
+    The commit, the reason and the comments come from the proposal's inputs.
     """
     sent = c.inputs
     comments = tuple(LineComment(**asdict(each)) for each in sent.comments)
-    return PastVerdict(get_named_task(c).claims, sent.commit, by, verdict, c.now_ms, sent.reason, comments)
+    return PastVerdict(get_proposal_task(c).claims, sent.commit, by, verdict, c.now_ms, sent.reason, comments)
 
 
 def append_past_verdict(task: BoardTask, given: PastVerdict) -> tuple[PastVerdict, ...]:

@@ -10,8 +10,9 @@ from swoosh.state.base import StateValue
 
 
 class TakenWork(StateValue, frozen=True):
-    """Records that the user has taken merged work: ``commit``, on the user's ``branch``, contains a copy of the
-    work in the merge commit ``merge``, for example as a squash commit.
+    """Records that the user has copied merged work into their own ``branch``, for example as a squash commit.
+
+    ``merge`` is the original merge commit, and ``commit`` is the copy.
     """
 
     merge: str

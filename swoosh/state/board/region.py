@@ -75,21 +75,21 @@ class Tasks(StateRegion, frozen=True):
     @property
     def unfinished_count(self) -> int:
         """Return the number of tasks that are not finished."""
-        return self.entries.count(_is_unfinished)
+        return self.entries.count(_is_task_unfinished)
 
     @property
     def count_against_limit(self) -> int:
         """Return the number of tasks that count toward ``TASKS_MAX``, the limit on a board's unfinished tasks."""
-        return self.entries.count(_counts_against_limit)
+        return self.entries.count(_counts_toward_task_limit)
 
     def iter_unfinished_tasks(self) -> Iterator[tuple[str, BoardTask]]:
         """Yield the id and the task for each unfinished task, without visiting all the finished tasks."""
-        return self.entries.iter_matching(_is_unfinished)
+        return self.entries.iter_matching(_is_task_unfinished)
 
 
-def _is_unfinished(task: BoardTask) -> bool:
+def _is_task_unfinished(task: BoardTask) -> bool:
     return not task.is_finished
 
 
-def _counts_against_limit(task: BoardTask) -> bool:
+def _counts_toward_task_limit(task: BoardTask) -> bool:
     return task.counts_against_limit

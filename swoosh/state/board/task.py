@@ -185,17 +185,18 @@ class BoardTask(StateValue, frozen=True):
 
     @property
     def awaited_push(self) -> Unpushed | None:
-        """Return the details of the task's submission that still has to be pushed to the shared remote, or None if no
-        push is pending.
+        """Return the details of the task's pending push, or None if no push is pending.
 
-        Until the submission is pushed, it cannot be reviewed by agents or merged.
+        A push is pending while the task's submission has not reached the shared remote. Until then, the submission
+        cannot be reviewed by agents or merged.
         """
         return self.unpushed if self.unpushed and self.state in ("DONE", "ACCEPTED") else None
 
     @property
     def is_push_allowed(self) -> bool:
-        """Return whether the task's unpushed submission may be pushed, because an operator has allowed the push or
-        has approved a submission that only a person may approve.
+        """Return whether an operator has permitted the push of the task's unpushed submission.
+
+        The operator has either allowed the push, or has approved a submission that only a person may approve.
         """
         push = self.awaited_push
         return push is not None and (push.allowed or (self.state == "ACCEPTED" and bool(self.holds)))

@@ -10,14 +10,14 @@ from acp import RequestError, schema
 from cluster.agents import process
 from cluster.agents.adapters.acp import conversation
 from cluster.agents.adapters.acp.calls import AcpToolCall
-from cluster.agents.adapters.acp.permissions import PermissionPolicy
+from cluster.agents.adapters.acp.permissions import ToolPermissionPolicy
 from cluster.agents.adapters.acp.usage import UsageMeter
 from cluster.agents.adapters.registry import create_adapter
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.doctor import DoctorSeverity, _check_chosen_agent
 from cluster.agents.policy.attempts.agent_requests import format_unanswered_request
 from cluster.agents.policy.runs import CommandEndCause
-from cluster.agents.runner.launcher import ProcessLauncher
+from cluster.agents.runner.launcher import AgentProcessLauncher
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.together import cancel_and_wait
 from swoosh import limits
@@ -50,8 +50,8 @@ class Rig:
         return self.agent
 
     def launch(self, command, role=AttemptRole.WORK, **options):
-        launcher = ProcessLauncher(create_adapter(f"acp {command}"), self._root / "logs", self.clock, **options)
-        self.execution = launcher.prepare(job(role=role, check="make test"), self.workspace)
+        launcher = AgentProcessLauncher(create_adapter(f"acp {command}"), self._root / "logs", self.clock, **options)
+        self.execution = launcher.prepare_agent_run(job(role=role, check="make test"), self.workspace)
         self.running = asyncio.ensure_future(self.execution.run())
         self._stack.push_async_callback(cancel_and_wait, [self.running])
         return self.running
@@ -117,7 +117,7 @@ async def test_the_transcript_has_all_that_the_agent_did(rig):
         *(("call", "make"), ("result", "no"), ("call", "a.py"), ("result", None)),
     ]
     assert told[5]["failed"] and told[6]["diff"] == "-old\n+new"
-    assert '"stopReason"' in rig.execution.transcript.read_text() and not rig.execution.tell("Too late")
+    assert '"stopReason"' in rig.execution.transcript.read_text() and not rig.execution.send_person_message("Too late")
 
 
 async def test_what_the_sdk_does_not_know_is_ignored(rig, caplog):
@@ -225,7 +225,7 @@ async def test_each_field_of_a_form_is_a_question(rig):
 async def test_without_an_answer_the_run_ends_as_a_question_and_not_in_silence(rig):
     running = await rig.start(lambda agent: agent.may(**command("curl x\nGIVING UP: no")), seconds=60, silence=40)
     await rig.request()
-    assert rig.execution.tell("A message is no answer")
+    assert rig.execution.send_person_message("A message is no answer")
     rig.clock.skips = True
     run = await running
     assert "run this command? curl x" in format_unanswered_request(run.unanswered)
@@ -236,7 +236,7 @@ async def test_a_message_interrupts_the_turn_after_its_tool_call(rig):
     async def turn(agent):
         await agent.send("tool_call", toolCallId="1", title="make", status="in_progress")
         await until(lambda: "make" in rig.execution.activity, rig.running)
-        assert rig.execution.tell("In Frisian") and rig.execution.tell("And short")
+        assert rig.execution.send_person_message("In Frisian") and rig.execution.send_person_message("And short")
         await agent.may(**command("make test"))
         assert not agent.cancelled.is_set()
         await agent.send("tool_call_update", toolCallId="1", status="completed")
@@ -245,14 +245,14 @@ async def test_a_message_interrupts_the_turn_after_its_tool_call(rig):
         return "cancelled"
 
     running = await rig.start(turn, done)
-    assert not rig.execution.tell("Too early")
+    assert not rig.execution.send_person_message("Too early")
     assert (await running).reply == "Done."
     assert all(each in rig.agent.prompts[1] for each in ("# Write a note", "In Frisian\n\nAnd short"))
 
 
 async def test_a_message_at_the_very_end_of_a_turn_gets_another_turn(rig):
     async def turn(agent):
-        assert rig.execution.tell("In Frisian")
+        assert rig.execution.send_person_message("In Frisian")
 
     assert (await (await rig.start(turn, done))).reply == "Done." and "In Frisian" in rig.agent.prompts[1]
 
@@ -339,9 +339,9 @@ def test_a_wrong_command_is_refused_with_the_next_step(spec, message):
 
 
 def grants(folder, call, text=None, *, allows_commands=False):
-    return PermissionPolicy(AttemptRole.WORK, "make lint && make test", (folder,), allows_commands).is_allowed(
-        call, text
-    )
+    return ToolPermissionPolicy(
+        AttemptRole.WORK, "make lint && make test", (folder,), allows_commands
+    ).is_tool_call_allowed(call, text)
 
 
 def test_only_the_check_and_looking_need_no_question(tmp_path):
@@ -369,7 +369,7 @@ def test_usage_is_counted_once_and_a_partial_report_stays_unknown():
     def usage(report, *, reports_each_request):
         meter = UsageMeter(reports_each_request=reports_each_request)
         for _ in range(2):
-            meter.record_update(schema.UsageUpdate(session_update="usage_update", used=110, size=1_000))
+            meter.record_usage_update(schema.UsageUpdate(session_update="usage_update", used=110, size=1_000))
         meter.record_turn_usage(report, used_tools=True)
         return meter.usage
 

@@ -8,17 +8,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.agents.adapters.base import AgentAccess
+from cluster.agents.adapters.base import AgentAccessGrant
 from cluster.agents.adapters.events import MessageEvent, ToolCall
 from cluster.agents.adapters.plain import PlainCommandAdapter
 from cluster.agents.adapters.registry import (
     ADAPTERS_BY_NAME,
     KNOWN_AGENT_NAMES,
-    can_edit_outside_its_folder,
+    can_agent_edit_outside_start_folder,
     create_adapter,
     list_installed_agents,
 )
-from cluster.agents.adapters.structured import REPLY_CHARS_MAX, prepare_check_commands
+from cluster.agents.adapters.structured import REPLY_CHARS_MAX, prepare_allowed_check_commands
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
 from swoosh.state import AttemptCause, AttemptRole, Usage
@@ -50,7 +50,7 @@ def machine(tmp_path, monkeypatch):
 
 
 def fed(name, lines):
-    reader = ADAPTERS_BY_NAME[name](name).create_reader()
+    reader = ADAPTERS_BY_NAME[name](name).create_output_reader()
     for line in lines:
         reader.parse_line(line if isinstance(line, str) else json.dumps(line), NOW)
     return reader
@@ -91,7 +91,7 @@ def test_a_wrong_agent_is_refused_with_the_next_step(machine, spec, message):
 @pytest.mark.parametrize("role", AttemptRole)
 def test_no_agent_gets_a_blanket_permission(machine, name, role):
     started = create_adapter(f"{name} --model 'a b'").build_invocation(
-        job(role=role, check="make test"), machine, "", AgentAccess(ShellAccess.CHECK, machine)
+        job(role=role, check="make test"), machine, "", AgentAccessGrant(ShellAccess.CHECK, machine)
     )
     assert started.words[0] == str(machine / name) and "a b" in started.words and started.reads_stdin
     assert not [
@@ -116,12 +116,14 @@ def test_flags_of_the_user_win(machine, spec, ours):
     assert (
         ours
         in create_adapter(spec.split()[0])
-        .build_invocation(job(), machine, "", AgentAccess(ShellAccess.CHECK, machine))
+        .build_invocation(job(), machine, "", AgentAccessGrant(ShellAccess.CHECK, machine))
         .words
     )
     assert (
         ours
-        not in create_adapter(spec).build_invocation(job(), machine, "", AgentAccess(ShellAccess.CHECK, machine)).words
+        not in create_adapter(spec)
+        .build_invocation(job(), machine, "", AgentAccessGrant(ShellAccess.CHECK, machine))
+        .words
     )
 
 
@@ -153,7 +155,7 @@ def test_it_is_known_which_programs_an_agent_can_run(machine, spec, check, shell
 @each_agent
 def test_a_follow_up_names_the_session_of_the_run_before(machine, name):
     adapter = fed(name, recorded(name, "work")).create_resuming_adapter()
-    words = adapter.build_invocation(job(), machine, "", AgentAccess(ShellAccess.CHECK, machine)).words
+    words = adapter.build_invocation(job(), machine, "", AgentAccessGrant(ShellAccess.CHECK, machine)).words
     assert words[words.index(adapter.sessions.word) + 1] == adapter.resumed.id
     assert adapter.resumed.usage.output_tokens == 30
     assert fed(name, [{adapter.sessions.key: "--yolo"}]).create_resuming_adapter() is None
@@ -161,12 +163,12 @@ def test_a_follow_up_names_the_session_of_the_run_before(machine, name):
 
 def test_each_part_of_a_simple_check_is_permitted(tmp_path):
     parts = ["make lint", "./t.sh -j=2", "tail -n 5"]
-    assert prepare_check_commands("make lint && ./t.sh -j=2 | tail -n 5; make lint", tmp_path) == (parts, None)
+    assert prepare_allowed_check_commands("make lint && ./t.sh -j=2 | tail -n 5; make lint", tmp_path) == (parts, None)
 
 
 @pytest.mark.parametrize("check", ["A=1 make", "cd a && make", "make > x", "pytest -k 'a; b'", "a $(b)", "a\nb", "a &"])
 def test_any_other_check_goes_into_a_script(tmp_path, check):
-    commands, note = prepare_check_commands(check, tmp_path)
+    commands, note = prepare_allowed_check_commands(check, tmp_path)
     assert commands == [f"sh {tmp_path}/check.sh"] and commands[0] in note
     assert (tmp_path / "check.sh").read_text() == f"{check}\n"
 
@@ -175,7 +177,7 @@ def test_codex_is_told_that_tests_may_lack_the_network(machine):
     def note(spec):
         return (
             create_adapter(spec)
-            .build_invocation(job(check="make"), machine, "", AgentAccess(ShellAccess.CHECK, machine))
+            .build_invocation(job(check="make"), machine, "", AgentAccessGrant(ShellAccess.CHECK, machine))
             .note
         )
 
@@ -186,7 +188,7 @@ def test_gemini_keeps_the_policies_of_its_user(machine):
     (machine / ".gemini" / "policies").mkdir(parents=True)
     words = (
         create_adapter("gemini")
-        .build_invocation(job(check="a && b"), machine, "", AgentAccess(ShellAccess.CHECK, machine))
+        .build_invocation(job(check="a && b"), machine, "", AgentAccessGrant(ShellAccess.CHECK, machine))
         .words
     )
     ours, theirs = (Path(words[number + 1]) for number, word in enumerate(words) if word == "--policy")
@@ -195,7 +197,9 @@ def test_gemini_keeps_the_policies_of_its_user(machine):
 
 
 def test_agents_that_cannot_work_outside_their_folder_are_known():
-    confined = [name for name in (*KNOWN_AGENT_NAMES, "cursor", "other") if not can_edit_outside_its_folder(name)]
+    confined = [
+        name for name in (*KNOWN_AGENT_NAMES, "cursor", "other") if not can_agent_edit_outside_start_folder(name)
+    ]
     assert confined == ["codex", "gemini", "cursor"]
 
 
@@ -208,7 +212,7 @@ def test_recorded_runs_are_understood(name, case):
     ended, began_ms, ended_ms, output = recordings.read(name, case)
     reader = (
         PlainCommandAdapter(["sh", "-c", name]) if case.startswith("plain") else ADAPTERS_BY_NAME[name](name)
-    ).create_reader()
+    ).create_output_reader()
     with local_zone("UTC"):
         for line in output.splitlines():
             reader.parse_line(line, ended_ms)

@@ -4,7 +4,7 @@ from datetime import datetime
 
 import pytest
 
-from cluster.agents.adapters.base import AgentAccess
+from cluster.agents.adapters.base import AgentAccessGrant
 from cluster.agents.adapters.plain import PlainCommandAdapter
 from cluster.agents.adapters.resets import parse_reset_time
 from cluster.agents.interfaces import ShellAccess
@@ -25,7 +25,7 @@ NOW = ms("2026-10-21T12:00+00:00")
 def unavailable(output):
     return (
         PlainCommandAdapter(["sh"])
-        .create_reader()
+        .create_output_reader()
         .build_result(CommandExit(CommandEndCause.EXITED, 1, 1), output, NOW)
         .unavailable
     )
@@ -48,14 +48,14 @@ def test_a_missing_program_is_told_with_the_next_step(words, hint):
     ],
 )
 def test_it_is_known_which_commands_answer_in_words(words, conversational):
-    assert PlainCommandAdapter(words).is_conversational is conversational
+    assert PlainCommandAdapter(words).answers_with_text is conversational
 
 
 def test_a_strict_sandbox_lets_a_known_agent_in_a_command_keep_its_state(tmp_path, monkeypatch):
     monkeypatch.setenv("CODEX_HOME", str(tmp_path / "state"))
     adapter, access = (
         PlainCommandAdapter(["sh", "-c", "make && codex exec -"]),
-        AgentAccess(ShellAccess.TOOLS, tmp_path),
+        AgentAccessGrant(ShellAccess.TOOLS, tmp_path),
     )
     assert adapter.build_invocation(job(), tmp_path, "", access).writable == (tmp_path / "state",)
     assert PlainCommandAdapter(["sh", "-c", "make"]).build_invocation(job(), tmp_path, "", access).writable == ()

@@ -7,15 +7,20 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.agents.actions.verdicts import RawLineComment
-from cluster.agents.changes.comments import add_code_quotes, place_past_comments
-from cluster.agents.changes.comparison import NoWorkToShow, ShownWorkKind, TaskCommitReader, list_earlier_reviews
+from cluster.agents.changes.comments import add_code_quotes, locate_past_comments_in_diff
+from cluster.agents.changes.comparison import (
+    NoWorkToShow,
+    ShownWorkKind,
+    TaskCommitReader,
+    list_verdicts_on_earlier_submissions,
+)
 from cluster.agents.changes.edits import load_file_diffs
-from cluster.agents.changes.files import FoldReason, read_changed_files
+from cluster.agents.changes.files import DiffCollapseReason, read_changed_files
 from cluster.agents.changes.isolated import open_isolated_repository
-from cluster.agents.changes.patch import format_diffstat, format_patch_for_pipe, read_exact_patch
-from cluster.agents.changes.reply import EditorReview
+from cluster.agents.changes.patch import format_diffstat, format_patch_for_pipe, read_raw_patch
+from cluster.agents.changes.reply import EditableReviewText
 from cluster.agents.changes.rows import build_diff_sections, build_diff_sides
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError
 from swoosh.state import Attempt, BoardTask, LineComment, PastVerdict, TaskRules
 from tests.helpers.gits import Repository
@@ -45,7 +50,7 @@ def submitted(commit, *verdicts, **more):
 class Project(Repository):
     def __init__(self, path, files=None, **options):
         super().__init__(path, **options)
-        self.home = Home(path, path / ".git" / "swoosh")
+        self.home = RepositoryHome(path, path / ".git" / "swoosh")
         self.first = self.commit({"a.txt": TEXT, "b.txt": "b\n"} if files is None else files)
 
     def work(self, files, *, gone=(), on="main", branch=BRANCH):
@@ -68,8 +73,8 @@ class Shown:
         self.comparison = await work.build_comparison(**which)
         with open_isolated_repository(work.home, self.comparison.commit) as git:
             files = await read_changed_files(git, self.comparison)
-            self.files, self.patch = {each.name: each for each in files}, await read_exact_patch(git, self.comparison)
-            self.comments = await place_past_comments(git, work, self.comparison, files)
+            self.files, self.patch = {each.name: each for each in files}, await read_raw_patch(git, self.comparison)
+            self.comments = await locate_past_comments_in_diff(git, work, self.comparison, files)
             self.lines = {
                 source.name: [
                     f"{'+' if row.new else '-'}{row.text}"
@@ -77,7 +82,7 @@ class Shown:
                     for row in section.rows
                     if not (row.old and row.new)
                 ]
-                for source in await load_file_diffs(git, [each for each in files if each.has_lines])
+                for source in await load_file_diffs(git, [each for each in files if each.has_loadable_lines])
             }
         return self
 
@@ -184,18 +189,18 @@ async def test_each_kind_of_file_says_what_happened_to_it(tmp_path):
 
     shown = await project.shown(submitted(commit))
     assert {name: (each.status, each.counts, each.fold, *each.notes) for name, each in shown.files.items()} == {
-        "api.py": ("added", (1, 0), FoldReason.GENERATED, "2 bytes"),
-        "app.js": ("added", (1, 0), FoldReason.MINIFIED, "12.0 kB"),
+        "api.py": ("added", (1, 0), DiffCollapseReason.GENERATED, "2 bytes"),
+        "app.js": ("added", (1, 0), DiffCollapseReason.MINIFIED, "12.0 kB"),
         "empty": ("added", (0, 0), None, "Empty file"),
-        "film": ("modified", (2, 2), FoldReason.LFS, "5 bytes → 3.5 MB"),
+        "film": ("modified", (2, 2), DiffCollapseReason.LFS, "5 bytes → 3.5 MB"),
         "gone": ("deleted", (0, 1), None),
         "link": ("modified", (1, 1), None, "Was a file, is now a symbolic link"),
-        "logo.png": ("modified", None, FoldReason.BINARY, "2 bytes → 2.0 kB"),
+        "logo.png": ("modified", None, DiffCollapseReason.BINARY, "2 bytes → 2.0 kB"),
         "new.txt": ("renamed", (1, 1), None),
         "own.lock": ("added", (1, 0), None),
-        "rows": ("added", (10_001, 0), FoldReason.LARGE, "20.0 kB"),
+        "rows": ("added", (10_001, 0), DiffCollapseReason.LARGE, "20.0 kB"),
         "run": ("modified", (0, 0), None, "Now executable", "Same content"),
-        "uv.lock": ("added", (1, 0), FoldReason.LOCK_FILE, "2 bytes"),
+        "uv.lock": ("added", (1, 0), DiffCollapseReason.LOCK_FILE, "2 bytes"),
     }
     assert shown.lines["link"] == ["-text", "+../outside"] and shown.lines["logo.png"][0] == "-<NUL><U+0001>"
     lines = [" ".join(line.split()) for line in format_diffstat(list(shown.files.values()), colour=False).splitlines()]
@@ -231,16 +236,16 @@ async def test_since_a_review_leaves_out_what_others_have_merged(project):
 def test_the_usual_review_to_compare_with_is_the_users_latest():
     one, two, three, four = (digit * 40 for digit in "1234")
     task = submitted(four, rejection(one), rejection(two), rejection(three, by="bot"), rejection(four))
-    assert [each.commit for each in list_earlier_reviews(task, four, "me")] == [two, one, three]
-    assert [each.commit for each in list_earlier_reviews(task, four, None)] == [three, two, one]
-    assert [each.commit for each in list_earlier_reviews(task, two, "me")] == [one]
+    assert [each.commit for each in list_verdicts_on_earlier_submissions(task, four, "me")] == [two, one, three]
+    assert [each.commit for each in list_verdicts_on_earlier_submissions(task, four, None)] == [three, two, one]
+    assert [each.commit for each in list_verdicts_on_earlier_submissions(task, two, "me")] == [one]
 
 
 @pytest.mark.parametrize("options", [(), ("--filter=blob:none",)], ids=["whole clone", "partial clone"])
 async def test_work_from_another_machine_is_fetched_and_stays_for_the_next_review(project, tmp_path, options):
     project.git("config", "uploadpack.allowFilter", "true")
     project.git("clone", "--quiet", *options, f"file://{project.path}", str(tmp_path / "clone"))
-    home = Home(tmp_path / "clone", tmp_path / "clone" / ".git" / "swoosh", "origin")
+    home = RepositoryHome(tmp_path / "clone", tmp_path / "clone" / ".git" / "swoosh", "origin")
 
     async def shown(task, **which):
         return await Shown.of(TaskCommitReader(home, RULES, "parser", task), **which)
@@ -321,7 +326,7 @@ async def test_a_reply_is_read_although_quoted_lines_were_deleted(project):
     )
     files = list((await project.shown(submitted(commit))).files.values())
     with open_isolated_repository(project.home, commit) as git:
-        reply = await EditorReview.from_changed_files(git, files)
+        reply = await EditableReviewText.from_changed_files(git, files)
     assert reply.parse_edited_text(reply.initial_text) == ("", [])
     below = {"- line 5": "Why?\n\n> you said so", "20 +": "Blank", "> e.lock": "Leave it"}
     lines = ["Not yet."]

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from cluster.agents.changes import rendering
-from cluster.agents.changes.lines import FileDiffSource, LineEdit, map_line_number
+from cluster.agents.changes.lines import FileDiffSource, LineEdit, map_line_number_through_edits
 from cluster.agents.changes.patch import format_patch_for_pipe, format_patch_for_terminal
 from cluster.agents.changes.rendering import DiffRenderJob, build_sections_per_file, render_diff_json
 from cluster.agents.changes.rows import DiffSection, build_diff_sections, build_diff_sides
@@ -71,7 +71,7 @@ def test_changed_words_are_found_in_the_line_that_resembles_the_old_one():
 
 def test_a_line_moves_with_the_edits_above_it():
     edits = [LineEdit(1, 1, 1, 3), LineEdit(3, 4, 5, 5)]
-    assert [map_line_number(line, edits) for line in range(1, 6)] == [1, 4, 5, None, 6]
+    assert [map_line_number_through_edits(line, edits) for line in range(1, 6)] == [1, 4, 5, None, 6]
 
 
 async def test_a_line_inside_a_long_string_is_coloured_as_a_string(tmp_path, monkeypatch):

@@ -11,7 +11,7 @@ from cluster.agents.checks.output import get_check_output_path, get_running_outp
 from cluster.agents.checks.result import CheckStatus
 from cluster.agents.checks.running import run_check
 from cluster.agents.interfaces import SandboxMode
-from swoosh.hashing import digest_file
+from swoosh.hashing import compute_file_digest
 from swoosh.state import TaskRules
 from tests.helpers.workspaces import COMMIT, user
 
@@ -70,7 +70,7 @@ async def test_the_whole_output_is_kept_under_its_hash(user):
     result = await checked(user, "seq 100; exit 3", setup="printf ready")
     kept = get_check_output_path(await user.home(), result.output).read_bytes()
     assert kept.startswith(b"$ printf ready\nready\n$ seq 100; exit 3\n1\n2\n") and kept.endswith(b"\n100\n")
-    assert digest_file([kept]) == result.output
+    assert compute_file_digest([kept]) == result.output
     assert result.text.endswith("99\n100") and "ready" not in result.text
     broken = await checked(user, "echo never", setup="echo no network; false")
     assert broken.status is CheckStatus.SETUP_FAILED

@@ -6,7 +6,7 @@ from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.plans.applying import add_missing_plan_items
 from cluster.agents.plans.reading import read_plan
 from cluster.agents.policy.plans.model import PlanError
-from cluster.agents.policy.refusals import is_chart_too_old
+from cluster.agents.policy.refusals import is_refused_by_old_statechart
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import ConflictSource, Unpushed, Usage
 from tests.helpers.merging import sure
@@ -62,7 +62,9 @@ def test_statechart_4_refuses_one_heartbeat_of_an_attempt_and_every_held_submiss
         for _ in range(3):
             sure(await worker.renew("parser", seconds=60, usage=Usage(100)))
         assert sum("usage" in each["inputs"] for each in team.world.sent) == 1
-        assert is_chart_too_old(await worker.done("parser", commit=WORK, holds=["it changes CI"], report=Report(1)))
+        assert is_refused_by_old_statechart(
+            await worker.done("parser", commit=WORK, holds=["it changes CI"], report=Report(1))
+        )
 
     on_virtual_time(run, chart=4)
 

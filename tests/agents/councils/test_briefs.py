@@ -2,11 +2,11 @@
 
 import pytest
 
-from cluster.agents.councils.briefs import build_brief_steps
+from cluster.agents.councils.briefs import build_steps_from_design_brief
 
 
 def added_by(brief):
-    return [task for _, tasks in build_brief_steps(brief) for task in tasks]
+    return [task for _, tasks in build_steps_from_design_brief(brief) for task in tasks]
 
 
 def test_plain_words_become_one_goal_of_a_stranger():
@@ -23,4 +23,4 @@ def test_the_open_items_of_a_checklist_become_tasks_that_quote_the_brief():
 @pytest.mark.parametrize(("brief", "reason"), [(" \n", "is empty. Describe what you want"), ("- [x] Lex\n", "ticked")])
 def test_a_brief_without_work_is_refused(brief, reason):
     with pytest.raises(ValueError, match=reason):
-        build_brief_steps(brief)
+        build_steps_from_design_brief(brief)

@@ -8,7 +8,7 @@ from cluster.agents.checks import running
 from cluster.agents.checks.turns import CheckLock
 from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import SystemClock
@@ -122,10 +122,10 @@ async def test_a_first_task_that_needs_no_change_is_reviewed_and_lets_the_plan_g
 
 
 async def test_the_queue_repeats_a_check_alone_that_has_failed_beside_another(story, tmp_path):
-    home, port, tried = await find_home(story.where), tmp_path / "port", tmp_path / "tried"
+    home, port, tried = await find_repository_home(story.where), tmp_path / "port", tmp_path / "tried"
     rules = TaskRules(check=f"if [ -e {port} ]; then touch {tried}; exit 1; fi")
     workspaces = WorkspaceFactory(home, SystemClock(), SandboxMode.OFF)
-    async with CheckLock(home, SystemClock(), 60).shared() as was_alone:
+    async with CheckLock(home, SystemClock(), 60).hold_shared() as was_alone:
         assert was_alone()
         port.touch()
         checking = asyncio.ensure_future(running.run_check(workspaces, story.base, rules, 60))
@@ -137,17 +137,17 @@ async def test_the_queue_repeats_a_check_alone_that_has_failed_beside_another(st
 
 @needs("bwrap")
 async def test_a_worker_without_a_sandbox_runs_the_check_in_that_of_the_queue(story):
-    home = await find_home(story.where)
+    home = await find_repository_home(story.where)
     home.folder.mkdir(exist_ok=True)
     running.store_sandbox_mode(home, SandboxMode.PROTECT)
     checker = GitEvidenceChecker(WorkspaceFactory(home, SystemClock(), SandboxMode.OFF), 60)
     command = f"touch {story.where}/escaped; true"
-    result = await checker.run(story.base, TaskRules("main"), command, alone=False, with_report=False)
+    result = await checker.run_command_on_commit(story.base, TaskRules("main"), command, alone=False, with_report=False)
     assert result.passed and not (story.where / "escaped").exists()
 
 
 async def test_workers_test_in_the_stricter_of_their_own_sandbox_and_that_of_the_queue(story):
-    home = await find_home(story.where)
+    home = await find_repository_home(story.where)
     home.folder.mkdir(exist_ok=True)
     running.store_sandbox_mode(home, SandboxMode.PROTECT)
-    assert [running.choose_check_sandbox(home, own) for own in SandboxMode] == ["protect", "protect", "strict"]
+    assert [running.choose_stricter_sandbox_mode(home, own) for own in SandboxMode] == ["protect", "protect", "strict"]

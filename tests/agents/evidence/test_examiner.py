@@ -5,18 +5,18 @@ from dataclasses import replace
 
 import pytest
 
-from cluster.agents.evidence.examiner import ExaminationFailure, ExaminedWork, SubmissionExaminer
-from cluster.agents.evidence.policy.conclusions import EvidenceMode, build_evidence, find_attempt_findings
+from cluster.agents.evidence.examiner import ExaminedWork, FailureCausedByWork, SubmissionExaminer
+from cluster.agents.evidence.policy.conclusions import EvidenceMode, build_submission_evidence, derive_attempt_findings
 from cluster.agents.evidence.policy.diff import ClassifiedDiff
-from cluster.agents.evidence.policy.reports import NoReport, RunnerReport
+from cluster.agents.evidence.policy.reports import NoReportReason, RunnerReport
 from cluster.agents.evidence.policy.results import RunResult
 from cluster.agents.policy.ecosystems.dependencies import find_added_packages
 from cluster.agents.policy.ecosystems.settings import (
-    InseparableSettings,
+    InseparableSettingsError,
     extract_check_settings,
     restore_old_check_settings,
 )
-from cluster.agents.policy.ecosystems.source_files import exclude_compiled_files, is_tool_output
+from cluster.agents.policy.ecosystems.source_files import exclude_compiled_files, is_likely_tool_output
 from cluster.agents.policy.submissions import findings
 from cluster.agents.policy.submissions.gate_rules import FileChange, TreeEntryKind, scan
 from swoosh.state import BoardTask, Finding, FindingKind, RunOutcome, TaskRules
@@ -59,8 +59,14 @@ class Checker:
 
 async def examined(checker, *changes, mode=EvidenceMode.ON, acceptance=None):
     diff = ClassifiedDiff(changes, RULES)
-    results = await SubmissionExaminer(checker, mode).examine(ExaminedWork("base", "work", diff, RULES, acceptance))
-    return results if isinstance(results, ExaminationFailure) else build_evidence(BoardTask("A task"), diff, results)
+    results = await SubmissionExaminer(checker, mode).run_pre_review_tests(
+        ExaminedWork("base", "work", diff, RULES, acceptance)
+    )
+    return (
+        results
+        if isinstance(results, FailureCausedByWork)
+        else build_submission_evidence(BoardTask("A task"), diff, results)
+    )
 
 
 def kinds(evidence):
@@ -76,7 +82,7 @@ def kinds(evidence):
         ([edit("README.md")], {}, ""),
         ([edit("src/lib.rs")], {}, ""),
         ([CODE, TEST], {"old_tests": [FAIL]}, "old_tests_fail"),
-        ([CODE, TEST], {"old_tests": [replace(FAIL, report=NoReport.MISSING)]}, "old_tests_fail"),
+        ([CODE, TEST], {"old_tests": [replace(FAIL, report=NoReportReason.MISSING)]}, "old_tests_fail"),
         ([CODE, TEST], {"old_tests": [BROKEN]}, "old_tests_broken"),
         ([CODE, TEST], {"old_tests": [FAIL, PASS], "new_tests": [FAIL, PASS]}, ""),
         ([CODE, TEST], {"old_tests": [HANG], "new_tests": [OSError("the disk is full")]}, "tests_changed"),
@@ -86,9 +92,9 @@ def kinds(evidence):
         ([CODE, NEW_TEST], {"old_tests": [BROKEN]}, ""),  # a build file names the new test
         ([NEW_TEST], {"work": [replace(PASS, report=RunnerReport(("a",)))]}, "tests_lost"),
         ([NEW_TEST], {"work": [replace(PASS, report=FAIL.report)]}, "failures_ignored"),
-        ([NEW_TEST], {"work": [replace(PASS, report=NoReport.MISSING)]}, "report_missing"),
-        ([NEW_TEST], {"work": [replace(PASS, report=NoReport.UNREADABLE)]}, "report_unreadable"),
-        ([NEW_TEST], {name: [replace(PASS, report=NoReport.MISSING)] for name in ("base", "work")}, ""),
+        ([NEW_TEST], {"work": [replace(PASS, report=NoReportReason.MISSING)]}, "report_missing"),
+        ([NEW_TEST], {"work": [replace(PASS, report=NoReportReason.UNREADABLE)]}, "report_unreadable"),
+        ([NEW_TEST], {name: [replace(PASS, report=NoReportReason.MISSING)] for name in ("base", "work")}, ""),
         ([NEW_TEST], {name: [replace(PASS, rewritten=("uv.lock",))] for name in ("base", "work")}, ""),
         ([NEW_TEST], {"work": [FAIL, PASS]}, "flaky"),
         ([CODE], {"work": [HANG]}, "check_unknown"),
@@ -118,11 +124,13 @@ async def test_a_base_that_has_failed_in_an_outage_does_not_excuse_later_work():
         SubmissionExaminer(checker, EvidenceMode.ON),
         ExaminedWork("base", "work", ClassifiedDiff([CODE], RULES), RULES),
     )
-    assert not isinstance(await examiner.examine(work), ExaminationFailure)
-    assert isinstance(await examiner.examine(work), ExaminationFailure)
+    assert not isinstance(await examiner.run_pre_review_tests(work), FailureCausedByWork)
+    assert isinstance(await examiner.run_pre_review_tests(work), FailureCausedByWork)
 
 
-@pytest.mark.parametrize(("report", "runs"), [(NoReport.MISSING, 1), (RunnerReport((), ("new",)), 1), (FAIL.report, 2)])
+@pytest.mark.parametrize(
+    ("report", "runs"), [(NoReportReason.MISSING, 1), (RunnerReport((), ("new",)), 1), (FAIL.report, 2)]
+)
 async def test_new_tests_that_fail_on_the_old_code_as_they_should_are_not_repeated(report, runs):
     checker = Checker(new_tests=[replace(FAIL, report=report)])
     await examined(checker, CODE, TEST)
@@ -133,7 +141,7 @@ async def test_a_base_is_checked_again_after_the_check_has_changed():
     checker = Checker()
     examiner = SubmissionExaminer(checker, EvidenceMode.ON)
     for rules in (RULES, TaskRules(check="make test")):
-        await examiner.examine(ExaminedWork("base", "x", ClassifiedDiff([CODE], rules), rules))
+        await examiner.run_pre_review_tests(ExaminedWork("base", "x", ClassifiedDiff([CODE], rules), rules))
     assert checker.calls == ["base", "x"] * 2
 
 
@@ -141,9 +149,12 @@ async def test_workers_share_one_run_of_their_base():
     checker = Checker()
     examiner = SubmissionExaminer(checker, EvidenceMode.ON)
     await asyncio.gather(
-        *(examiner.examine(ExaminedWork("base", name, ClassifiedDiff([CODE], RULES), RULES)) for name in "xy")
+        *(
+            examiner.run_pre_review_tests(ExaminedWork("base", name, ClassifiedDiff([CODE], RULES), RULES))
+            for name in "xy"
+        )
     )
-    await examiner.examine(ExaminedWork("x", "z", ClassifiedDiff([CODE], RULES), RULES))
+    await examiner.run_pre_review_tests(ExaminedWork("x", "z", ClassifiedDiff([CODE], RULES), RULES))
     assert sorted(checker.calls) == ["base", "x", "y", "z"]
 
 
@@ -154,7 +165,7 @@ async def test_a_slow_check_gets_no_extra_runs_and_that_is_shown(mode, runs, las
     checker = Checker(base=[replace(PASS, seconds=301)])
     evidence = await examined(checker, CODE, TEST, mode=EvidenceMode(mode))
     assert len(checker.calls) == sum(each.starts for each in evidence.runs) == runs
-    assert findings.format_evidence_runs(evidence.runs)[-1].endswith(last)
+    assert findings.format_test_runs(evidence.runs)[-1].endswith(last)
 
 
 @pytest.mark.parametrize(
@@ -193,7 +204,9 @@ async def test_an_acceptance_command_must_fail_before_and_pass_after(results, ex
     ],
 )
 def test_some_findings_need_no_run(change, task, expected):
-    assert kinds(build_evidence(BoardTask("A task", **task), ClassifiedDiff([change], RULES), {})) == expected
+    assert (
+        kinds(build_submission_evidence(BoardTask("A task", **task), ClassifiedDiff([change], RULES), {})) == expected
+    )
 
 
 @pytest.mark.parametrize(
@@ -233,18 +246,21 @@ def test_old_settings_are_combined_with_new_dependencies(path, form):
 
 
 def test_a_hook_is_not_separated_from_a_new_fixture():
-    with pytest.raises(InseparableSettings):
+    with pytest.raises(InseparableSettingsError):
         restore_old_check_settings("conftest.py", "", "def pytest_configure(): pass\n@pytest.fixture\ndef db(): pass\n")
 
 
 def test_what_a_build_has_made_is_no_lost_source():
     ignored = ["lib/a.js", "lib/esm/a.d.ts", "src/a.js", "build/b.py", ".venv/c.py", "src/build/b.py", "src/lib/d.js"]
-    assert exclude_compiled_files([each for each in ignored if not is_tool_output(each)], ["src/a.ts"]) == ignored[-2:]
+    assert (
+        exclude_compiled_files([each for each in ignored if not is_likely_tool_output(each)], ["src/a.ts"])
+        == ignored[-2:]
+    )
 
 
 def test_the_agents_own_doubts_and_denied_commands_are_findings():
     reply = "```\nUNVERIFIED: quoted\n```\nUNVERIFIED: none\n**UNVERIFIED:** macOS\nUNVERIFIED:\n- the migration\nDone."
-    found = find_attempt_findings(reply, ["docker ps", "curl", "docker ps"], [])
+    found = derive_attempt_findings(reply, ["docker ps", "curl", "docker ps"], [])
     assert [each.subjects for each in found] == [("macOS", "the migration"), ("docker ps (2 times)", "curl")]
 
 

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from cluster.agents.evidence.policy.reports import NoReport, RunnerReport, find_missing_tests
+from cluster.agents.evidence.policy.reports import NoReportReason, RunnerReport, find_missing_tests
 from cluster.agents.evidence.policy.results import make_run_result
 from cluster.agents.evidence.reporting import REPORT_BYTES_MAX, ReportCollector
 from cluster.agents.policy.ecosystems.model import KnownTestRunner
@@ -20,10 +20,12 @@ def reporting(tmp_path):
 
 
 def test_the_reports_of_several_runners_are_joined_and_have_no_path_of_the_workspace(reporting, tmp_path):
-    assert reporting.collect("3 passed", is_whole=True) is NoReport.MISSING
+    assert reporting.collect_test_report("3 passed", is_whole=True) is NoReportReason.MISSING
     (tmp_path / "pytest.xml").write_text(JUNIT % f"test_read[{tmp_path}/top/a.txt]")
-    assert reporting.collect(TAP, is_whole=True) == RunnerReport(("a", "test_read[a.txt]"), (), ("c.test.js",))
-    assert reporting.collect(TAP, is_whole=False) is NoReport.UNREADABLE
+    assert reporting.collect_test_report(TAP, is_whole=True) == RunnerReport(
+        ("a", "test_read[a.txt]"), (), ("c.test.js",)
+    )
+    assert reporting.collect_test_report(TAP, is_whole=False) is NoReportReason.UNREADABLE
 
 
 @pytest.mark.parametrize("name", ["pytest.xml", "1.json"])
@@ -44,13 +46,13 @@ def test_the_reports_of_several_runners_are_joined_and_have_no_path_of_the_works
 def test_with_one_unreadable_report_all_tests_are_unknown(reporting, tmp_path, name, make):
     (tmp_path / "elsewhere").write_text(JUNIT)
     make(tmp_path / name)
-    assert reporting.collect(TAP, is_whole=True) is NoReport.UNREADABLE
+    assert reporting.collect_test_report(TAP, is_whole=True) is NoReportReason.UNREADABLE
 
 
 def test_a_test_that_pytest_has_repeated_counts_once(reporting, tmp_path):
     again, failed = '<testcase name="a"/>', '<testcase name="b"/><testcase name="b"><error/></testcase>'
     (tmp_path / "pytest.xml").write_text(f"<testsuite>{again * 3}{failed * 2}</testsuite>")
-    assert reporting.collect("", is_whole=True) == RunnerReport(("a",), ("b",))
+    assert reporting.collect_test_report("", is_whole=True) == RunnerReport(("a",), ("b",))
 
 
 def test_options_of_the_user_are_kept(reporting):
@@ -84,10 +86,10 @@ def test_a_test_is_not_lost_because_it_moves_or_its_name_varies(before, after, l
     ],
 )
 def test_only_a_command_that_has_ended_by_itself_has_failed(stop, code, output, outcome):
-    assert make_run_result("make", CommandExit(stop, code, 1), NoReport.MISSING, output).outcome == outcome
+    assert make_run_result("make", CommandExit(stop, code, 1), NoReportReason.MISSING, output).outcome == outcome
 
 
 def test_the_agent_gets_the_first_failure_and_the_end_of_a_long_output():
     output = "ok\n" * 500 + "not ok 501 - sums\n  expected: 4\n" + "ok\n" * 500 + "# fail 1\n"
-    told = make_run_result("npm test", CommandExit(CommandEndCause.EXITED, 1, 1), NoReport.MISSING, output).output
+    told = make_run_result("npm test", CommandExit(CommandEndCause.EXITED, 1, 1), NoReportReason.MISSING, output).output
     assert "expected: 4" in told and told.endswith("# fail 1")

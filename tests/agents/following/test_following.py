@@ -3,8 +3,8 @@
 import pytest
 
 from cluster.agents.following.prune import delete_old_history, find_old_history
-from cluster.agents.git.branches import Branches
-from cluster.agents.home import find_home
+from cluster.agents.git.branches import SharedBranches
+from cluster.agents.home import find_repository_home
 from cluster.agents.local.greeting import _format_merge_instructions, format_other_branch_warning
 from cluster.agents.local.project import can_follow_new_base
 from cluster.agents.local.records import build_report_from_record
@@ -27,7 +27,7 @@ extended = pytest.mark.extended
 @extended
 async def test_after_a_rewrite_nobody_is_told_to_merge_until_the_target_is_rebuilt(story):
     async def advice():
-        home, (board, queue) = await find_home(story.atlas.path), await story.board().read_with_queue()
+        home, (board, queue) = await find_repository_home(story.atlas.path), await story.board().read_with_queue()
         record = RunRecord(project="atlas", as_of_ms=0, rules=board.rules, tasks=board.tasks, queue=queue)
         report = await build_report_from_record(home, record, 0, cluster_answers=False)
         return "\n".join([*format_run_report(report), *await _format_merge_instructions(home, board, queue)])
@@ -76,7 +76,7 @@ async def test_a_change_that_undoes_another_does_not_pass_for_taken(story):
 async def test_the_trailer_counts_even_if_the_work_was_edited(story):
     await story.merged(one={"shop": "19"})
     story.squash({"shop": "20"})
-    trailer = SubmissionReference.from_commit("one", (await story.tasks())["one"].commit).trailer
+    trailer = SubmissionReference.from_commit("one", (await story.tasks())["one"].commit).change_trailer
     story.atlas.git("commit", "--amend", "-qm", f"Add the shop\n\n{trailer}")
     await story.merge()
     assert (story.text("shop"), story.said) == ("20", [])
@@ -241,10 +241,10 @@ async def test_a_shared_target_is_rebuilt_on_request_and_another_machine_finishe
     await story.merged(one={"one": "1"})
     first, second = [await story.merger(story.clone(name)) for name in ("first", "second")]
     story.drop(secret)
-    await first.catch_up()
+    await first.process_pending_work()
     assert "`swoosh target rebuild`" in (await story.needs())["base_rewritten"] and "secret" in story.files()
     await story.answer(None)
-    move = Branches.move
+    move = SharedBranches.move_branch_if_unchanged
 
     async def dying(self, branch, commit, old):
         if branch == DEFAULT_TARGET_BRANCH:
@@ -252,16 +252,16 @@ async def test_a_shared_target_is_rebuilt_on_request_and_another_machine_finishe
         return await move(self, branch, commit, old)
 
     with monkeypatch.context() as patch, pytest.raises(Killed):
-        patch.setattr(Branches, "move", dying)
-        await first.catch_up()
-    await second.catch_up()
+        patch.setattr(SharedBranches, "move_branch_if_unchanged", dying)
+        await first.process_pending_work()
+    await second.process_pending_work()
     assert (story.files(), await story.needs()) == ({"one"}, {})
     assert story.atlas.git("branch", "--list", "swoosh/rebuilt/*") == ""
 
 
 @extended
 async def test_agents_move_to_another_branch_once_their_work_is_taken(story):
-    home, board = await find_home(story.atlas.path), story.board()
+    home, board = await find_repository_home(story.atlas.path), story.board()
     story.atlas.git("branch", "next")
     await story.merged(one={"one": "1"})
     assert not await can_follow_new_base(home, board, "next")
@@ -290,7 +290,7 @@ async def test_a_purged_file_stays_out_and_swoosh_lets_go_of_it(story, refs):
     assert (await story.tasks())["one"].merged == story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH)
     if refs != "--all":
         assert "refs/swoosh/saved/one/1" in story.said[-1] and has_receipt(story)
-    home, board = await find_home(story.atlas.path), await story.board().read_with_queue()
+    home, board = await find_repository_home(story.atlas.path), await story.board().read_with_queue()
     await delete_old_history(home, await find_old_history(home, GitMergeRepository(home, story.clock), *board))
     assert "secret" not in story.atlas.git("rev-list", "--objects", "--all", "--reflog")
 
@@ -304,7 +304,7 @@ async def test_pruning_keeps_the_branches_of_unfinished_tasks(story):
     sure(await story.board().add([{"id": "open", "title": "Not done yet"}]))
     for name in ("open", "gone"):
         story.atlas.git("branch", f"swoosh/tasks/{name}", old)
-    home, board = await find_home(story.clone("other")), await story.board().read_with_queue()
+    home, board = await find_repository_home(story.clone("other")), await story.board().read_with_queue()
     found = await find_old_history(home, GitMergeRepository(home, story.clock), *board)
     assert (found.unfinished, list(found.remote_branches)) == (["open"], ["swoosh/tasks/gone"])
     assert list(found.refs) == ["refs/heads/swoosh/tasks/gone"]

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.agents.forges.address import derive_forge_address
 from cluster.agents.forges.interface import ForgeUnusable
-from cluster.agents.forges.probing import find_forge
+from cluster.agents.forges.probing import detect_forge_address
 from cluster.agents.forges.registry import FORGES
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.providers.issue_settings import IssueSettings
@@ -71,7 +71,7 @@ def test_the_address_of_an_api_must_be_a_plain_url(api):
 )
 async def test_a_known_host_or_api_is_not_asked(remote, api, kind):
     server = GitHubServer()
-    assert (await find_forge(remote, api=api, send=server.send)).kind == kind
+    assert (await detect_forge_address(remote, api=api, send=server.send)).kind == kind
     assert server.requests == []
 
 
@@ -80,7 +80,7 @@ async def test_gitlab_below_a_path_is_told_from_its_subgroups(kind):
     server = GitLabServer(site="https://forge.example/git", path="ada/tools/atlas")
     sent = []
     server.interfere = sent.append
-    found = await find_forge(server.remote.replace("://", "://me:secret@"), kind, send=server.send)
+    found = await detect_forge_address(server.remote.replace("://", "://me:secret@"), kind, send=server.send)
     assert (found.kind, found.api, found.path) == (ForgeKind.GITLAB, server.api, server.path)
     assert "secret" not in repr(sent)
 
@@ -90,19 +90,19 @@ async def test_a_gitea_that_shows_nothing_without_a_login_is_recognized():
         is_api = request.url == "https://h.test/git/api/v1/version"
         return reply_of(403, {"message": "Only signed in user is allowed to call APIs."}) if is_api else reply_of(404)
 
-    assert (await find_forge("https://h.test/git/a/b", send=send)).kind is ForgeKind.GITEA
+    assert (await detect_forge_address("https://h.test/git/a/b", send=send)).kind is ForgeKind.GITEA
 
 
 async def test_a_host_that_is_down_or_no_forge_is_named():
     server = GitLabServer(path="ada/tools/atlas")
     server.interfere = lambda request: reply_of(200, b"<html>Welcome</html>")
     with pytest.raises(ValueError, match=r"forge\.example does not answer with an API .*GitHub, GitLab, Gitea"):
-        await find_forge(server.remote, send=server.send)
+        await detect_forge_address(server.remote, send=server.send)
     server.interfere = lambda request: reply_of(503)
     with pytest.raises(ForgeUnusable, match=r"forge\.example is down"):
-        await find_forge(server.remote, send=server.send)
-    assert (await find_forge(server.remote, ForgeKind.GITLAB, send=server.send)).api == server.api
+        await detect_forge_address(server.remote, send=server.send)
+    assert (await detect_forge_address(server.remote, ForgeKind.GITLAB, send=server.send)).api == server.api
 
 
 def test_every_kind_of_forge_is_registered_with_a_webhook_reader_and_a_key_for_its_secret():
-    assert set(FORGES) == set(WEBHOOK_READERS) == set(ForgeKind) == set(IssueSettings().secrets)
+    assert set(FORGES) == set(WEBHOOK_READERS) == set(ForgeKind) == set(IssueSettings().secrets_by_forge)

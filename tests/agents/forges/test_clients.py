@@ -8,9 +8,9 @@ from cluster.agents.forges.address import derive_forge_address
 from cluster.agents.forges.base import WRITE_ACCESS_CACHE_SECONDS
 from cluster.agents.forges.interface import ForgeError
 from cluster.agents.forges.policy import job_logs
-from cluster.agents.forges.policy.items import ForgeCheckState, MayFail
+from cluster.agents.forges.policy.items import ForgeCheckState, JobMayFail
 from cluster.agents.forges.registry import create_forge_client
-from cluster.agents.forges.transport import NoResponse
+from cluster.agents.forges.transport import NoForgeResponse
 from cluster.runtime.clock import ManualClock
 from swoosh.state import ForgeKind
 from tests.helpers.forge_servers.github import GitHubServer
@@ -46,14 +46,14 @@ async def test_odd_items_fail_no_list(kind):
         assert found[-1].title == "?"
     assert {each.head for each in await forge.list_open_pulls()} == {None}
     assert (await forge.read_pull_conversation(1)).events == ()
-    assert (await forge.reviews(1)).reviews == ()
+    assert (await forge.read_pull_reviews(1)).reviews == ()
 
 
 @both
 async def test_a_fork_with_the_same_branch_is_not_ours(make):
     server = make()
     server.items[server.open_pull("eve", "work")].is_from_fork = True
-    assert await server.client().find_pull("work", "main") is None
+    assert await server.client().find_pull_request("work", "main") is None
     assert [each.is_from_fork for each in await server.client().list_open_pulls()] == [True]
 
 
@@ -76,7 +76,7 @@ async def test_drafts_and_dismissed_reviews_are_left_out_and_resolved_threads_ar
     server.review("ada", number, "draft", "Not yet", [("a.txt", 1, "Draft")])
     server.review("grace", number, "dismissed", "", [("a.txt", 2, "Done"), ("a.txt", 3, "Open")])
     server.items[number].reviews[1].lines[0].is_resolved = True
-    found = await server.client().reviews(number)
+    found = await server.client().read_pull_reviews(number)
     assert found.reviews == ()
     assert [(each.text, each.is_resolved) for each in found.comments] == [("Done", True), ("Open", False)]
 
@@ -88,7 +88,7 @@ async def test_jobs_have_the_end_of_their_log(make):
     log = "A line that fills the log\n" * 3_000 + "\x1b[31m3 tests failed\x1b[0m"
     for state in ("pending", "success", "cancelled", "failure"):
         server.set_status(head, state, state, log=log)
-    checks = await forge.checks(head)
+    checks = await forge.read_commit_checks(head)
     states = [ForgeCheckState.PENDING, ForgeCheckState.PASSED, ForgeCheckState.STOPPED, ForgeCheckState.FAILED]
     assert [each.state for each in checks] == states
     end = await forge.read_check_log(checks[-1])
@@ -102,13 +102,13 @@ async def test_a_log_at_github_ends_with_its_error_and_is_fetched_without_the_to
     server = GitHubServer()
     forge, head, sent = server.client(), server.commit("ada", "work"), []
     server.set_status(head, "failure", log="")
-    (check,) = await forge.checks(head)
+    (check,) = await forge.read_commit_checks(head)
 
     def store_at(location):
         def interfere(request):
             sent.append(request)
             if request.url.endswith("/slow"):
-                raise NoResponse("has not answered in time.")
+                raise NoForgeResponse("has not answered in time.")
             is_api = request.url.startswith(server.api)
             return reply_of(302, location=location) if is_api else reply_of(200, b"No\n##[error]Exit 1\nCleaning up")
 
@@ -129,7 +129,7 @@ async def test_an_app_at_github_knows_itself_and_no_other_app():
     server = GitHubServer()
     server.tokens["swoosh[bot]"] = "token-of-the-app"
     forge = server.client("swoosh[bot]")
-    found = await forge.repository()
+    found = await forge.read_repository()
     assert (found.user, found.may_push) == ("swoosh[bot]", True)
     assert [await forge.has_write_access(name) for name in ("swoosh[bot]", "other[bot]")] == [True, False]
 
@@ -153,13 +153,13 @@ async def test_at_gitlab_a_job_that_may_fail_is_marked_and_the_merged_result_cou
     server.merged_results[head] = result
     server.set_status(head, "failure", "lint", may_fail=True)
     server.set_status(result, "failure", "tests")
-    found = {each.name: (each.state, each.may_fail) for each in await forge.checks(head)}
-    assert found == {"lint": (ForgeCheckState.FAILED, MayFail.YES), "tests": (ForgeCheckState.FAILED, MayFail.NO)}
+    found = {each.name: (each.state, each.may_fail) for each in await forge.read_commit_checks(head)}
+    assert found == {"lint": (ForgeCheckState.FAILED, JobMayFail.YES), "tests": (ForgeCheckState.FAILED, JobMayFail.NO)}
 
     newer = server.commit("ada", "work")
     stale = reply_of(200, {"head_pipeline": {"sha": result}})
     server.interfere = lambda request: stale if request.url.endswith("/merge_requests/1") else None
-    assert await forge.checks(newer) == []
+    assert await forge.read_commit_checks(newer) == []
 
 
 async def test_at_gitlab_a_ticked_box_is_an_edit_and_internal_notes_stay_internal():

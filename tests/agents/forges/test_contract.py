@@ -7,10 +7,10 @@ import asyncio
 
 import pytest
 
-from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound, TokenRefused
+from cluster.agents.forges.interface import ForgeError, ForgeItemNotFound, TokenLacksPermission, TokenRefused
 from cluster.agents.forges.policy.branch_rules import BranchRules, UnreadableRules
 from cluster.agents.forges.policy.items import ForgeCheckState, ForgeEventKind, ReviewKind
-from cluster.agents.forges.probing import find_forge
+from cluster.agents.forges.probing import detect_forge_address
 from swoosh.state import ForgeKind, PullState
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
@@ -37,17 +37,17 @@ def numbers(items):
 
 async def test_the_repository_and_who_has_rights_there(place):
     forge = place.client("grace")  # no admin of the repository
-    assert (await find_forge(place.remote)).kind is forge.kind is place.kind
-    found = await forge.repository()
+    assert (await detect_forge_address(place.remote)).kind is forge.kind is place.kind
+    found = await forge.read_repository()
     assert (found.url, found.default_branch, found.user) == (place.url, "main", "grace")
     assert found.may_push and found.has_issues
     assert found.addresses[:2] == (place.remote, place.url)
-    assert not (await place.client("eve").repository()).may_push
+    assert not (await place.client("eve").read_repository()).may_push
     for asking in (forge, place.client("ada")):
         rights = [await asking.has_write_access(name) for name in ("ada", "grace", "eve", "nobody", "ghost")]
         assert rights == [True, True, False, False, False]
 
-    with pytest.raises(Forbidden, match="Give the token"):
+    with pytest.raises(TokenLacksPermission, match="Give the token"):
         await place.client("eve").ensure_label("swoosh", "For agents")
     for name in ("swoosh", "swoosh", "swoosh", "Swoosh"):
         await forge.ensure_label(name, "For agents")
@@ -61,7 +61,7 @@ async def test_a_wrong_token_and_a_missing_repository_are_named(place):
 
     with pytest.raises(ForgeError, match=r"has no repository ada/.*other") as missing:
         await place.client(remote=place.remote.replace("atlas", "other")).issue(1)
-    assert not isinstance(missing.value, NotFound), "that would drop the task of every issue"
+    assert not isinstance(missing.value, ForgeItemNotFound), "that would drop the task of every issue"
 
 
 async def test_issues_are_listed_whole_and_without_pull_requests(place):
@@ -82,9 +82,9 @@ async def test_issues_are_listed_whole_and_without_pull_requests(place):
     assert (await forge.issue(plain)).text == ""
     place.delete_issue(plain)
     for number in (plain, pull):
-        with pytest.raises(NotFound):
+        with pytest.raises(ForgeItemNotFound):
             await forge.issue(number)
-    with pytest.raises(NotFound):
+    with pytest.raises(ForgeItemNotFound):
         await forge.read_issue_conversation(plain)
 
 
@@ -138,10 +138,10 @@ async def test_only_an_edit_after_the_label_counts_whatever_else_happens(place):
 async def test_a_pull_request_from_opening_to_merging(place):
     forge = place.client()
     head = place.commit("ada", BRANCH, "a.txt")
-    assert await forge.find_pull(BRANCH, "main") is None
+    assert await forge.find_pull_request(BRANCH, "main") is None
     with pytest.raises(ForgeError):
-        await forge.open_pull("missing", "main", "Title", "")
-    first = await forge.open_pull(BRANCH, "main", "Title", "Text")
+        await forge.open_pull_request("missing", "main", "Title", "")
+    first = await forge.open_pull_request(BRANCH, "main", "Title", "Text")
     assert (first.state, first.branch, first.base, first.head) == (PullState.OPEN, BRANCH, "main", head)
     assert (first.title, first.text, first.author, first.merged, first.is_from_fork) == (
         "Title",
@@ -150,41 +150,41 @@ async def test_a_pull_request_from_opening_to_merging(place):
         None,
         False,
     )
-    assert (await forge.open_pull(BRANCH, "main", "Again", "")).number == first.number
+    assert (await forge.open_pull_request(BRANCH, "main", "Again", "")).number == first.number
 
     await forge.edit_pull(first.number, "New title", "New text")
     await forge.comment_on_pull(first.number, "Dropped")
     await forge.close_pull(first.number)
-    closed, said = await forge.pull(first.number), await forge.read_pull_conversation(first.number)
+    closed, said = await forge.read_pull_request(first.number), await forge.read_pull_conversation(first.number)
     assert (closed.state, closed.title, closed.text, closed.merged) == (PullState.CLOSED, "New title", "New text", None)
     assert [(each.kind, each.by) for each in said.events] == [(ForgeEventKind.CLOSED, "ada")]
     assert [each.text for each in said.comments] == ["Dropped"]
     assert await forge.list_open_pulls() == []
 
     earlier, head = head, place.commit("ada", BRANCH, "b.txt")
-    assert (await forge.pull(first.number)).head == earlier
+    assert (await forge.read_pull_request(first.number)).head == earlier
 
-    second = await forge.open_pull(BRANCH, "main", "Once more", "")
+    second = await forge.open_pull_request(BRANCH, "main", "Once more", "")
     merged = place.merge("grace", second.number, "squash", delete_branch=True)
-    found = await forge.find_pull(BRANCH, "main")
+    found = await forge.find_pull_request(BRANCH, "main")
     assert (found.number, found.state, found.merged, found.head) == (second.number, PullState.MERGED, merged, head)
-    with pytest.raises(NotFound):
-        await forge.pull(99)
+    with pytest.raises(ForgeItemNotFound):
+        await forge.read_pull_request(99)
 
 
 async def test_a_draft_becomes_ready_and_a_draft_again(place):
     forge = place.client()
     place.commit("ada", BRANCH, "a.txt")
-    draft = await forge.open_pull(BRANCH, "main", "Title", "Text", is_draft=True)
+    draft = await forge.open_pull_request(BRANCH, "main", "Title", "Text", is_draft=True)
     assert draft.is_draft
     for is_draft in (False, False, True, True, False):
-        await forge.set_draft(draft.number, is_draft=is_draft)
+        await forge.set_pull_draft_state(draft.number, is_draft=is_draft)
         (pull,) = await forge.list_open_pulls()
         assert (pull.is_draft, pull.title, pull.text) == (is_draft, draft.title if is_draft else "Title", "Text")
-    with pytest.raises(Forbidden):
-        await place.client("eve").set_draft(draft.number, is_draft=True)
+    with pytest.raises(TokenLacksPermission):
+        await place.client("eve").set_pull_draft_state(draft.number, is_draft=True)
     merged = place.merge("grace", draft.number, "rebase")
-    assert (await forge.pull(draft.number)).merged == merged == place.tip("main")
+    assert (await forge.read_pull_request(draft.number)).merged == merged == place.tip("main")
 
 
 async def test_the_rules_of_a_branch(place):
@@ -219,8 +219,8 @@ async def test_a_request_is_found_among_many_and_beside_an_odd_one(place):
         place.close("grace", place.open_pull("grace", BRANCH))
     last = place.open_pull("grace", BRANCH)
 
-    assert (await forge.find_pull(BRANCH, base)).number == ours
-    assert (await forge.find_pull(BRANCH, "main")).number == last
+    assert (await forge.find_pull_request(BRANCH, base)).number == ours
+    assert (await forge.find_pull_request(BRANCH, "main")).number == last
     assert numbers(await forge.list_open_pulls()) == [last]
     assert numbers(await forge.list_changed_pulls(0)) == list(range(ours, last + 1))
 
@@ -230,7 +230,7 @@ async def test_reviews_and_checks(place):
     number = place.open_pull("ada", BRANCH)
     place.review("grace", number, "request_changes", "Use tabs", [("a.txt", 2, "Here")])
     place.review("eve", number, "approve")
-    found, said = await forge.reviews(number), await forge.read_pull_conversation(number)
+    found, said = await forge.read_pull_reviews(number), await forge.read_pull_conversation(number)
     verdicts = [(each.kind, each.by) for each in found.reviews]
     assert verdicts == [(ReviewKind.CHANGES_REQUESTED, "grace"), (ReviewKind.APPROVED, "eve")]
     assert [each.text for each in (*found.reviews, *said.comments) if each.text] == ["Use tabs"]
@@ -240,21 +240,21 @@ async def test_reviews_and_checks(place):
     assert not line.removed and not line.is_resolved
     assert line.quote == ("" if place.kind is ForgeKind.GITLAB else "two")
     place.review("grace", number, "request_changes", "Still")
-    assert (await forge.reviews(number)).reviews[-1].id not in {each.id for each in found.reviews}
+    assert (await forge.read_pull_reviews(number)).reviews[-1].id not in {each.id for each in found.reviews}
 
-    assert await forge.checks(head) == []
+    assert await forge.read_commit_checks(head) == []
     for each in range(PAGE_SIZE):
         place.set_status(head, "success", f"other-{each}")
     place.set_status(head, "pending")
-    pending = {each.name: each for each in await forge.checks(head)}["ci"]
+    pending = {each.name: each for each in await forge.read_commit_checks(head)}["ci"]
     place.set_status(head, "failure", summary="3 tests failed", url="https://ci.example/1")
     place.set_status(place.tip("main"), "failure")
-    checks = {each.name: each for each in await forge.checks(head)}
+    checks = {each.name: each for each in await forge.read_commit_checks(head)}
     failed = checks.pop("ci")
     assert (pending.state, failed.state) == (ForgeCheckState.PENDING, ForgeCheckState.FAILED)
     assert (failed.summary, failed.url) == ("3 tests failed", "https://ci.example/1")
     assert [each.state for each in checks.values()] == [ForgeCheckState.PASSED] * PAGE_SIZE
-    everywhere = (pending, failed, *checks.values(), *await forge.checks(place.tip("main")))
+    everywhere = (pending, failed, *checks.values(), *await forge.read_commit_checks(place.tip("main")))
     assert len({each.id for each in everywhere}) == len(everywhere)
     assert await forge.read_check_log(failed) is None
 
@@ -267,7 +267,7 @@ async def test_a_thread_and_the_comments_of_an_approval(place):
     place.next_second()
     place.reply_on("grace", number, "It leaks", "Please fix this")
     place.reply_on("ada", number, "Nice", "But wrong")
-    found = {each.text: each for each in (await forge.reviews(number)).comments}
+    found = {each.text: each for each in (await forge.read_pull_reviews(number)).comments}
     assert [text for text, each in found.items() if each.is_optional] == ["Nice"]
     leak, fix, nice, wrong = (found[text].thread for text in ("It leaks", "Please fix this", "Nice", "But wrong"))
     assert leak == fix != nice == wrong
@@ -297,7 +297,7 @@ async def test_no_change_is_missed_even_right_after_a_read_and_then_polls_are_em
         return len((await forge.read_issue_conversation(item.number)).comments)
 
     async def about_pull(item):
-        return len((await forge.reviews(item.number)).comments)
+        return len((await forge.read_pull_reviews(item.number)).comments)
 
     issues, pulls = Follower(forge.list_changed_issues, about_issue), Follower(forge.list_changed_pulls, about_pull)
     await issues.poll()

@@ -12,9 +12,15 @@ from aiohttp.test_utils import TestServer
 from cluster.agents.forges import http, transport
 from cluster.agents.forges.address import derive_forge_address
 from cluster.agents.forges.backoff import ForgeBackoff
-from cluster.agents.forges.interface import Forbidden, ForgeError, ForgeUnusable, NotFound, TokenRefused
+from cluster.agents.forges.interface import (
+    ForgeError,
+    ForgeItemNotFound,
+    ForgeUnusable,
+    TokenLacksPermission,
+    TokenRefused,
+)
 from cluster.agents.forges.registry import create_forge_client
-from cluster.agents.forges.transport import ForgeRequest, NoResponse, find_proxy
+from cluster.agents.forges.transport import ForgeRequest, NoForgeResponse, find_proxy
 from cluster.runtime.clock import ManualClock
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
@@ -157,8 +163,8 @@ async def test_pauses_grow_while_the_forge_is_down_and_start_over_afterwards():
 def test_a_short_pause_does_not_end_a_longer_one():
     clock = ManualClock()
     backoff = ForgeBackoff(clock)
-    backoff.pause("it throttles", 600)
-    backoff.pause("another request has timed out", 2)
+    backoff.pause_requests("it throttles", 600)
+    backoff.pause_requests("another request has timed out", 2)
     clock.advance(599)
     with pytest.raises(ForgeUnusable, match="it throttles"):
         backoff.raise_if_paused()
@@ -170,7 +176,7 @@ async def test_one_failing_item_pauses_nothing_but_a_forge_that_always_fails_is_
     answer_with(server, reply_of(500))
     for _ in range(http.SERVER_ERRORS_MAX - 1):
         with pytest.raises(ForgeError, match="has failed at GET") as raised:
-            await forge.pull(1)
+            await forge.read_pull_request(1)
         assert not isinstance(raised.value, ForgeUnusable)
     assert "is down (HTTP 500)" in str(await pause_of(forge))
 
@@ -180,10 +186,10 @@ async def test_a_write_without_an_answer_is_not_sent_again():
     forge, server.lose_answers = server.client(), 1
     server.commit("ada", "work")
     with pytest.raises(ForgeUnusable):
-        await forge.open_pull("work", "main", "Title", "")
+        await forge.open_pull_request("work", "main", "Title", "")
     assert len(server.writes) == len(server.pulls()) == 1
     server.clock.advance(2)
-    assert (await forge.open_pull("work", "main", "Title", "")).number == server.pulls()[0].number
+    assert (await forge.open_pull_request("work", "main", "Title", "")).number == server.pulls()[0].number
 
 
 async def test_writes_to_github_are_a_second_apart():
@@ -245,21 +251,21 @@ async def test_no_message_has_the_token_even_if_the_forge_quotes_it(status):
 
 async def test_a_missing_right_is_named():
     github, gitlab = GitHubServer(), GitLabServer()
-    with pytest.raises(Forbidden, match="Give the token the permission issues=write"):
+    with pytest.raises(TokenLacksPermission, match="Give the token the permission issues=write"):
         await github.client("eve").ensure_label("swoosh", "")
     answer_with(github, reply_of(200, {"default_branch": "main"}, x_oauth_scopes="read:org, repo:status"))
-    with pytest.raises(Forbidden, match="Give it the scope repo"):
-        await github.client().repository()
+    with pytest.raises(TokenLacksPermission, match="Give it the scope repo"):
+        await github.client().read_repository()
     gitlab.scopes = ["read_api"]
-    with pytest.raises(Forbidden, match="Give it the scope api"):
-        await gitlab.client().repository()
+    with pytest.raises(TokenLacksPermission, match="Give it the scope api"):
+        await gitlab.client().read_repository()
 
 
 async def test_the_user_token_of_an_app_has_an_empty_list_of_scopes():
     """That is the token of a Codespace; see cli/cli#2207."""
     github, found = GitHubServer(), {"default_branch": "main", "permissions": {"push": True}}
     answer_with(github, reply_of(200, found, x_oauth_scopes=""))
-    assert (await github.client().repository()).may_push
+    assert (await github.client().read_repository()).may_push
 
 
 # --- redirects and odd answers ----------------------------------------------------------------------------------------
@@ -270,11 +276,11 @@ async def test_a_repository_with_a_new_owner_is_followed(make):
     server = make()
     number, forge, writing = server.open_pull("ada", "work"), server.client(), server.client()
     server.former_path, server.path = server.path, "team/globe"
-    assert (await forge.find_pull("work", "main")).number == number
+    assert (await forge.find_pull_request("work", "main")).number == number
     await writing.comment_on_pull(number, "Text")
     assert server.comments(number) == [("ada", "Text")]
     server.requests.clear()
-    await forge.pull(number)
+    await forge.read_pull_request(number)
     assert len(server.requests) == 1
 
 
@@ -283,7 +289,7 @@ async def test_an_issue_that_has_moved_is_not_followed():
     moved = reply_of(301, location=f"{server.api}/repositories/8/issues/5")
     server.interfere = lambda request: moved if "/issues/" in request.url else None
     for attempt in (server.client().issue(1), server.client().comment_on_issue(1, "Text")):
-        with pytest.raises(NotFound):
+        with pytest.raises(ForgeItemNotFound):
             await attempt
     assert not any("/repositories/" in url for _, url in server.requests)
 
@@ -336,10 +342,10 @@ async def test_the_proxy_of_the_environment_is_used(monkeypatch, without_proxies
     try:
         for name in ("HTTP_PROXY", "HTTPS_PROXY"):
             monkeypatch.setenv(name, f"me:secret@127.0.0.1:{runner.addresses[0][1]}")
-        reply = await transport.send(ForgeRequest("GET", "http://forge.example/", {}))
+        reply = await transport.send_forge_request(ForgeRequest("GET", "http://forge.example/", {}))
         assert reply.body == b"forge.example Basic bWU6c2VjcmV0"
-        with pytest.raises(NoResponse, match="the proxy answers HTTP 403") as raised:
-            await transport.send(ForgeRequest("GET", "https://forge.example/", {}))
+        with pytest.raises(NoForgeResponse, match="the proxy answers HTTP 403") as raised:
+            await transport.send_forge_request(ForgeRequest("GET", "https://forge.example/", {}))
         assert "secret" not in str(raised.value)
     finally:
         await runner.cleanup()
@@ -362,13 +368,13 @@ async def test_a_private_authority_is_trusted_once_it_is_named(tmp_path, monkeyp
     await server.start_server(ssl=context)
     try:
         request = ForgeRequest("GET", str(server.make_url("/")), {})
-        with pytest.raises(NoResponse, match=r"not trusted \(self.signed certificate\)\. Set SSL_CERT_FILE"):
-            await transport.send(request)
+        with pytest.raises(NoForgeResponse, match=r"not trusted \(self.signed certificate\)\. Set SSL_CERT_FILE"):
+            await transport.send_forge_request(request)
         monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "missing.pem"))
-        with pytest.raises(NoResponse, match="Correct SSL_CERT_FILE"):
-            await transport.send(request)
+        with pytest.raises(NoForgeResponse, match="Correct SSL_CERT_FILE"):
+            await transport.send_forge_request(request)
         monkeypatch.setenv("SSL_CERT_FILE", str(certificate))
-        assert (await transport.send(request)).body == b"Welcome"
+        assert (await transport.send_forge_request(request)).body == b"Welcome"
     finally:
         await server.close()
 
@@ -381,9 +387,9 @@ async def test_an_answer_is_bounded_in_size_and_time(monkeypatch):
 
     monkeypatch.setattr(transport, "REPLY_BYTES_MAX", 1_000)
     async with served(application(answer), handler_cancellation=True) as url:
-        with pytest.raises(NoResponse, match="has sent more than"):
-            await transport.send(ForgeRequest("GET", url, {}))
-        assert (await transport.send(ForgeRequest("GET", url, {}, tail_bytes=4))).body == b"xend"
+        with pytest.raises(NoForgeResponse, match="has sent more than"):
+            await transport.send_forge_request(ForgeRequest("GET", url, {}))
+        assert (await transport.send_forge_request(ForgeRequest("GET", url, {}, tail_bytes=4))).body == b"xend"
         monkeypatch.setattr(transport, "REQUEST_SECONDS", 0.01)
-        with pytest.raises(NoResponse, match="has not answered within"):
-            await transport.send(ForgeRequest("GET", f"{url}/slow", {}))
+        with pytest.raises(NoForgeResponse, match="has not answered within"):
+            await transport.send_forge_request(ForgeRequest("GET", f"{url}/slow", {}))

@@ -8,7 +8,7 @@ from cluster.agents.forges.policy.job_logs import (
     LOG_EXCERPT_CHARS_MAX,
     OMISSION_MARK,
     excerpt_log,
-    extract_failed_script,
+    extract_failed_gitlab_job_log,
     extract_failed_steps,
 )
 
@@ -47,7 +47,7 @@ def test_of_a_job_at_gitlab_the_script_and_the_result_are_kept():
     )
     for start in ("", "2026-01-01T00:00:00.000000Z 01O "):
         log = "".join(f"{start}{line}\n" for line in lines)
-        assert extract_failed_script(log) == "$ make test\nexpected 1, got 2\nERROR: Job failed: exit code 1"
+        assert extract_failed_gitlab_job_log(log) == "$ make test\nexpected 1, got 2\nERROR: Job failed: exit code 1"
 
 
 @pytest.mark.parametrize(

@@ -7,15 +7,15 @@ import subprocess
 import pytest
 
 from cluster.agents.credentials import FORGE_CREDENTIALS, ForgeCredentials, GitLogin
-from cluster.agents.forges.discovery import GitRemote, check_token_rights, connect_to_forge, find_forge_remote
-from cluster.agents.forges.interface import Forbidden
+from cluster.agents.forges.discovery import GitRemote, connect_to_forge, find_forge_remote, verify_token_permissions
+from cluster.agents.forges.interface import TokenLacksPermission
 from cluster.agents.forges.registry import TOKEN_VARIABLES
 from cluster.agents.forges.ssh_aliases import find_forge_behind_alias
-from cluster.agents.forges.tokens import HostChosenBy, NoToken, TokenFinder
+from cluster.agents.forges.tokens import ForgeTokenMissing, HostChosenBy, TokenFinder
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.git.remote import AccessRefused
+from cluster.agents.git.remote import RemoteAccessRefused
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.local.files import forge_settings_path
+from cluster.agents.local.files import get_forge_settings_path
 from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions, set_up_forge_token
 from cluster.cli.queries import iter_project_rows
 from cluster.runtime import system
@@ -51,8 +51,8 @@ def programs(monkeypatch, tmp_path):
 
 async def origin_of_token(kind, host, named_by=USER, file=None):
     try:
-        return (await TokenFinder(file, CLOCK).find(kind, host, named_by)).origin
-    except NoToken:
+        return (await TokenFinder(file, CLOCK).find_token(kind, host, named_by)).origin
+    except ForgeTokenMissing:
         return None
 
 
@@ -107,7 +107,7 @@ async def test_a_browser_login_of_glab_is_renewed(programs, tmp_path):
             "auth status --hostname git.example:8443") echo {TOKEN} > {stored};;
         esac""",
     )
-    assert (await TokenFinder(None, CLOCK).find(GITLAB, "git.example:8443", USER)).value == TOKEN
+    assert (await TokenFinder(None, CLOCK).find_token(GITLAB, "git.example:8443", USER)).value == TOKEN
 
 
 async def test_git_reads_the_token_again_when_the_remote_refuses_it(user, programs):
@@ -118,10 +118,10 @@ async def test_git_reads_the_token_again_when_the_remote_refuses_it(user, progra
     server = f'echo "$SWOOSH_GIT_CREDENTIAL" | tail -n 1 >> {asked}; grep -q {TOKEN} {asked} && exec git-upload-pack .'
     script(programs / "server", f"{server}; echo 'Authentication failed' >&2; exit 1")
     user.sh(f"git remote set-url origin .; git config remote.origin.uploadpack {programs / 'server'}")
-    with pytest.raises(AccessRefused):
-        await remote.branches.default_branch()
+    with pytest.raises(RemoteAccessRefused):
+        await remote.branches.find_default_branch()
     file.write_text(TOKEN)
-    assert await remote.branches.default_branch() == "main"
+    assert await remote.branches.find_default_branch() == "main"
     assert asked.read_text().split() == ["password=revoked", "password=revoked", f"password={TOKEN}"]
 
 
@@ -164,19 +164,19 @@ async def test_a_token_file_is_read_again_and_goes_to_no_host_that_only_a_projec
     tokens = TokenFinder(file, CLOCK)
     for text, why in (("\n", "is empty"), ("user: ada\ntoken: 1\n", "more than a token")):
         file.write_text(text)
-        with pytest.raises(NoToken, match=why):
-            await tokens.find(GITEA, "git.example", USER)
+        with pytest.raises(ForgeTokenMissing, match=why):
+            await tokens.find_token(GITEA, "git.example", USER)
     file.write_text(f"{TOKEN}\n")
-    assert (await tokens.find(GITEA, "git.example", USER)).value == TOKEN
-    with pytest.raises(NoToken, match="--forge-api"):
-        await tokens.find(GITEA, "git.example", PROJECT)
+    assert (await tokens.find_token(GITEA, "git.example", USER)).value == TOKEN
+    with pytest.raises(ForgeTokenMissing, match="--forge-api"):
+        await tokens.find_token(GITEA, "git.example", PROJECT)
 
 
 async def test_a_project_cannot_have_a_token_sent_over_plain_http(user, monkeypatch):
     monkeypatch.setenv("GITEA_TOKEN", TOKEN)
     monkeypatch.setenv("GITEA_HOST", "git.example")
     user.sh("git remote add origin http://git.example/team/atlas.git")
-    with pytest.raises(NoToken, match="plain http"):
+    with pytest.raises(ForgeTokenMissing, match="plain http"):
         await connect_to_forge(
             GitRemote(user.top / ".git", "origin"), GITEA, None, TokenFinder(None, CLOCK), PROJECT, CLOCK
         )
@@ -186,7 +186,7 @@ async def test_a_helper_for_all_projects_sends_nothing_to_a_host_that_a_project_
     user.sh(f"git remote add origin https://team.ghe.com/team/atlas.git; echo {TOKEN} > ~/token")
     access, asked = ForgeAccess(TokenFinder(user.home_folder / "token", CLOCK)), client(Script())
     helper = Helper(asked, iter_project_rows, HelperSettings(forge=access), CLOCK, print)
-    with pytest.raises(NoToken, match="only a project names"):
+    with pytest.raises(ForgeTokenMissing, match="only a project names"):
         await helper._run_merger(_SharedStreamBoard(asked, "atlas", helper.clock, print), await user.home())
 
 
@@ -208,12 +208,12 @@ async def test_an_enterprise_host_is_recognized_and_the_rights_are_checked(user,
         async def rights_of(person):
             monkeypatch.setenv(variable, server.tokens[person])
             remote = GitRemote(user.top / ".git", "origin")
-            return await check_token_rights(
+            return await verify_token_permissions(
                 await connect_to_forge(remote, None, None, TokenFinder(None, CLOCK), USER, CLOCK)
             )
 
         assert (await rights_of("ada")).user == "ada"
-        with pytest.raises(Forbidden, match=f"{variable} belongs to eve"):
+        with pytest.raises(TokenLacksPermission, match=f"{variable} belongs to eve"):
             await rights_of("eve")
     assert server.writes == []
 
@@ -284,7 +284,7 @@ async def test_a_clone_remembers_its_token_file_for_this_forge_only(user):
     await ForgeConnector(home, ForgeOptions(token_file=user.home_folder / "token"), CLOCK).connect_if_required(
         Delivery("gitea")
     )
-    assert TOKEN not in forge_settings_path(home).read_text()
+    assert TOKEN not in get_forge_settings_path(home).read_text()
     await (later := ForgeConnector(home, ForgeOptions(), CLOCK)).reconnect_if_known()
     assert later.url == "https://git.example/team/atlas"
     user.sh("git remote set-url origin https://other.example/team/atlas.git")

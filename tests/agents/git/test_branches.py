@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.git.branches import Branches, task_branch_patterns
-from cluster.agents.git.command import GitError, build_author_variables, git
+from cluster.agents.git.branches import SharedBranches, build_task_branch_patterns
+from cluster.agents.git.command import GitError, build_author_variables, run_git_in_folder
 from cluster.agents.git.remote import GitRemoteUnavailable
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.local.project import read_repository_address
-from cluster.agents.workspace.resume import EarlierWork, choose_earlier_work
+from cluster.agents.workspace.resume import EarlierWork, choose_work_to_resume
 from tests.helpers.gits import Repository
 
 
@@ -24,22 +24,22 @@ class Story:
     def __init__(self, folder: Path, *, cloned: bool) -> None:
         self.repository = Repository(folder / "atlas")
         self.base = self.repository.commit({"readme": "hello\n"})
-        self.branches, self._where = Branches(self.repository.path), self.repository.path
+        self.branches, self._where = SharedBranches(self.repository.path), self.repository.path
         if cloned:
             self.repository.git("clone", "--quiet", str(self.repository.path), str(folder / "clone"))
             self._where = folder / "clone"
-            self.branches = Branches(self._where, "origin")
+            self.branches = SharedBranches(self._where, "origin")
 
     async def work(self, text: str, *, after: str = "") -> str:
         """A commit with this text, which no branch has yet."""
-        tree = await git(self._where, "rev-parse", f"{self.base}^{{tree}}")
-        return await git(
+        tree = await run_git_in_folder(self._where, "rev-parse", f"{self.base}^{{tree}}")
+        return await run_git_in_folder(
             self._where, "commit-tree", tree, "-p", after or self.base, "-m", text, **build_author_variables("ada")
         )
 
     async def earlier(self) -> EarlierWork | None:
-        tips = await self.branches.tips(*task_branch_patterns("parser"))
-        return await choose_earlier_work(self.branches, "parser", tips, self.base)
+        tips = await self.branches.read_branch_tips(*build_task_branch_patterns("parser"))
+        return await choose_work_to_resume(self.branches, "parser", tips, self.base)
 
 
 @pytest.fixture(params=[False, True], ids=["here", "remote"])
@@ -53,7 +53,7 @@ async def test_a_former_owner_gets_a_kept_branch(story: Story) -> None:
     beside = await branches.publish_on_kept_branch("parser", late)
     assert beside == f"swoosh/kept/parser/{late[:12]}"
     assert await branches.publish_on_kept_branch("parser", late) == beside
-    assert await branches.tips("swoosh/tasks/*", "swoosh/kept/parser/*") == {
+    assert await branches.read_branch_tips("swoosh/tasks/*", "swoosh/kept/parser/*") == {
         "swoosh/tasks/parser": mine,
         beside: late,
     }
@@ -91,7 +91,7 @@ async def test_a_branch_moves_whose_folder_was_deleted(tmp_path: Path) -> None:
     first = await story.work("first")
     story.repository.git("worktree", "add", "--quiet", "-b", "merged", str(tmp_path / "mine"), first)
     shutil.rmtree(tmp_path / "mine")
-    assert await story.branches.move("merged", await story.work("second"), first)
+    assert await story.branches.move_branch_if_unchanged("merged", await story.work("second"), first)
 
 
 async def test_a_remote_that_is_gone_is_an_error_and_not_a_lost_race(tmp_path: Path) -> None:
@@ -106,8 +106,8 @@ async def test_a_remote_that_is_gone_is_an_error_and_not_a_lost_race(tmp_path: P
 async def test_a_remote_that_refuses_is_not_waited_for(tmp_path: Path, said: str) -> None:
     """By a stand-in for SSH."""
     story = Story(tmp_path, cloned=True)
-    await git(tmp_path / "clone", "remote", "set-url", "--push", "origin", "ssh://git@host.invalid/atlas")
-    await git(tmp_path / "clone", "config", "core.sshCommand", f"echo '{said}' >&2; false")
+    await run_git_in_folder(tmp_path / "clone", "remote", "set-url", "--push", "origin", "ssh://git@host.invalid/atlas")
+    await run_git_in_folder(tmp_path / "clone", "config", "core.sshCommand", f"echo '{said}' >&2; false")
     with pytest.raises(GitError, match=re.escape(said)) as refused:
         await story.branches.publish_task_work("parser", await story.work("first"))
     assert not isinstance(refused.value, GitRemoteUnavailable)
@@ -116,16 +116,16 @@ async def test_a_remote_that_refuses_is_not_waited_for(tmp_path: Path, said: str
 async def test_the_address_of_a_remote_is_no_refusal(tmp_path: Path) -> None:
     story = Story(tmp_path, cloned=True)
     away = tmp_path / "denied"
-    await git(tmp_path / "clone", "remote", "set-url", "origin", str(away))
+    await run_git_in_folder(tmp_path / "clone", "remote", "set-url", "origin", str(away))
     with pytest.raises(GitRemoteUnavailable, match="denied"):
-        await story.branches.tips("main")
+        await story.branches.read_branch_tips("main")
 
 
 async def test_the_address_of_a_remote_may_be_relative(tmp_path: Path) -> None:
     story = Story(tmp_path, cloned=True)
-    await git(tmp_path / "clone", "remote", "set-url", "origin", "../atlas")
-    home = await find_home(tmp_path / "clone")
-    assert await Branches(home.git_folder, "origin").tip("main") == story.base
+    await run_git_in_folder(tmp_path / "clone", "remote", "set-url", "origin", "../atlas")
+    home = await find_repository_home(tmp_path / "clone")
+    assert await SharedBranches(home.git_folder, "origin").read_branch_tip("main") == story.base
     assert await read_repository_address(home._replace(remote="origin")) == story.repository.path.as_uri()
 
 
@@ -139,11 +139,11 @@ async def test_large_files_are_sent_before_a_branch(tmp_path: Path, monkeypatch:
     path.write_text(f'#!/bin/sh\necho "$@" >> {sent}; cat >> {sent}')
     path.chmod(0o755)
     monkeypatch.setenv("PATH", str(path.parent), prepend=os.pathsep)
-    await git(story.branches.repository, "config", "filter.lfs.clean", "git-lfs clean -- %f")
+    await run_git_in_folder(story.branches.repository, "config", "filter.lfs.clean", "git-lfs clean -- %f")
     await story.branches.publish_task_work("lexer", work)
     assert not sent.exists(), "no file of this commit is large"
     story.base = story.repository.commit({".gitattributes": "*.bin filter=lfs\n"})
-    await story.branches.tip("main")
+    await story.branches.read_branch_tip("main")
     large = await story.work("large")
     await story.branches.publish_task_work("parser", large)
     own = "refs/heads/swoosh/tasks/parser"

@@ -5,7 +5,7 @@ import itertools
 
 import pytest
 
-from cluster.agents.git.change_id import compute_change_id, compute_fingerprints, compute_path_hashes
+from cluster.agents.git.change_id import compute_change_fingerprints, compute_change_id, compute_path_hashes
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerger
@@ -29,7 +29,7 @@ async def test_every_difference_gives_another_id(user):
         *("printf '\\0a' > b", "printf '\\0b' > b", "printf ä > b", "ln -s ä b"),
     ]
     pairs = [pair(user, each) for each in changes]
-    *found, again = await compute_fingerprints(Git(user.top), [*pairs, pairs[0]])
+    *found, again = await compute_change_fingerprints(Git(user.top), [*pairs, pairs[0]])
     assert len({each.id for each in found}) == len(changes) and again == found[0]
     assert await compute_path_hashes(Git(user.top), pairs) == [each.paths for each in found]
     with pytest.raises(GitError):
@@ -39,9 +39,9 @@ async def test_every_difference_gives_another_id(user):
 async def test_long_lines_are_hashed_whole_and_their_rest_is_never_read_as_a_line(user, monkeypatch):
     rests = ("diff --git a b", "@@ -1 +1 @@", "a" * 40, ":x", "x" * 300)
     pairs = [pair(user, f"echo '{'y' * 99}{rest}' > b") for rest in rests]
-    whole = await compute_fingerprints(Git(user.top), pairs)
+    whole = await compute_change_fingerprints(Git(user.top), pairs)
     monkeypatch.setattr("cluster.agents.git.change_id._PIECE_BYTES", 100)
-    assert await compute_fingerprints(Git(user.top), pairs) == whole
+    assert await compute_change_fingerprints(Git(user.top), pairs) == whole
     assert len({each.id for each in whole}) == len({each.lines for each in whole}) == len(rests)
 
 
@@ -63,9 +63,12 @@ async def test_a_change_is_applied_and_reverted_without_its_neighbours(user, att
     steps = "; ".join(f"echo '- {each}' >> NEWS; touch {each}; {COMMIT} {each}; git rev-parse HEAD" for each in "abcd")
     a, b, c, d = user.sh(steps).split()
     async with TrialMerger(await user.workspaces()) as merges:
-        picked, reverted = await merges.apply(a, b, c, RULES), await merges.apply(d, c, b, RULES)
-        assert (await merges.apply(d, b, c, RULES)).tree == user.sh("git rev-parse HEAD^{tree}")
-        assert await merges.apply(f"{a}~", b, c, RULES) == MergeConflict(("NEWS",))
+        picked, reverted = (
+            await merges.cherry_pick_change(a, b, c, RULES),
+            await merges.cherry_pick_change(d, c, b, RULES),
+        )
+        assert (await merges.cherry_pick_change(d, b, c, RULES)).tree == user.sh("git rev-parse HEAD^{tree}")
+        assert await merges.cherry_pick_change(f"{a}~", b, c, RULES) == MergeConflict(("NEWS",))
     assert user.sh(f"git rev-parse {picked.commit}^@") == a and "b" not in user.files(picked.tree)
     assert user.sh(f"git show {picked.tree}:NEWS") == "- a\n- c"
     assert user.sh(f"git show {reverted.tree}:NEWS") == "- a\n- b\n- d"

@@ -5,12 +5,12 @@ import re
 
 import pytest
 
-from cluster.agents.git.branches import Branches
+from cluster.agents.git.branches import SharedBranches
 from cluster.agents.git.command import GitError
-from cluster.agents.git.remote import PushWithheld
-from cluster.agents.home import find_home
+from cluster.agents.git.remote import PushBlockedByScan
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.local.sharing import share_branches
+from cluster.agents.local.sharing import start_sharing_branches_on_remote
 from cluster.agents.policy.status.task_wording import explain_task_wait
 from cluster.agents.policy.submissions.pushes import (
     PushScanOptions,
@@ -44,7 +44,7 @@ class Shared(Story):
         self.atlas.git("clone", "--quiet", "--bare", ".", str(self.remote))
         self.atlas.git("remote", "add", "origin", str(self.remote))
         self.atlas.git("config", "swoosh.remote", "origin")
-        self.branches = Branches(self.atlas.path, "origin")
+        self.branches = SharedBranches(self.atlas.path, "origin")
 
     def there(self, *words):
         return self.atlas.git(f"--git-dir={self.remote}", *words)
@@ -56,7 +56,7 @@ class Shared(Story):
         script(self.remote / "hooks/pre-receive", f"read old new ref; if {when}; then echo '{words}' >&2; exit 1; fi")
 
     async def push(self, where=None):
-        workspaces = WorkspaceFactory(await find_home(where or self.where), SystemClock(), SandboxMode.OFF)
+        workspaces = WorkspaceFactory(await find_repository_home(where or self.where), SystemClock(), SandboxMode.OFF)
         return await SubmissionPusher(
             self.board("alice"), GitRepository(workspaces), SystemClock(), self.say
         ).push_due_submissions()
@@ -90,25 +90,29 @@ async def test_the_scan_sees_all_that_would_be_sent(story, commits, message, fou
     for files in commits:
         story.atlas.commit(files)
     tip = story.atlas.git("commit-tree", "HEAD^{tree}", "-p", "HEAD", "-m", message)
-    with pytest.raises(PushWithheld, match=found) as raised:
-        await story.branches.move("work", tip, "", PushScanOptions([".github/"]))
+    with pytest.raises(PushBlockedByScan, match=found) as raised:
+        await story.branches.move_branch_if_unchanged("work", tip, "", PushScanOptions([".github/"]))
     assert SECRET not in str(raised.value) and story.there("branch", "--format=%(refname:short)") == "main"
 
 
 async def test_other_protected_files_and_unprotected_workflows_are_pushed(story):
     tip = story.atlas.commit({WORKFLOW: "on: push", "LICENSE": "mine"})
-    assert await story.branches.move("work", tip, "", PushScanOptions(["LICENSE"]))
+    assert await story.branches.move_branch_if_unchanged("work", tip, "", PushScanOptions(["LICENSE"]))
 
 
 async def test_what_the_remote_has_already_is_no_finding(story):
     files, scan = {"conf.py": SECRET, WORKFLOW: "on: push"}, PushScanOptions([".github/"])
     allowed = story.atlas.commit(files)
-    assert await story.branches.move("swoosh/tasks/a", allowed, "", PushScanOptions(cleared=[allowed]))
+    assert await story.branches.move_branch_if_unchanged(
+        "swoosh/tasks/a", allowed, "", PushScanOptions(cleared=[allowed])
+    )
     story.atlas.git("reset", "--quiet", "--hard", story.base)
     rebuilt = story.atlas.commit(files | {"conf.py": f"{SECRET}\nmore"})
-    assert await Branches(story.where, "origin").move("swoosh/merged", rebuilt, "", scan)
-    with pytest.raises(PushWithheld, match=WORKFLOW):
-        await story.branches.move("swoosh/tasks/b", story.atlas.commit({WORKFLOW: "on: all"}), "", scan)
+    assert await SharedBranches(story.where, "origin").move_branch_if_unchanged("swoosh/merged", rebuilt, "", scan)
+    with pytest.raises(PushBlockedByScan, match=WORKFLOW):
+        await story.branches.move_branch_if_unchanged(
+            "swoosh/tasks/b", story.atlas.commit({WORKFLOW: "on: all"}), "", scan
+        )
 
 
 async def test_branches_with_a_secret_are_not_shared_unasked(story):
@@ -116,8 +120,8 @@ async def test_branches_with_a_secret_are_not_shared_unasked(story):
     story.atlas.git("switch", "--quiet", "--create", "swoosh/tasks/parser")
     story.atlas.commit({"conf.py": SECRET})
     with pytest.raises(GitError, match=r"secret .* push it yourself"):
-        await share_branches(await find_home(story.where), story.say)
-    assert not story.has_published(SECRET) and not (await find_home(story.where)).remote
+        await start_sharing_branches_on_remote(await find_repository_home(story.where), story.say)
+    assert not story.has_published(SECRET) and not (await find_repository_home(story.where)).remote
 
 
 @pytest.mark.parametrize("decision", ["allow", "approve"])

@@ -36,7 +36,7 @@ def test_issues_that_were_labelled_beforehand_are_tasks_after_the_first_comparis
     site.labelled(text="One\r\ntwo ")
     site.labelled("eve")
     site.forge.open_issue("grace", "Without the label")
-    site.loop.run_until_complete(site.helper().catch_up())
+    site.loop.run_until_complete(site.helper().sync_now())
     found = {name: (task.text, task.outside) for name, task in site.tasks.items()}
     assert found == {"issue-1": ("One\ntwo", False), "issue-2": ("It lacks maps.", True)}
     assert site.task().source.endswith("/issues/1")
@@ -66,7 +66,7 @@ def test_a_task_that_a_webhook_has_made_is_the_same_task(site):
 def test_the_issues_of_another_repository_than_the_projects_get_ids_of_their_own(site):
     site.repository = "git@forge.example:ada/other.git"
     site.labelled()
-    site.loop.run_until_complete(site.helper().catch_up())
+    site.loop.run_until_complete(site.helper().sync_now())
     (name,) = site.tasks
     assert name.startswith("issue-1-") and name in site.status()
 
@@ -122,7 +122,7 @@ def test_without_the_label_a_task_stays_and_follows_no_edit(followed):
     followed.kill()
     followed.forge.close("ada", 1)
     followed.wait(3_600)
-    followed.loop.run_until_complete(followed.helper().catch_up())
+    followed.loop.run_until_complete(followed.helper().sync_now())
     assert followed.task().state == "DROPPED"
 
 
@@ -641,5 +641,5 @@ def test_a_status_that_another_helper_posts_during_a_pass_is_not_posted_again(si
     for _ in range(2):
         site.labelled()
     site.forge.interfere = post_for_the_second_issue
-    site.loop.run_until_complete(site.helper().catch_up())
+    site.loop.run_until_complete(site.helper().sync_now())
     assert "waits for an agent" in site.status(2)

@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.agents.home import Home, Membership
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome
 from cluster.agents.local import nodes, supervisor
-from cluster.agents.local.delivery import DeliveryRunner
-from cluster.agents.local.files import listen_address_path
+from cluster.agents.local.delivery import AcceptedWorkDeliverer
+from cluster.agents.local.files import get_listen_address_path
 from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions
 from cluster.agents.local.moving import NewCluster, move_to_new_cluster
 from cluster.agents.local.sharing import list_external_endpoints
@@ -40,7 +40,7 @@ def local_nodes(tmp_path, monkeypatch, program, said, **how):
     script(tmp_path / "python", program)
     monkeypatch.setattr(sys, "executable", str(tmp_path / "python"))
     restarts = supervisor.RestartPolicy(pause_seconds=0.01, **how)
-    return nodes.LocalNodes(tmp_path / "cluster.json", SystemClock(), said.append, restarts=restarts)
+    return nodes.LocalNodeRunner(tmp_path / "cluster.json", SystemClock(), said.append, restarts=restarts)
 
 
 async def test_a_node_on_a_full_disk_waits_for_room(tmp_path, monkeypatch):
@@ -90,27 +90,27 @@ async def test_a_node_that_the_user_kills_again_and_again_is_always_started_agai
     await until(lambda: len(said) > supervisor.QUICK_ENDS_MAX or running.done())
     await cancel_and_wait([running])
     assert running.cancelled() and set(said) == {"node-1 was killed, and starts again in 0.01 s."}
-    assert not supervisor.pid_file_path(tmp_path, "node-1").exists()
+    assert not supervisor.get_pid_file_path(tmp_path, "node-1").exists()
 
 
 def test_after_a_move_invitations_name_the_servers(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    home, servers = Home(tmp_path, tmp_path / "swoosh"), ("http://node-1.example:8080",)
-    home.join(Membership(("http://127.0.0.1:8101",), "atlas"), Key.generate())
+    home, servers = RepositoryHome(tmp_path, tmp_path / "swoosh"), ("http://node-1.example:8080",)
+    home.store_cluster_membership(ClusterMembershipFile(("http://127.0.0.1:8101",), "atlas"), Key.generate())
     home.nodes_folder.mkdir()
-    listen_address_path(home).write_text("0.0.0.0")
+    get_listen_address_path(home).write_text("0.0.0.0")
     move_to_new_cluster(home, tmp_path / "servers", lambda _: NewCluster("swoosh-servers", servers))
-    assert list_external_endpoints(home, home.membership().endpoints) == servers
+    assert list_external_endpoints(home, home.read_membership().endpoints) == servers
 
 
 @pytest.mark.parametrize("runs_the_cluster", [True, False])
 async def test_a_missing_token_is_a_notice_except_on_a_colleagues_machine(tmp_path, runs_the_cluster):
-    home, clock = Home(tmp_path, tmp_path, "origin"), ManualClock()
+    home, clock = RepositoryHome(tmp_path, tmp_path, "origin"), ManualClock()
     if runs_the_cluster:
         home.nodes_folder.mkdir()
     board, use = Board(sdk(World(), "op"), PROJECT), ForgeConnector(home, ForgeOptions(), clock)
-    deliverer = DeliveryRunner(board, GitMergeRepository(home, clock), use, clock, print)
+    deliverer = AcceptedWorkDeliverer(board, GitMergeRepository(home, clock), use, clock, print)
     running = asyncio.ensure_future(deliverer.run(Delivery("gitea"), compare_first=False))
     await deliverer.has_compared.wait()
     await cancel_and_wait([running])
-    assert [each.kind for each in deliverer.notices()] == ["issues"] * runs_the_cluster
+    assert [each.kind for each in deliverer.list_user_notices()] == ["issues"] * runs_the_cluster

@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.local import records
-from cluster.agents.local.files import run_record_path
+from cluster.agents.local.files import get_run_record_path
 from cluster.agents.local.monitor import RunLog, RunMonitor
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.notices import NOTICE_GRACE_PERIOD_MS, NoticeKind, UserNotice
@@ -24,7 +24,7 @@ class Run:
     """A monitor, and the board and the drivers that it asks."""
 
     def __init__(self, folder):
-        self.home, self.clock = Home(folder, folder), ManualClock()
+        self.home, self.clock = RepositoryHome(folder, folder), ManualClock()
         self.home.folder.mkdir(exist_ok=True)
         self.clock.advance(1)
         self.tasks, self.pools, self.warnings, self.notices = {}, {}, (), []
@@ -80,18 +80,18 @@ async def test_the_report_says_why_an_agent_was_paused_when_the_run_ended(run):
     run.monitor.record_agent_status(AgentStatus("bo", AgentActivity.IDLE, 0))
     for name in ("ada", "bo"):
         run.monitor.record_agent_status(AgentStatus(name, AgentActivity.STOPPED, 0))
-    await run.monitor.finish(RunState.STOPPED, None)
+    await run.monitor.record_end_of_run(RunState.STOPPED, None)
     assert list(map(str, (await run.report()).needs_you)) == ["ada: Paused: no credit."]
 
 
 async def test_a_tool_call_does_not_write_the_record(run):
     run.monitor.record_agent_status(AgentStatus("ada", AgentActivity.WORKING, 0, "parser", "reads a.py"))
     await run.report()
-    stored = run_record_path(run.home).read_bytes()
+    stored = get_run_record_path(run.home).read_bytes()
     run.clock.advance(1)
     run.monitor.record_agent_status(AgentStatus("ada", AgentActivity.WORKING, 0, "parser", "edits a.py"))
     await run.report()
-    assert run_record_path(run.home).read_bytes() == stored
+    assert get_run_record_path(run.home).read_bytes() == stored
 
 
 @pytest.mark.parametrize("reviewer", ["key-ada", "key-far"])
@@ -100,7 +100,7 @@ async def test_after_the_end_no_reviewer_counts(run, reviewer):
     run.tasks = {"parser": BoardTask("Write it", state="DONE")}
     run.pools = {reviewer: AgentPool("claude", "review", run.now_ms + 1)}
     run.monitor.record_agent_status(AgentStatus("ada", AgentActivity.IDLE, 0, reviews=True))
-    await run.monitor.finish(RunState.STOPPED, None)
+    await run.monitor.record_end_of_run(RunState.STOPPED, None)
     assert await run.needs() == [("review", "parser")]
 
 
@@ -112,7 +112,7 @@ async def test_the_report_has_the_warnings_of_mergers_but_not_the_events_of_earl
         MergeWarning(MergerProblem.WORK_RESTORED, "just now", since_ms=run.now_ms),
         MergeWarning("of_a_later_release", "unknown"),
     )
-    await run.monitor.finish(RunState.DONE, None)
+    await run.monitor.record_end_of_run(RunState.DONE, None)
     report = await run.report()
     assert report.warnings == ("still so", "just now", "unknown")
     text = "\n".join(format_run_report(report))

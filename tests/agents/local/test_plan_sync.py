@@ -7,12 +7,12 @@ import pytest
 
 from chaos.workload.solo import Solo
 from chaos.workload.steer import drive
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.local.dry_run import preview_plan_changes
 from cluster.agents.local.plan_checkout import GitPlanFiles
 from cluster.agents.local.plan_sync import POLL_INTERVAL_SECONDS, RETRY_DELAY_SECONDS, PlanSync
-from cluster.agents.policy.views.needs import BoardNeeds
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.needs import BoardNeedsCollector
+from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.runtime.clock import ManualClock
 from swoosh.client import Accepted, Board, Unavailable
 from swoosh.client.transport import SystemClientEntropy
@@ -38,7 +38,7 @@ class Run:
         self.board, self.agent = (Board(sdk(world, who, SystemClientEntropy()), PROJECT) for who in ("op", "alice"))
 
     async def start(self, base=None, path=None, **how):
-        home = await find_home(self.repository.path)
+        home = await find_repository_home(self.repository.path)
         home.folder.mkdir(exist_ok=True)
         self.plans = await PlanSync.read(await GitPlanFiles.from_home(home), [path or self.file], base, self.clock)
         await self.plans.start(self.board, self.said.append, **how)
@@ -90,7 +90,7 @@ async def test_a_broken_file_changes_nothing_and_is_reported_once(run, content, 
         run.file.write_text(content)
     assert why in await run.look()
     assert not await run.look(RETRY_DELAY_SECONDS) and (await run.board.read()).tasks == before
-    (need,) = BoardNeeds(BoardViewSource(PROJECT, await run.board.snapshot(), 0, notices=run.plans.notices))
+    (need,) = BoardNeedsCollector(BoardViewInputs(PROJECT, await run.board.snapshot(), 0, notices=run.plans.notices))
     assert need.kind == "plan_file" and why in need.sentence
     run.file.write_text(SHORTER)
     assert "dropped walrus" in await run.look() and not run.plans.notices

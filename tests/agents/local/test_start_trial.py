@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import SandboxMode, SetupFailed
 from cluster.agents.local import trial
 from cluster.agents.local.trial import TrialRunner
 from cluster.agents.local.unseen import UncommittedFileFinder, resolve_start_folder
-from cluster.agents.policy.startup.start import BoardOptions, ProjectRights, StartupDecision
+from cluster.agents.policy.startup.start import ProjectRights, StartupBoardOptions, StartupDecision
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import SystemClock
 from swoosh.client.tasks import BoardSnapshot
@@ -20,7 +20,7 @@ from tests.helpers.scripted_claude import script
 
 pytestmark = pytest.mark.system
 
-START = StartupDecision(ProjectRights.COLLEAGUE, BoardOptions(), merges=True, tries_rules=True, finds_check=True)
+START = StartupDecision(ProjectRights.COLLEAGUE, StartupBoardOptions(), merges=True, tries_rules=True, finds_check=True)
 RULES = TaskRules("main", "swoosh/merged")
 
 
@@ -34,8 +34,8 @@ def atlas(tmp_path, monkeypatch):
 
 
 async def start(atlas, confirm=None, say=print, seconds=60, **rules):
-    workspaces = WorkspaceFactory(await find_home(atlas.path), SystemClock(), SandboxMode.OFF)
-    return await TrialRunner(workspaces, seconds, say, confirm).try_rules(
+    workspaces = WorkspaceFactory(await find_repository_home(atlas.path), SystemClock(), SandboxMode.OFF)
+    return await TrialRunner(workspaces, seconds, say, confirm).complete_and_try_rules(
         TaskRules("main", RULES.target, **rules), START
     )
 
@@ -117,17 +117,17 @@ async def test_files_that_tasks_name_are_reported_until_they_are_committed(atlas
     board = BoardSnapshot(
         RULES, {"one": BoardTask("Follow notes.md.", text=text, origin=PlanOrigin("specs/1/tasks.md"))}
     )
-    home, said = await find_home(atlas.path), []
+    home, said = await find_repository_home(atlas.path), []
     assert resolve_start_folder(home, atlas.path) == Path()
     unseen = UncommittedFileFinder(home, resolve_start_folder(home, atlas.path / "api"), said.append)
-    await unseen.check_new_tasks(board)
-    await unseen.check_new_tasks(BoardSnapshot(RULES, {}))
-    [notice] = unseen.notices()
+    await unseen.warn_of_uncommitted_files(board)
+    await unseen.warn_of_uncommitted_files(BoardSnapshot(RULES, {}))
+    [notice] = unseen.list_uncommitted_file_notices()
     assert said == [f"Warning: {notice.text}"] and f": {', '.join(missed)}. Commit" in notice.text
     atlas.git("add", "-f", *missed)
     atlas.git("commit", "-m", "Add the specs")
-    await unseen.check_new_tasks(board)
-    assert not unseen.notices()
+    await unseen.warn_of_uncommitted_files(board)
+    assert not unseen.list_uncommitted_file_notices()
 
 
 async def test_a_missing_package_manager_stops_the_start(atlas, monkeypatch):

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.agents.checks.result import CheckStatus
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import SandboxMode, SetupFailed
 from cluster.agents.local.trial_run import TrialProgress, run_trial
 from cluster.agents.workspace.factory import WorkspaceFactory
@@ -23,7 +23,7 @@ def atlas(tmp_path, monkeypatch):
 
 async def trial(atlas, **rules):
     root = atlas.path.parent / "spaces"
-    workspaces = WorkspaceFactory(await find_home(atlas.path), SystemClock(), SandboxMode.OFF, root=root)
+    workspaces = WorkspaceFactory(await find_repository_home(atlas.path), SystemClock(), SandboxMode.OFF, root=root)
     try:
         return await run_trial(
             workspaces, atlas.git("rev-parse", "HEAD"), TaskRules("main", **rules), 60, TrialProgress()

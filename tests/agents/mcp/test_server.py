@@ -15,7 +15,7 @@ from mcp.types import TextContent
 
 from cluster.agents.mcp.http import serve_over_http
 from cluster.agents.mcp.server import build_mcp_server
-from cluster.agents.mcp.session import LazySession, join_project
+from cluster.agents.mcp.session import LazyMcpSession, join_project
 from cluster.agents.mcp.tools import McpTools
 from cluster.runtime.clock import SystemClock
 from tests.helpers.gits import Repository
@@ -33,7 +33,7 @@ async def said(client: Client, tool: str, **words: object) -> tuple[bool, str]:
 
 @asynccontextmanager
 async def connected(where: Path) -> AsyncIterator[Client]:
-    session = LazySession(lambda: join_project(where, "ada", SystemClock()))
+    session = LazyMcpSession(lambda: join_project(where, "ada", SystemClock()))
     async with session, Client(build_mcp_server(McpTools(session.get_session))) as client:
         yield client
 

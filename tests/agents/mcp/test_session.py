@@ -14,8 +14,8 @@ from chaos.workload import steer
 from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.examiner import SubmissionExaminer
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
-from cluster.agents.git.branches import Branches
-from cluster.agents.home import find_home
+from cluster.agents.git.branches import SharedBranches
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import AgentIdentity, RepositoryError, SandboxMode
 from cluster.agents.mcp.session import LEASE_SECONDS, McpAgentSession
 from cluster.agents.mcp.tools import McpTools, ToolRefusal
@@ -49,7 +49,9 @@ class Team:
 
     async def tools(self, signer: str) -> McpTools:
         client, clock = await self._stack.enter_async_context(sdk(self.world, signer, SystemEntropy())), SystemClock()
-        repository = GitRepository(WorkspaceFactory(await find_home(self.repository.path), clock, SandboxMode.OFF))
+        repository = GitRepository(
+            WorkspaceFactory(await find_repository_home(self.repository.path), clock, SandboxMode.OFF)
+        )
         examiner = SubmissionExaminer(GitEvidenceChecker(repository._workspaces, 60), EvidenceMode.OFF)
         connection = AgentConnection(client, PROJECT, clock, LEASE_SECONDS)
         session = McpAgentSession(AgentIdentity(signer, signer), connection, repository, examiner)
@@ -206,9 +208,9 @@ async def test_an_agent_that_leaves_gives_back_what_it_has_and_loses_nothing(tea
     alice, bob = await team.tools("alice"), await team.tools("bob")
     await alice.add_task("parser", "Write the parser")
     (folder_in(await alice.claim()) / "parser.py").write_text("half\n")
-    await team.sessions["alice"].leave()
+    await team.sessions["alice"].release_tasks_and_clean_up()
     await alice.claim()
-    await team.sessions["alice"].leave()
+    await team.sessions["alice"].release_tasks_and_clean_up()
     seen = await team.board.read()
     assert (seen.tasks["parser"].state, seen.tasks["parser"].failures) == ("OPEN", 0)
     assert seen.tasks["parser"].reasons == ("the agent's session ended",), "said once, so that others are not forgotten"
@@ -222,8 +224,8 @@ async def test_merged_work_is_not_kept_again_when_the_agent_leaves(team: Team) -
     (folder_in(await alice.claim()) / "parser.py").write_text("parse = eval\n")
     await alice.done("Written")
     team.repository.git("branch", "swoosh/merged", "swoosh/tasks/parser")
-    await Branches(team.repository.path).delete_merged_task_branches(["parser"], "swoosh/merged")
-    await team.sessions["alice"].leave()
+    await SharedBranches(team.repository.path).delete_merged_task_branches(["parser"], "swoosh/merged")
+    await team.sessions["alice"].release_tasks_and_clean_up()
     assert team.repository.git("branch", "--list", "swoosh/*") == "swoosh/merged"
 
 
@@ -350,8 +352,8 @@ async def test_a_workspace_that_cannot_be_saved_stays_and_all_tasks_go_back(team
         await alice.add_task(name, f"Write the {name}")
         folders.append(folder_in(await alice.claim(name)))
         (folders[-1] / "new").write_text("half\n")
-    team.sessions["alice"].held["lexer"].workspace.save = full
-    await team.sessions["alice"].leave()
+    team.sessions["alice"].held["lexer"].workspace.save_work = full
+    await team.sessions["alice"].release_tasks_and_clean_up()
     assert (await team.board.read()).ready == ["lexer", "parser"]
     assert [folder.exists() for folder in folders] == [True, False]
 

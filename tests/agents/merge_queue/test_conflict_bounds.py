@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.agents.git.branches import task_branch
+from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from swoosh.regions.board.retries import FREE_RETRIES_MAX
 from swoosh.state import WaitCause
@@ -57,6 +57,6 @@ async def test_rework_that_lacks_the_same_commit_of_a_person_again_costs_a_try(t
     await team.deliver("parser")
     sure(await team.operator.reopen("parser", "Once more"))
     for failures in range(2):
-        team.push(task_branch("parser"), {f"theirs-{failures}": "text\n"})
+        team.push(format_task_branch_name("parser"), {f"theirs-{failures}": "text\n"})
         await hand_in(team, "parser", team.branches["main"])
         assert team.task("parser").failures == failures

@@ -7,15 +7,15 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.git.branches import RECORDED_TARGET_REF, Branches
-from cluster.agents.home import find_home
+from cluster.agents.git.branches import RECORDED_TARGET_REF, SharedBranches
+from cluster.agents.home import find_repository_home
 from cluster.agents.merge_queue.broken_target import REPAIR_RETRY_SECONDS
 from cluster.agents.merger import Merger
 from cluster.agents.merging.recorded_checks import RETEST_SECONDS
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.receipts.store import RECEIPTS_REF
-from cluster.agents.take.manual_merge import plan_manual_merge
+from cluster.agents.take.manual_merge import build_manual_merge_advice
 from cluster.worker.helper import _SharedStreamBoard
 from tests.helpers.merging import Story, sure
 from tests.helpers.worker_world import PROJECT, Killed
@@ -89,12 +89,12 @@ async def test_nothing_is_merged_while_the_project_is_stopped(story: Story, tmp_
     solo.propose("CONTROL_PAUSED", {"reason": "lunch"})
     paused = "the project is paused; only an operator or the license can change that"
     merger = await story.merger()
-    await merger.catch_up()
-    await merger.catch_up()
+    await merger.process_pending_work()
+    await merger.process_pending_work()
     assert story.said == ["nothing is merged now, because " + paused]
     assert story.atlas.git("branch", "--list", DEFAULT_TARGET_BRANCH) == "" and not (tmp_path / "checked").exists()
     solo.propose("CONTROL_RESUMED", {"reason": "after lunch"})
-    await merger.catch_up()
+    await merger.process_pending_work()
     assert await story.states() == {"parser": "MERGED"}
 
 
@@ -104,8 +104,8 @@ async def test_a_target_that_is_checked_out_waits(story: Story) -> None:
     story.atlas.git("switch", "--quiet", DEFAULT_TARGET_BRANCH)
     await story.work("parser", {"parser": "parse"})
     merger = await story.merger()
-    await merger.catch_up()
-    await merger.catch_up()
+    await merger.process_pending_work()
+    await merger.process_pending_work()
     assert [
         f"{DEFAULT_TARGET_BRANCH} is checked out in {story.atlas.path}; switch to another branch there" in each
         for each in story.said
@@ -113,7 +113,7 @@ async def test_a_target_that_is_checked_out_waits(story: Story) -> None:
     task = (await story.tasks())["parser"]
     assert (task.state, task.delay) == ("ACCEPTED", story.said[0])
     story.atlas.git("switch", "--quiet", "main")
-    await merger.catch_up()
+    await merger.process_pending_work()
     task = (await story.tasks())["parser"]
     assert (task.state, task.delay) == ("MERGED", "")
 
@@ -134,7 +134,7 @@ async def test_a_file_that_is_older_than_its_attributes_can_be_merged(story: Sto
 async def test_without_rules_the_target_begins_where_the_repository_is(story: Story) -> None:
     for name in ("here", "there"):
         await story.work(name, {name: "text"})
-        await (await story.merger(story.clone("clone") if name == "there" else None)).catch_up()
+        await (await story.merger(story.clone("clone") if name == "there" else None)).process_pending_work()
     assert (story.merges(), story.said) == (["here", "there"], [])
 
 
@@ -143,7 +143,7 @@ async def test_a_bare_repository_has_no_files_that_could_change(story: Story) ->
     await story.work("parser", {"parser": "text"})
     hub = story.clone("hub")
     story.atlas.git("-C", str(hub), "config", "--unset", "swoosh.remote")
-    await (await story.merger(hub)).catch_up()
+    await (await story.merger(hub)).process_pending_work()
     assert (story.said, await story.states()) == ([], {"parser": "MERGED"})
 
 
@@ -208,12 +208,12 @@ async def test_no_task_is_blamed_for_a_broken_target_and_one_may_mend_it(story: 
     await story.rules("sh ./check")
     await story.work("innocent", {"innocent": "text"})
     merger = await story.merger()
-    await merger.catch_up()
-    await merger.catch_up()
+    await merger.process_pending_work()
+    await merger.process_pending_work()
     assert "it fails by itself: `sh ./check` ended with exit code 1:\nbroken" in (await story.tasks())["innocent"].delay
     assert [f"only work that fixes {DEFAULT_TARGET_BRANCH} is merged now" in each for each in story.said] == [True]
     await story.work("mended", {"check": "true\n"})
-    await merger.catch_up()
+    await merger.process_pending_work()
     assert story.merges() == ["mended", "innocent"]
 
 
@@ -221,12 +221,12 @@ async def test_a_target_that_failed_for_a_reason_outside_is_tried_again(story: S
     await story.rules(f"test -e {tmp_path}/service")
     await story.work("innocent", {"innocent": "text"})
     merger = await story.merger()
-    await merger.catch_up()
+    await merger.process_pending_work()
     (tmp_path / "service").touch()
-    await merger.catch_up()
+    await merger.process_pending_work()
     assert await story.states() == {"innocent": "ACCEPTED"}
     story.clock.ahead = RETEST_SECONDS
-    await merger.catch_up()
+    await merger.process_pending_work()
     assert await story.states() == {"innocent": "MERGED"}
 
 
@@ -234,10 +234,10 @@ async def test_a_repair_that_failed_for_a_reason_outside_is_tried_again(story: S
     await story.rules(f"test -e mended && test -e {tmp_path}/service")
     await story.work("mended", {"mended": "text"})
     merger = await story.merger()
-    await merger.catch_up()
+    await merger.process_pending_work()
     (tmp_path / "service").touch()
     story.clock.ahead = REPAIR_RETRY_SECONDS
-    await merger.catch_up()
+    await merger.process_pending_work()
     assert await story.states() == {"mended": "MERGED"}
 
 
@@ -245,9 +245,9 @@ async def test_a_task_shows_no_old_delay_while_it_is_checked_again(story: Story,
     await story.rules("false")
     await story.work("parser", {"parser": "text"})
     merger = await story.merger()
-    await merger.catch_up()
+    await merger.process_pending_work()
     await story.rules(f"touch {tmp_path}/began; while test ! -e {tmp_path}/end; do sleep 0.01; done; false")
-    merging = asyncio.ensure_future(merger.catch_up())
+    merging = asyncio.ensure_future(merger.process_pending_work())
     while not (tmp_path / "began").exists():
         await asyncio.sleep(0.01)
     during = (await story.tasks())["parser"].delay
@@ -294,18 +294,18 @@ async def test_a_merger_that_is_killed_at_the_move_leaves_nothing_undone_and_not
     await story.rules("true")
     await story.work("first", {"first": "text"})
     await story.work("second", {"second": "text"})
-    move = Branches.move
+    move = SharedBranches.move_branch_if_unchanged
 
-    async def dying(self: Branches, branch: str, commit: str, old: str) -> bool:
+    async def dying(self: SharedBranches, branch: str, commit: str, old: str) -> bool:
         moved = (has_moved or not old) and await move(self, branch, commit, old)
         if old:
             raise Killed
         return moved
 
-    monkeypatch.setattr(Branches, "move", dying)
+    monkeypatch.setattr(SharedBranches, "move_branch_if_unchanged", dying)
     with pytest.raises(Killed):
         await story.merge()
-    monkeypatch.setattr(Branches, "move", move)
+    monkeypatch.setattr(SharedBranches, "move_branch_if_unchanged", move)
     await merged_once(story)
     assert len((await story.queue()).checks) == 1
 
@@ -341,36 +341,40 @@ async def test_agents_begin_on_the_newest_commits_of_the_people(story: Story) ->
     await story.rules()
     await story.work("parser", {"parser": "text"})
     await story.merge()
-    home, rules = await find_home(story.atlas.path), (await story.board("pam").read()).rules
-    assert await plan_manual_merge(home, rules) == (2, f"git merge {DEFAULT_TARGET_BRANCH}")
+    home, rules = await find_repository_home(story.atlas.path), (await story.board("pam").read()).rules
+    assert await build_manual_merge_advice(home, rules) == (2, f"git merge {DEFAULT_TARGET_BRANCH}")
     story.atlas.commit({"mine": "text"})
     await story.merge()
     assert story.text("mine") == "text"
     story.atlas.git("merge", "--quiet", DEFAULT_TARGET_BRANCH)
-    assert await plan_manual_merge(home, rules) == (0, f"git merge {DEFAULT_TARGET_BRANCH}")
+    assert await build_manual_merge_advice(home, rules) == (0, f"git merge {DEFAULT_TARGET_BRANCH}")
     newest = story.atlas.commit({"mine": "more text"})
     await story.merge()
     assert story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH) == newest
     story.atlas.git("switch", "--quiet", "--create", "other")
-    assert (await plan_manual_merge(home, rules)).command == f"git switch main && git merge {DEFAULT_TARGET_BRANCH}"
+    assert (
+        await build_manual_merge_advice(home, rules)
+    ).command == f"git switch main && git merge {DEFAULT_TARGET_BRANCH}"
     story.atlas.git("worktree", "add", "--quiet", str(linked := home.top.with_name("my main")), "main")
-    assert (await plan_manual_merge(home, rules)).command == f"cd '{linked}' && git merge {DEFAULT_TARGET_BRANCH}"
+    assert (
+        await build_manual_merge_advice(home, rules)
+    ).command == f"cd '{linked}' && git merge {DEFAULT_TARGET_BRANCH}"
 
 
 async def test_commits_of_people_that_conflict_or_fail_are_left_out_and_named_once(story: Story) -> None:
     await story.rules("sh ./check")
     await story.work("first", {"readme": "1\ntwo\nthree\n"})
     merger = await story.merger()
-    await merger.catch_up()
+    await merger.process_pending_work()
     story.atlas.commit({"readme": "eins\ntwo\nthree\n"})
     await story.work("second", {"second": "text"})
-    await merger.catch_up()
-    await merger.catch_up()
+    await merger.process_pending_work()
+    await merger.process_pending_work()
     assert story.merges() == ["first", "second"]
     (said,) = story.said
     assert "without the newest commits of main: they conflict in readme" in said
     story.atlas.commit({"readme": "one\ntwo\nthree\n", "check": "exit 1"})
-    await merger.catch_up()
+    await merger.process_pending_work()
     assert "without the newest commits of main: `sh ./check` ended with exit code 1" in story.said[-1]
 
 
@@ -399,14 +403,14 @@ async def test_a_commit_that_was_handed_in_stays_when_a_person_takes_it_back(sto
 async def test_a_base_branch_that_is_gone_is_named_once(story: Story) -> None:
     await story.rules()
     merger = await story.merger()
-    await merger.catch_up()
+    await merger.process_pending_work()
     story.atlas.git("branch", "--move", "main", "trunk")
-    await merger.catch_up()
-    await merger.catch_up()
+    await merger.process_pending_work()
+    await merger.process_pending_work()
     (said,) = story.said
     assert said.startswith("there is no branch main any more") and said.endswith("`swoosh up --base trunk`")
-    home, rules = await find_home(story.atlas.path), (await story.board("pam").read()).rules
-    assert (await plan_manual_merge(home, rules)).command == f"git merge {DEFAULT_TARGET_BRANCH}"
+    home, rules = await find_repository_home(story.atlas.path), (await story.board("pam").read()).rules
+    assert (await build_manual_merge_advice(home, rules)).command == f"git merge {DEFAULT_TARGET_BRANCH}"
 
 
 # --- as a service -----------------------------------------------------------------------------------------------------
@@ -418,8 +422,8 @@ async def test_a_helper_tells_of_each_task_that_it_merges_or_sends_back(story: S
         await story.work(name, {"readme": name})
     board = _SharedStreamBoard(story.board("pam").client, PROJECT, story.clock, story.say)
     await Merger(
-        board, GitMergeRepository(await find_home(story.atlas.path), story.clock), story.clock, print
-    ).catch_up()
+        board, GitMergeRepository(await find_repository_home(story.atlas.path), story.clock), story.clock, print
+    ).process_pending_work()
     merged, sent_back = story.said
     assert "first is merged as" in merged and "second is open again: the work conflicts" in sent_back
 
@@ -427,7 +431,7 @@ async def test_a_helper_tells_of_each_task_that_it_merges_or_sends_back(story: S
 async def test_it_works_at_every_change_and_leaves_no_workspace(story: Story) -> None:
     await story.rules("true")
     board = story.board("pam")
-    home = await find_home(story.atlas.path)
+    home = await find_repository_home(story.atlas.path)
     story.atlas.git("worktree", "add", "--quiet", "--detach", str(home.cache_folder / "merge-of-an-old-version"))
     running = asyncio.ensure_future(Merger(board, GitMergeRepository(home, story.clock), story.clock, story.say).run())
     for name in ("first", "second"):

@@ -51,7 +51,7 @@ class Play:
             match decision.decide_queue_step(row, results, retest=retest):
                 case decision.CheckBatch(size):
                     self.check("batch", [each.task for each in row[:size]])
-                case decision.CheckTarget():
+                case decision.CheckTargetAlone():
                     self.check("target", [])
                     retest = False
                 case decision.MergeBatch(size, _):
@@ -59,7 +59,7 @@ class Play:
                     assert tree(self.merged) in self.passed
                 case decision.BlameFirstCandidate():
                     self.blamed.append(row[0].task)
-                case decision.TargetBroken():
+                case decision.WaitForTargetFix():
                     break
             self.waiting = [name for name in self.waiting if name not in {*self.merged, *self.blamed}]
             assert len(self.sizes) < 2_000, "the queue makes no progress"

@@ -9,7 +9,7 @@ from chaos.simulation.agents.git import CHANGELOG, Objects
 from chaos.simulation.agents.merge_repository import PERSON, FakeMergeRepository
 from chaos.simulation.agents.repository import Clone
 from cluster.agents.checks.result import CheckResult, CheckStatus
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.repository import GitMergeRepository
@@ -37,7 +37,7 @@ class Real:
             top = self.folder / f"clone-{len(self.clones)}"
             self.shared.git("clone", "--quiet", "--no-local", "--config", "swoosh.remote=origin", ".", str(top))
         self.clones.append(top)
-        home = await find_home(top)
+        home = await find_repository_home(top)
         home.folder.mkdir(exist_ok=True)
         return GitMergeRepository(home, SystemClock())
 
@@ -99,7 +99,7 @@ def world(request, tmp_path, monkeypatch):
 async def repository(world):
     """The user's own repository, reserved for a merger."""
     repository = await world.machine(local=True)
-    async with repository.reserve():
+    async with repository.try_hold_merger_lock():
         yield repository
 
 
@@ -109,38 +109,40 @@ def change(world, parent, files):
 
 async def test_one_merger_at_a_time_reserves_a_repository(world):
     repository = await world.machine(local=True)
-    async with repository.reserve() as first, repository.reserve() as second:
+    async with repository.try_hold_merger_lock() as first, repository.try_hold_merger_lock() as second:
         assert (first, second) == (True, False)
-    async with repository.reserve() as again:
+    async with repository.try_hold_merger_lock() as again:
         assert again
 
 
 @pytest.mark.parametrize("local", [True, False], ids=["local", "remote"])
 async def test_a_branch_moves_only_from_where_it_was_seen(world, local):
     repository = await world.machine(local=local)
-    tree = await repository.tree(world.first)
-    one, other = [await repository.commit(tree, [world.first], f"{each}\n") for each in ("one", "other")]
-    assert (repository.is_remote, await repository.default_branch()) == (not local, "main")
-    assert await repository.move(TARGET, one, "")
-    assert not await repository.move(TARGET, other, "")
-    assert not await repository.move(TARGET, other, world.first)
-    assert await repository.tips(TARGET, "main", "absent") == {TARGET: one, "main": world.first}
-    assert await repository.move(TARGET, other, one)
-    assert await repository.tips(TARGET) == {TARGET: other}
+    tree = await repository.read_tree_id(world.first)
+    one, other = [await repository.write_merger_commit(tree, [world.first], f"{each}\n") for each in ("one", "other")]
+    assert (repository.is_remote, await repository.find_default_branch()) == (not local, "main")
+    assert await repository.move_branch_if_unchanged(TARGET, one, "")
+    assert not await repository.move_branch_if_unchanged(TARGET, other, "")
+    assert not await repository.move_branch_if_unchanged(TARGET, other, world.first)
+    assert await repository.read_branch_tips(TARGET, "main", "absent") == {TARGET: one, "main": world.first}
+    assert await repository.move_branch_if_unchanged(TARGET, other, one)
+    assert await repository.read_branch_tips(TARGET) == {TARGET: other}
 
 
 async def test_a_branch_is_deleted_only_from_where_it_was_seen_and_changed_files_are_listed(world, repository):
     later = change(world, world.first, {"new": "text\n"})
     world.point("other", later)
-    assert await repository.changed_files(world.first, later) == ["new"]
-    assert not await repository.move("other", "", world.first)
-    assert await repository.move("other", "", later)
-    assert await repository.tips("other") == {}
+    assert await repository.list_changed_files(world.first, later) == ["new"]
+    assert not await repository.move_branch_if_unchanged("other", "", world.first)
+    assert await repository.move_branch_if_unchanged("other", "", later)
+    assert await repository.read_branch_tips("other") == {}
 
 
 async def test_a_branch_that_is_checked_out_does_not_move(world, repository):
-    assert await repository.find_checkout("main") and not await repository.find_checkout(TARGET)
-    assert not await repository.move("main", change(world, world.first, {"new": "text\n"}), world.first)
+    assert await repository.find_checkout_folder("main") and not await repository.find_checkout_folder(TARGET)
+    assert not await repository.move_branch_if_unchanged(
+        "main", change(world, world.first, {"new": "text\n"}), world.first
+    )
 
 
 async def test_a_clone_has_only_what_it_has_fetched(world):
@@ -149,13 +151,13 @@ async def test_a_clone_has_only_what_it_has_fetched(world):
     world.point("swoosh/tasks/t", submission)
     assert repository.machine != other.machine
     with pytest.raises(RepositoryError):
-        await repository.tree(submission)
-    assert await repository.fetch_if_missing(submission, "swoosh/tasks/t")
-    assert await repository.fetch_if_missing(rewound, "swoosh/tasks/absent")
-    assert not await repository.fetch_if_missing("1" * 40)
+        await repository.read_tree_id(submission)
+    assert await repository.fetch_commit_if_missing(submission, "swoosh/tasks/t")
+    assert await repository.fetch_commit_if_missing(rewound, "swoosh/tasks/absent")
+    assert not await repository.fetch_commit_if_missing("1" * 40)
     world.lose_remote()
-    assert await repository.fetch_if_missing(submission)
-    for call in (repository.fetch_if_missing(later), repository.tips(TARGET)):
+    assert await repository.fetch_commit_if_missing(submission)
+    for call in (repository.fetch_commit_if_missing(later), repository.read_branch_tips(TARGET)):
         with pytest.raises(RemoteUnavailable):
             await call
 
@@ -166,22 +168,22 @@ async def test_only_the_merged_branches_of_a_task_are_forgotten(world, repositor
     for branch, commit in branches.items():
         world.point(branch, commit)
     await repository.delete_merged_branches(["t"], merged)
-    assert set(await repository.tips(*branches)) == {"swoosh/kept/t/1", "swoosh/tasks/u"}
+    assert set(await repository.read_branch_tips(*branches)) == {"swoosh/kept/t/1", "swoosh/tasks/u"}
 
 
 async def test_an_amended_commit_is_a_former_one(world, repository):
     old, new = (change(world, world.first, {name: "text\n"}) for name in "ab")
     world.point("main", old)
-    assert await repository.find_former_commits("main") == set()
+    assert await repository.find_commits_dropped_from_branch("main") == set()
     world.point("main", new)
-    assert await repository.find_former_commits("main") == {old}
+    assert await repository.find_commits_dropped_from_branch("main") == {old}
 
 
 async def test_history_follows_first_parents_and_can_be_narrowed(world, repository):
     first = world.first
     ours, side = change(world, first, {"a": "text\n"}), change(world, first, {"b": "text\n"})
     merged, message = await repository.merge(ours, side, RULES), "Merge task t: T\n\n# kept  \nTask: t\n"
-    merge = await repository.commit(merged.tree, [ours, side, side], message)
+    merge = await repository.write_merger_commit(merged.tree, [ours, side, side], message)
     tip = change(world, merge, {"a": "more\n"})
 
     async def ids(**how):
@@ -195,9 +197,9 @@ async def test_history_follows_first_parents_and_can_be_narrowed(world, reposito
     made, last = await repository.history(tip, most=2)
     assert (made.tree, made.parents, made.message, made.task) == (merged.tree, (ours, side), message, "t")
     assert (made.committer, last.committer) == (CommitterKind.MERGER, CommitterKind.PERSON)
-    assert await repository.contains(tip, side) and not await repository.contains(ours, side)
-    assert await repository.find_merge_bases_outside(tip, [side], [ours])
-    assert not await repository.find_merge_bases_outside(ours, [side], [first])
+    assert await repository.has_ancestor(tip, side) and not await repository.has_ancestor(ours, side)
+    assert await repository.find_merge_bases_not_in_tips(tip, [side], [ours])
+    assert not await repository.find_merge_bases_not_in_tips(ours, [side], [first])
 
 
 async def test_a_merge_has_the_changes_since_the_merge_base_and_moves_no_branch(world, repository):
@@ -207,7 +209,7 @@ async def test_a_merge_has_the_changes_since_the_merge_base_and_moves_no_branch(
     merged = await repository.merge(ours, theirs, RULES)
     assert world.files(merged.commit) == {**world.files(ours), "a": "text\n", "b": "text\n"}
     assert (await repository.merge(merged.commit, theirs, RULES)).tree == merged.tree
-    assert await repository.tips("main", TARGET) == {"main": world.first}
+    assert await repository.read_branch_tips("main", TARGET) == {"main": world.first}
 
 
 async def test_several_merge_bases_are_merged_first(world, repository):

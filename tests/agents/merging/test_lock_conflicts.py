@@ -69,8 +69,8 @@ async def test_the_tool_resolves_merges_and_picks_and_keeps_pinned_versions(user
     async with TrialMerger(await user.workspaces()) as merges:
         merged = await merges.merge(ours, theirs, RULES)
         assert (locked(user, merged), merged.resolved) == (["old1", "one1", "two1"], ("uv.lock",))
-        assert await merges.apply("main", ours, merged.commit, RULES) == MergeConflict(("uv.lock",))
-        alone = await merges.apply("main", ours, merged.commit, RULES, runs_tools=True)
+        assert await merges.cherry_pick_change("main", ours, merged.commit, RULES) == MergeConflict(("uv.lock",))
+        alone = await merges.cherry_pick_change("main", ours, merged.commit, RULES, runs_tools=True)
         assert locked(user, alone) == ["old1", "two1"]
         publish(user, "two", 2)
         assert (await merges.merge(ours, theirs, RULES)).tree == merged.tree, "the checked tree must not change"
@@ -102,6 +102,6 @@ async def test_an_upgrade_stays_if_its_task_also_adds_a_dependency(user):
     async with TrialMerger(await user.workspaces()) as merges:
         for sides in ((added, upgraded), (upgraded, added)):
             assert locked(user, await merges.merge(*sides, RULES)) == ["old2", "one1", "two1"]
-        taken = await merges.apply(added, "main", upgraded, RULES, runs_tools=True)
+        taken = await merges.cherry_pick_change(added, "main", upgraded, RULES, runs_tools=True)
         assert locked(user, taken) == ["old2", "one1", "two1"]
         assert await merges.merge(upgraded, further, RULES) == MergeConflict(("uv.lock",))

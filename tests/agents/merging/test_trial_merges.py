@@ -55,7 +55,7 @@ async def test_the_repositorys_drivers_are_used_and_leave_nothing_for_the_next_m
     commits = sides(user, "echo b >> readme", "echo a >> readme", before)
     user.sh("git config merge.sorted.driver 'sh sort.sh %A %B'")
     repository = await repository_of(user)
-    async with repository.reserve():
+    async with repository.try_hold_merger_lock():
         for _ in range(2):
             assert user.sh(f"git show {(await repository.merge(*commits, RULES)).tree}:readme") == "a\nb\nhello"
     assert not list(user.home_folder.glob("swoosh-workspaces/*/*/*"))
@@ -88,11 +88,11 @@ async def test_a_message_is_kept_and_read_back_exactly(user):
     )
     repository, main = await repository_of(user), user.sh("git rev-parse main")
     message = "\nMerge ä  \r\n\n\n# no comment\nTask: a\n\n"
-    commit = await repository.commit(await repository.tree(main), [main], message)
+    commit = await repository.write_merger_commit(await repository.read_tree_id(main), [main], message)
     user.sh(f"git replace {commit} {main}")
     first, made = await repository.history(commit)
     assert (first.id, made.message, made.parents, made.committer) == (main, message, (main,), CommitterKind.MERGER)
-    assert await repository.contains(commit, main)
+    assert await repository.has_ancestor(commit, main)
 
 
 async def test_history_names_the_merges_that_change_a_file_and_believes_no_agent(user):
@@ -114,10 +114,10 @@ async def test_a_damaged_history_is_an_error_and_no_answer(user):
         f"for n in 2 3; do {COMMIT} $n --allow-empty; done; git rev-list --reverse @"
     ).split()
     repository = await repository_of(user)
-    assert not await repository.contains(third, "1" * 40)
+    assert not await repository.has_ancestor(third, "1" * 40)
     (user.top / ".git" / "objects" / second[:2] / second[2:]).unlink()
     with pytest.raises(RepositoryError):
-        await repository.contains(third, first)
+        await repository.has_ancestor(third, first)
 
 
 @pytest.mark.parametrize("shared", [False, True])
@@ -137,15 +137,15 @@ async def test_only_merged_branches_are_forgotten(user, shared):
 
 async def test_former_commits_follow_the_reflog(user):
     repository, first = await repository_of(user), user.sh("git rev-parse main")
-    assert await repository.find_former_commits("main") == set()
+    assert await repository.find_commits_dropped_from_branch("main") == set()
     user.sh("git commit -q --amend -m Other")
-    assert await repository.find_former_commits("main") == {first}
+    assert await repository.find_commits_dropped_from_branch("main") == {first}
 
 
 async def test_a_commit_is_missing_only_if_the_remote_says_so(user):
     user.sh("git init -q --bare ../shared; git remote add origin ../shared; git config swoosh.remote origin")
     repository = await repository_of(user)
-    assert not await repository.fetch_if_missing("1" * 40)
+    assert not await repository.fetch_commit_if_missing("1" * 40)
     user.sh("mv ../shared ../away")
     with pytest.raises(RemoteUnavailable):
-        await repository.fetch_if_missing("1" * 40)
+        await repository.fetch_commit_if_missing("1" * 40)

@@ -8,7 +8,7 @@ from functools import partial
 
 import pytest
 
-from cluster.agents.home import Home, Membership
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome
 from cluster.agents.notifications import sending, sent
 from cluster.agents.notifications.notifier import BOARD_POLL_SECONDS, END_SECONDS, Notifier
 from cluster.agents.page.address import load_or_create_token
@@ -16,13 +16,13 @@ from cluster.agents.policy.reports.notifications import (
     EVENTS_PER_SLICE,
     NotificationEvent,
     NotificationTone,
-    add_run_ended_event,
-    add_run_failed_event,
     build_notification_message,
     collect_notification_events,
+    prepend_run_ended_event,
+    prepend_run_failed_event,
     sanitize_for_chat,
 )
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Key, Unavailable
@@ -40,15 +40,15 @@ class Scene:
     """A board, services that take messages, and the time."""
 
     def __init__(self, folder):
-        self.home, self.clock = Home(folder, folder / "swoosh"), ManualClock()
-        self.home.join(Membership(("http://solo",), "atlas"), Key.generate())
+        self.home, self.clock = RepositoryHome(folder, folder / "swoosh"), ManualClock()
+        self.home.store_cluster_membership(ClusterMembershipFile(("http://solo",), "atlas"), Key.generate())
         self.tasks, self.said, self.got = {}, [], {PHONE: [], CHAT: []}
         self.failing, self.gates, self.is_away = set(), {}, False
 
     async def read(self):
         if self.is_away:
             raise Unavailable("no node")
-        return BoardViewSource(
+        return BoardViewInputs(
             "atlas", FullBoardSnapshot(BoardSnapshot(TaskRules(), dict(self.tasks)), MergeQueue(), ProjectUsage()), 0
         )
 
@@ -56,7 +56,7 @@ class Scene:
         if url in self.gates:
             await self.gates[url].wait()
         if url in self.failing:
-            raise sending.SendFailed("it is down")
+            raise sending.NotificationSendFailed("it is down")
         self.got[url].append(message)
 
     @asynccontextmanager
@@ -135,7 +135,7 @@ async def test_a_failure_is_a_notice_until_a_message_arrives(scene):
 
 def test_wording_many_events_pauses_for_the_event_loop():
     tasks = {f"task-{number}": question() for number in range(2 * EVENTS_PER_SLICE)}
-    source = BoardViewSource(
+    source = BoardViewInputs(
         "atlas", FullBoardSnapshot(BoardSnapshot(TaskRules(), tasks), MergeQueue(), ProjectUsage()), 0
     )
     assert len(list(collect_notification_events(source))) == 2
@@ -157,7 +157,7 @@ async def test_the_end_waits_for_a_message_that_is_under_way_and_does_not_repeat
     async with scene.running(PHONE, CHAT) as notifier:
         await scene.wait()
     scene.tasks["docs"] = question()
-    finishing = asyncio.ensure_future(notifier.send_final_message(partial(add_run_ended_event, now_ms=5)))
+    finishing = asyncio.ensure_future(notifier.send_final_message(partial(prepend_run_ended_event, now_ms=5)))
     await scene.wait()
     scene.gates[PHONE].set()
     await scene.wait(END_SECONDS)
@@ -171,7 +171,7 @@ async def test_the_same_failure_is_told_once_a_day_even_without_a_cluster(scene)
     scene.is_away = True
     for day in ("2026-01-01", "2026-01-01", "2026-01-02"):
         async with scene.running(PHONE) as notifier:
-            await notifier.send_final_message(partial(add_run_failed_event, error="node-1 ended", day=day))
+            await notifier.send_final_message(partial(prepend_run_failed_event, error="node-1 ended", day=day))
     assert [(each.title, each.tone) for each in scene.got[PHONE]] == [("atlas: Failed", NotificationTone.FAILURE)] * 2
 
 

@@ -14,9 +14,9 @@ from aiohttp.test_utils import TestClient, TestServer
 from cluster.agents.actions.verdicts import COMMENTS_ONLY_REASON
 from cluster.agents.adapters.events import MessageEvent
 from cluster.agents.checks.output import get_check_output_path
-from cluster.agents.home import Home, Membership
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome
 from cluster.agents.page import checks, node_reads
-from cluster.agents.page.address import load_or_create_token, page_token_path, read_stored_port, store_port
+from cluster.agents.page.address import get_page_token_path, load_or_create_token, read_stored_port, store_port
 from cluster.agents.page.app import create_page_app
 from cluster.agents.page.context import NAME_CACHE_SECONDS, PageContext
 from cluster.agents.page.server import serve_page
@@ -41,11 +41,11 @@ class Site:
     """A page server, a client with its token, and an agent on the same board."""
 
     def __init__(self, folder):
-        self.world, self.home, self.logged, self._keys = World(), Home(folder, folder / "swoosh"), [], count()
+        self.world, self.home, self.logged, self._keys = World(), RepositoryHome(folder, folder / "swoosh"), [], count()
         while self.world.regions.lifecycle.phase == "BOOT":
             self.world.others_act()
         self.world.busy = False
-        self.home.join(Membership(("http://solo",), PROJECT), Key.generate())
+        self.home.store_cluster_membership(ClusterMembershipFile(("http://solo",), PROJECT), Key.generate())
         board = Board(sdk(self.world, "op", SeededEntropy(1)), PROJECT)
         self.page = PageContext(self.home, board, SystemClock(), self.logged.append)
         self.agent = Board(sdk(self.world, "alice", SeededEntropy(2)), PROJECT)
@@ -171,7 +171,7 @@ async def test_another_user_is_refused_even_with_the_token(site):
 
 
 async def test_deleting_the_file_of_the_token_replaces_it_at_once(site):
-    old, file = load_or_create_token(site.home), page_token_path(site.home)
+    old, file = load_or_create_token(site.home), get_page_token_path(site.home)
     assert file.stat().st_mode & 0o777 == 0o600
     for spoil in (file.unlink, lambda: file.write_text("")):
         spoil()
@@ -368,7 +368,9 @@ async def test_reads_go_to_a_node_that_answers_with_the_token_of_the_cluster(tmp
     (tmp_path / "read-token").write_text("of-the-cluster\n")
     async with node(away) as first, node(serve) as second:
         endpoints = tuple(f"http://127.0.0.1:{each.port}" for each in (first, second))
-        site.home.join(Membership(endpoints, PROJECT, token_file=str(tmp_path / "read-token")), Key.generate())
+        site.home.store_cluster_membership(
+            ClusterMembershipFile(endpoints, PROJECT, token_file=str(tmp_path / "read-token")), Key.generate()
+        )
         async with site.client() as http:
             assert await (await http.get("/state?project=a%26b")).json() == [
                 "/state?project=a%26b",
@@ -404,7 +406,7 @@ async def test_a_silent_node_is_asked_last_once_the_browser_has_given_up_on_it(t
 
     async with node(silent) as first, node(serve) as second:
         endpoints = tuple(f"http://127.0.0.1:{each.port}" for each in (first, second))
-        site.home.join(Membership(endpoints, PROJECT), Key.generate())
+        site.home.store_cluster_membership(ClusterMembershipFile(endpoints, PROJECT), Key.generate())
         async with site.client() as http:
             asking = asyncio.ensure_future(http.get("/members"))
             await reached.wait()

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from cluster.agents.plans.notation import format_checklist
 from cluster.agents.plans.reading import parse_plan
-from cluster.agents.policy.plans.model import ItemState, PlanError, PlanItem
+from cluster.agents.policy.plans.model import PlanError, PlanItem, PlanItemState
 from cluster.agents.policy.plans.validation import validate_plans
 
 
@@ -164,7 +164,7 @@ def test_a_written_plan_is_a_plain_checklist():
     plan = [
         PlanItem("parser", "Write the parser", "It reads:\n\n- one file\n- at a time", files=("src/", "a b.py")),
         PlanItem("docs", "Describe it", "- [ ] With examples", ("parser",), 1, ("web",)),
-        PlanItem("old", "Choose a grammar", state=ItemState.DONE),
+        PlanItem("old", "Choose a grammar", state=PlanItemState.DONE),
     ]
     assert format_checklist(plan) == (
         '- [ ] Write the parser {#parser files=src/,"a b.py"}\n\n  It reads:\n\n  - one file\n  - at a time\n\n'

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.agents.policy.rules import (
-    RuleOptions,
+    BoardRuleOptions,
     apply_rule_options,
     compute_reviewer_count,
     find_sufficiently_approved_tasks,
@@ -19,15 +19,15 @@ def test_rules_that_are_not_named_stay_and_empty_ones_are_removed():
     def applied(options, stored=STORED):
         return apply_rule_options(options, stored, base="main", target="swoosh/merged")
 
-    assert applied(RuleOptions()) == STORED
-    assert applied(RuleOptions(), TaskRules()) == TaskRules("main", "swoosh/merged")
-    assert applied(RuleOptions(check="", approvals=0, setup="", protected=("",))) == TaskRules(
+    assert applied(BoardRuleOptions()) == STORED
+    assert applied(BoardRuleOptions(), TaskRules()) == TaskRules("main", "swoosh/merged")
+    assert applied(BoardRuleOptions(check="", approvals=0, setup="", protected=("",))) == TaskRules(
         "trunk", "next", "", 0, 5
     )
-    assert applied(RuleOptions(protected=("a", "b", "a"))).protected == ("a", "b")
-    cached = applied(RuleOptions(caches=("./build/", "build", "web/node_modules")))
+    assert applied(BoardRuleOptions(protected=("a", "b", "a"))).protected == ("a", "b")
+    cached = applied(BoardRuleOptions(caches=("./build/", "build", "web/node_modules")))
     assert cached.caches == ("build", "web/node_modules")
-    assert (applied(RuleOptions(), cached), applied(RuleOptions(caches=("",)), cached)) == (cached, STORED)
+    assert (applied(BoardRuleOptions(), cached), applied(BoardRuleOptions(caches=("",)), cached)) == (cached, STORED)
 
 
 @pytest.mark.parametrize("path", ["/var/cache", "../cache", ".", "./", "a/.GIT/b"])

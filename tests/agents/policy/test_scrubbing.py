@@ -4,14 +4,14 @@ import json
 
 import pytest
 
-from cluster.agents.home import Membership
+from cluster.agents.home import ClusterMembershipFile
 from cluster.agents.policy.scrubbing import SecretScrubber
 from cluster.agents.transcripts.scrubbing import build_transcript_scrubber
 from swoosh.client import Key
 from tests.helpers.private_keys import EC_KEY
 from tests.helpers.transcripts import GITHUB_TOKEN
 
-scrub = SecretScrubber().scrub
+scrub = SecretScrubber().redact_secrets
 
 
 @pytest.mark.parametrize(
@@ -57,9 +57,9 @@ def test_values_of_secret_variables_and_tokens_of_the_repository_go(tmp_path, mo
         monkeypatch.setenv(name, value)
     (tmp_path / "page-token").write_text("of-the-page")
     (tmp_path / "read").write_text("of-the-cluster\n")
-    (tmp_path / "cluster.toml").write_bytes(Membership(token_file="read").to_toml())
+    (tmp_path / "cluster.toml").write_bytes(ClusterMembershipFile(token_file="read").to_toml())
     scrubber = build_transcript_scrubber(tmp_path / "logs")
     for value in ("plain-words-only", "lines of it are long", "/not/a/path", "in-an-address"):
-        assert scrubber.scrub(f"<{value}>") == "<[REDACTED]>"
-    assert scrubber.scrub("of-the-page of-the-cluster") == "[REDACTED] [REDACTED]"
-    assert scrubber.scrub(said := " ".join(settings.values())) == said
+        assert scrubber.redact_secrets(f"<{value}>") == "<[REDACTED]>"
+    assert scrubber.redact_secrets("of-the-page of-the-cluster") == "[REDACTED] [REDACTED]"
+    assert scrubber.redact_secrets(said := " ".join(settings.values())) == said

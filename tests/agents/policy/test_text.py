@@ -7,12 +7,12 @@ from swoosh import canonical
 def test_the_end_of_an_output_can_be_shown_to_anybody():
     key = "AKIA" + "IOSFODNN7EXAMPL3"
     printed = f"one\n\x1b[31mtwo\x1b[0m\n 10%\r 50%\r100%\n\n\x1b]0;title\x07key {key}\x00\n\n"
-    assert text.sanitize_tail(printed, 3) == "two\n100%\nkey [REDACTED]\N{REPLACEMENT CHARACTER}"
-    assert text.sanitize_tail("") == text.sanitize_head("") == ""
+    assert text.sanitize_last_lines(printed, 3) == "two\n100%\nkey [REDACTED]\N{REPLACEMENT CHARACTER}"
+    assert text.sanitize_last_lines("") == text.sanitize_text_beginning("") == ""
 
 
 def test_the_log_accepts_any_cleaned_text():
-    canonical.check({"reason": text.sanitize_head("cafe\N{COMBINING ACUTE ACCENT} \udcff")})
+    canonical.check({"reason": text.sanitize_text_beginning("cafe\N{COMBINING ACUTE ACCENT} \udcff")})
 
 
 def test_a_title_becomes_one_line():

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.agents.policy.commits.change_trailer import SubmissionReference
 from cluster.agents.policy.commits.delivery_trailer import parse_delivery_trailer, set_delivery_trailer
-from cluster.agents.policy.commits.model import SigningSettings
+from cluster.agents.policy.commits.model import CommitSigningSettings
 from cluster.agents.policy.tasks.unmerged_dependencies import list_unmerged_dependencies
 from cluster.agents.pull_requests.policy import delivery
 from cluster.agents.pull_requests.policy.branch import BranchCommit, PullBranch, PullCommitOrigin
@@ -14,8 +14,8 @@ from cluster.agents.pull_requests.policy.delivery import (
     HumanCommitObstacle,
     MergeCompleteness,
     Plan,
-    ReapplyResult,
-    SignatureRule,
+    ReappliedChangeResult,
+    SignedCommitRequirement,
     TaskFailure,
 )
 from swoosh import limits
@@ -137,12 +137,12 @@ def test_no_agent_runs_for_what_a_dependency_causes():
 @pytest.mark.parametrize(
     ("rule", "settings", "expected"),
     [
-        (SignatureRule.REQUIRED, SigningSettings(), CommitSigningMode.YES),
-        (SignatureRule.REQUIRED, SigningSettings(asked=False), CommitSigningMode.NO),
-        (SignatureRule.NOT_REQUIRED, SigningSettings(asked=True), CommitSigningMode.YES),
-        (SignatureRule.NOT_REQUIRED, SigningSettings(signs_own_commits=True), CommitSigningMode.NO),
-        (SignatureRule.UNKNOWN, SigningSettings(signs_own_commits=True), CommitSigningMode.IF_POSSIBLE),
-        (SignatureRule.UNKNOWN, SigningSettings(), CommitSigningMode.NO),
+        (SignedCommitRequirement.REQUIRED, CommitSigningSettings(), CommitSigningMode.YES),
+        (SignedCommitRequirement.REQUIRED, CommitSigningSettings(asked=False), CommitSigningMode.NO),
+        (SignedCommitRequirement.NOT_REQUIRED, CommitSigningSettings(asked=True), CommitSigningMode.YES),
+        (SignedCommitRequirement.NOT_REQUIRED, CommitSigningSettings(signs_own_commits=True), CommitSigningMode.NO),
+        (SignedCommitRequirement.UNKNOWN, CommitSigningSettings(signs_own_commits=True), CommitSigningMode.IF_POSSIBLE),
+        (SignedCommitRequirement.UNKNOWN, CommitSigningSettings(), CommitSigningMode.NO),
     ],
 )
 def test_signing(rule, settings, expected):
@@ -161,5 +161,5 @@ def test_signing(rule, settings, expected):
     ],
 )
 def test_what_the_base_has_of_a_change(lacking, conflicts, has_merge, expected):
-    remainder = ReapplyResult(frozenset("ab"), frozenset(lacking), frozenset(conflicts))
+    remainder = ReappliedChangeResult(frozenset("ab"), frozenset(lacking), frozenset(conflicts))
     assert delivery.classify_merge_completeness(remainder, has_merge=has_merge, has_additions=False) is expected

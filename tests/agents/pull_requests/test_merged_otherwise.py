@@ -4,7 +4,7 @@ import pytest
 
 from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.pull_workspaces import with_dependencies
-from cluster.agents.policy.tasks.unmerged_dependencies import get_delivered_work
+from cluster.agents.policy.tasks.unmerged_dependencies import get_pull_request_commit_range
 from cluster.agents.pull_requests.watcher import PullWatcher
 from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
 from swoosh.state import Delivery
@@ -19,7 +19,9 @@ async def stack(team, files=None):
     team.helper()
     parser = await team.deliver("parser")
     assert await team.claim("docs")
-    start = with_dependencies(team.objects, team.branches["main"], [get_delivered_work("parser", team.task("parser"))])
+    start = with_dependencies(
+        team.objects, team.branches["main"], [get_pull_request_commit_range("parser", team.task("parser"))]
+    )
     assert await team.submit("docs", files, start)
     await team.approve("docs")
     await team.until(lambda: team.task("docs").is_delivered)
@@ -53,7 +55,7 @@ def test_a_conflict_with_the_later_merge_goes_to_no_agent_while_the_watcher_is_l
     async def run(team):
         _, docs = await stack(team, {"parser": "rewritten\n"})
         with monkeypatch.context() as patch:
-            patch.setattr(PullWatcher, "catch_up", lambda _: team.clock.sleep(1))
+            patch.setattr(PullWatcher, "poll_and_handle_due_actions", lambda _: team.clock.sleep(1))
             team.squash(docs)
             await team.clock.sleep(200)
             assert team.task("parser").is_delivered

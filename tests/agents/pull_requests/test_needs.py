@@ -1,7 +1,7 @@
 """What "Needs you" says of pull requests that cannot simply be merged, on virtual time."""
 
 from chaos.simulation.agents.merge_repository import FakeMergeRepository
-from cluster.agents.git.remote import AccessRefused, ContentRefused
+from cluster.agents.git.remote import PushContentRefused, RemoteAccessRefused
 from cluster.agents.policy.reports.report import RunRecord, build_run_report, format_run_report
 from swoosh.state import Delivery
 from tests.helpers.merging import sure
@@ -30,14 +30,14 @@ async def stack(team):
 
 def refusals(monkeypatch):
     """The error that a push to each branch gets."""
-    errors, move = {}, FakeMergeRepository.move
+    errors, move = {}, FakeMergeRepository.move_branch_if_unchanged
 
     async def refusing(self, branch, commit, old):
         if branch in errors:
             raise errors[branch]
         return await move(self, branch, commit, old)
 
-    monkeypatch.setattr(FakeMergeRepository, "move", refusing)
+    monkeypatch.setattr(FakeMergeRepository, "move_branch_if_unchanged", refusing)
     return errors
 
 
@@ -45,7 +45,7 @@ def test_a_refused_rebuild_needs_a_person_at_once_and_goes_on_without_an_agent(m
     async def run(team):
         parser, docs = await stack(team)
         errors = refusals(monkeypatch)
-        errors[docs.branch] = AccessRefused(f"git push: remote: {PROTECTED}", PROTECTED)
+        errors[docs.branch] = RemoteAccessRefused(f"git push: remote: {PROTECTED}", PROTECTED)
         team.squash(parser)
         await team.until(team.warnings)
         (need,) = needs(team, "docs")
@@ -66,12 +66,12 @@ def test_a_new_submission_waits_if_its_branch_is_refused_and_goes_back_if_its_co
         await team.begin("parser")
         team.helper()
         errors = refusals(monkeypatch)
-        errors["swoosh/tasks/parser"] = AccessRefused(f"git push: remote: {PROTECTED}", PROTECTED)
+        errors["swoosh/tasks/parser"] = RemoteAccessRefused(f"git push: remote: {PROTECTED}", PROTECTED)
         await team.work("parser")
         await team.until(lambda: team.task("parser").delay)
         assert team.task("parser").delay.endswith(f"The remote says: {PROTECTED}")
         assert team.task("parser").failures == 0
-        errors["swoosh/tasks/parser"] = ContentRefused("too large", "too large")
+        errors["swoosh/tasks/parser"] = PushContentRefused("too large", "too large")
         await team.until_state("parser", "OPEN")
         assert (team.task("parser").failures, team.requests("parser")) == (1, [])
         errors.clear()

@@ -24,6 +24,7 @@ from cluster.agents.policy.attempts.replies import extract_work_summary, parse_a
 from cluster.agents.pull_requests.policy import check_polling, description
 from cluster.agents.pull_requests.policy.checks import BaselineChecks, classify_unpassed_checks
 from cluster.agents.pull_requests.policy.decision import (
+    ApplyPullInputToTask,
     ClosePull,
     DeclineTask,
     PostPullComment,
@@ -32,11 +33,10 @@ from cluster.agents.pull_requests.policy.decision import (
     ReopenTask,
     ReportMerge,
     RequestChanges,
-    SteerFromPull,
-    decide_for_unrecorded_pull,
+    decide_action_for_unrecorded_pull,
     decide_pull_action,
 )
-from cluster.agents.pull_requests.policy.description import DeliveryEvidence, SignedMerge
+from cluster.agents.pull_requests.policy.description import MergeWithReceipt, ReviewAndCheckSummary
 from cluster.agents.pull_requests.policy.feedback import PullDiscussion
 from swoosh import limits
 from swoosh.state import BoardTask, Delivery, Finding, HandledEvents, LineComment, PullRequest, PullState, Wait
@@ -75,7 +75,7 @@ def request(*items, state="open", head=FIRST, logs=None):
 
 
 def kind_of(action):
-    return action.action.value if isinstance(action, SteerFromPull) else action and type(action)
+    return action.action.value if isinstance(action, ApplyPullInputToTask) else action and type(action)
 
 
 @pytest.mark.parametrize(
@@ -190,7 +190,7 @@ def test_a_stuck_task_says_so_once_and_is_retried_by_a_command():
 
 def test_only_a_command_after_the_question_answers_it():
     asking = task("STUCK", wait=QUESTION)
-    shown = says(add_comment_marker(*description.build_stuck_notice(asking)), "bot", 5)
+    shown = says(add_comment_marker(*description.build_stuck_task_notice(asking)), "bot", 5)
     assert kind_of(decide_pull_action(asking, RULE, request(says("/swoosh add a test"), shown))) == "message"
     answer = decide_pull_action(asking, RULE, request(shown, says("/swoosh Tabs", at_ms=6)))
     assert (kind_of(answer), answer.said.text) == ("answer", "Tabs")
@@ -265,17 +265,17 @@ def test_a_merge_counts_in_any_state_after_the_log_has_caught_up():
 )
 def test_an_unknown_request_of_swoosh_is_recorded_unless_it_is_a_duplicate(changes, is_ours):
     unknown = BoardTask("Write the parser", 1, state="CLAIMED", commit=FIRST)
-    assert decide_for_unrecorded_pull("parser", unknown, replace(PULL, **changes), "main") == (
+    assert decide_action_for_unrecorded_pull("parser", unknown, replace(PULL, **changes), "main") == (
         RecordDelivery(FIRST) if is_ours else None
     )
     second = replace(PULL, number=8, **changes)
-    assert decide_for_unrecorded_pull("parser", task(), second, "main") == (ClosePull() if is_ours else None)
-    assert decide_for_unrecorded_pull("parser", task(recorded="closed"), second, "main") is None
+    assert decide_action_for_unrecorded_pull("parser", task(), second, "main") == (ClosePull() if is_ours else None)
+    assert decide_action_for_unrecorded_pull("parser", task(recorded="closed"), second, "main") is None
 
 
 # --- what SWOOSH writes -----------------------------------------------------------------------------------------------
 
-EVIDENCE = DeliveryEvidence({}, SECOND, "make test", "Merge task parser\n\nSwoosh-Receipt: v1 a b\n")
+EVIDENCE = ReviewAndCheckSummary({}, SECOND, "make test", "Merge task parser\n\nSwoosh-Receipt: v1 a b\n")
 ISSUE = "https://forge.example/ada/atlas/issues/3"
 
 
@@ -298,7 +298,7 @@ def test_a_description_stays_within_the_limit_of_github():
     written = task(note="a\n" * 2_048, text="a\n" * 30_000, findings=found, remarks=("y" * 4_096,) * 8)
     for receipt, is_shown in (("z" * 5_000, True), ("z" * 45_000, False)):
         part = description.build_description_section(
-            "parser", written, EVIDENCE, {}, SignedMerge(FIRST, SECOND, receipt)
+            "parser", written, EVIDENCE, {}, MergeWithReceipt(FIRST, SECOND, receipt)
         )
         assert (len(part) < 65_536, receipt in part, part.endswith("<!-- swoosh:end -->")) == (True, is_shown, True)
 
@@ -323,5 +323,5 @@ def test_a_summary_keeps_its_paragraphs_and_lacks_the_lines_for_swoosh():
 
 def test_checks_are_read_less_often_as_a_commit_ages():
     running = [replace(FAILED, state=ForgeCheckState.PENDING)]
-    assert [check_polling.compute_next_read_delay(age, running) for age in (0, 400, 4_000)] == [5, 100, None]
-    assert [check_polling.compute_next_read_delay(age, []) for age in (0, 40, 400)] == [5, 40, None]
+    assert [check_polling.compute_check_poll_delay_seconds(age, running) for age in (0, 400, 4_000)] == [5, 100, None]
+    assert [check_polling.compute_check_poll_delay_seconds(age, []) for age in (0, 40, 400)] == [5, 40, None]

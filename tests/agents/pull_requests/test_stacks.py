@@ -5,8 +5,8 @@ import pytest
 from cluster.agents.interfaces import UnusableDependencies
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.problems import MergerProblem
-from cluster.agents.revert.reverter import Reverter
-from cluster.agents.take.outstanding import read_outstanding_work
+from cluster.agents.revert.reverter import TaskReverter
+from cluster.agents.take.outstanding import read_work_missing_from_user_branch
 from cluster.agents.workspace.repository import GitRepository
 from tests.helpers.forge_team import LINES, plan, read, subjects, team
 from tests.helpers.merging import sure
@@ -32,7 +32,9 @@ async def test_a_task_begins_on_an_open_request_and_its_own_is_a_draft_until_tha
     attempt = await team.attempt("docs")
     assert read(attempt, "parser") == LINES
     commit = await team.hand_in(attempt, {"docs": "text\n"})
-    assert (await GitRepository(team.workspaces).change(commit, "", attempt.board.rules)).files == ("docs",)
+    assert (await GitRepository(team.workspaces).read_submission_diff(commit, "", attempt.board.rules)).files == (
+        "docs",
+    )
     await team.help()
     docs = team.forge.pulls()[-1]
     assert (docs.base, docs.is_draft, subjects(team, docs)) == ("main", True, ["Write the parser", "Write docs"])
@@ -166,13 +168,16 @@ async def test_of_two_tasks_that_one_request_has_brought_each_is_reverted_alone(
     await team.deliver({"parser": "text\n"})
     await team.merge_at_forge(await team.deliver({"docs": "text\n"}, "docs"), "merge")
     board, repository = team.board("op"), GitMergeRepository(team.home, team.clock)
-    assert sorted((await read_outstanding_work(team.home, *await board.read_with_queue())).tasks) == ["docs", "parser"]
+    assert sorted((await read_work_missing_from_user_branch(team.home, *await board.read_with_queue())).tasks) == [
+        "docs",
+        "parser",
+    ]
 
     async def one_by_one(drafts):  # this board takes no batches
         return [await board.client.propose(each.transition, project=PROJECT, inputs=each.inputs) for each in drafts]
 
     board.client.batch = one_by_one
-    await Reverter(board, board.client.principal, repository, team.workspaces).revert(name, "", print)
+    await TaskReverter(board, board.client.principal, repository, team.workspaces).revert_merged_task(name, "", print)
     assert {name, other} & set(team.files((await team.task(f"revert-{name}")).commit)) == {other}
 
 

@@ -6,15 +6,15 @@ from textwrap import dedent
 
 import pytest
 
-from cluster.agents.interfaces import GateRefusal, MergeMissing, ShellAccess
+from cluster.agents.interfaces import DependencyMergeMissing, GateRefusal, ShellAccess
 from cluster.agents.merging import pull_request_commits
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.inert_text import ZERO_WIDTH_SPACE
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.receipts.format import parse_commit
-from cluster.agents.revert.reverter import Reverter
+from cluster.agents.revert.reverter import TaskReverter
 from cluster.agents.runner import prompts
-from cluster.agents.take.manual_merge import plan_manual_merge
+from cluster.agents.take.manual_merge import build_manual_merge_advice
 from cluster.agents.target_branch.reset import TargetResetter
 from swoosh.state import Delivery
 from tests.helpers.forge_team import LINES, read, team
@@ -35,7 +35,7 @@ async def test_rework_reaches_the_request_only_once_it_is_accepted(team):
     attempt = await team.attempt()
     assert (read(attempt, "parser"), attempt.workspace.resumed.other_branches) == ("first\n", ())
     (attempt.workspace.folder / "parser").write_text("half done\n")
-    await attempt.publish(await attempt.save_work())
+    await attempt.publish_on_task_branch(await attempt.save_work())
     second = await team.hand_in(attempt, {"parser": "second\n"}, approve=False)
     await team.help()
     assert team.forge.tip(BRANCH) == first
@@ -102,7 +102,7 @@ async def test_a_later_task_begins_on_the_squashed_merge_and_without_unpushed_co
         merged,
         None,
     )
-    assert await plan_manual_merge(team.home, (await team.board().read()).rules) == (1, "git pull origin main")
+    assert await build_manual_merge_advice(team.home, (await team.board().read()).rules) == (1, "git pull origin main")
     attempt = await team.attempt("docs")
     assert attempt.workspace.base == merged
     team.atlas.git("-C", str(attempt.workspace.folder), "merge", "--no-edit", private)
@@ -123,12 +123,12 @@ async def test_work_from_before_the_rule_is_redone_without_what_the_base_lacks(t
     task = await team.task()
     assert (task.state, task.failures, team.forge.pulls()) == ("OPEN", 0, [])
     assert team.files((await team.deliver({})).head) == ["check", "parser", "readme"]
-    with pytest.raises(MergeMissing, match=r"main lacks \w+, the merge of task early"):
+    with pytest.raises(DependencyMergeMissing, match=r"main lacks \w+, the merge of task early"):
         await team.attempt("late")
 
     board, repository = team.board("op"), GitMergeRepository(team.home, team.clock)
     resetter = TargetResetter(team.home, repository, *await board.read_with_queue())
-    await resetter.carry_out_reset(await resetter.plan("main", drop=False), board)
+    await resetter.carry_out_reset(await resetter.plan_reset("main", drop=False), board)
     await team.help()
     assert ((await team.task("early")).state, team.forge.tip(DEFAULT_TARGET_BRANCH)) == ("OPEN", team.forge.tip("main"))
 
@@ -138,13 +138,15 @@ async def test_a_merged_task_is_taken_back_by_a_request_and_not_by_a_reset(team)
     await team.help()
     board, repository = team.board("op"), GitMergeRepository(team.home, team.clock)
     with pytest.raises(ValueError, match="swoosh task revert"):
-        await TargetResetter(team.home, repository, *await board.read_with_queue()).plan("main~1", drop=False)
+        await TargetResetter(team.home, repository, *await board.read_with_queue()).plan_reset("main~1", drop=False)
 
     async def one_by_one(drafts):  # this board takes no batches
         return [await board.client.propose(each.transition, project=PROJECT, inputs=each.inputs) for each in drafts]
 
     board.client.batch = one_by_one
-    reverted = await Reverter(board, board.client.principal, repository, team.workspaces).revert("parser", "", print)
+    reverted = await TaskReverter(board, board.client.principal, repository, team.workspaces).revert_merged_task(
+        "parser", "", print
+    )
     assert "gets a pull request" in reverted.message
     await team.help()
     request = team.forge.pulls()[-1]
@@ -213,10 +215,10 @@ async def test_a_request_conflicts_when_the_base_gets_a_folder_for_its_file_or_t
     (attempt.workspace.folder / ours).parent.mkdir(exist_ok=True)
     await team.hand_in(attempt, {ours: "ours\n"})
     helper = team.helper()
-    await helper.catch_up()
+    await helper.process_pending_work()
     assert (await team.task("parser")).is_delivered
     team.push("main", {theirs: "theirs\n"})
-    await helper.catch_up()
+    await helper.process_pending_work()
     assert (await team.task("parser")).state == "OPEN"
 
 

@@ -6,13 +6,13 @@ import pytest
 
 from chaos.workload.merges import write_merges
 from chaos.workload.receipts import KEYS, identity, message, receipt
-from cluster.agents.git.change_id import compute_fingerprints
+from cluster.agents.git.change_id import compute_change_fingerprints
 from cluster.agents.git.command import Git
 from cluster.agents.policy.commits.change_trailer import SubmissionReference
 from cluster.agents.receipts.change_format import sign_change_receipt
 from cluster.agents.receipts.history import read_audited_history
 from cluster.agents.receipts.store import ReceiptStore
-from cluster.agents.receipts.text import format_audit
+from cluster.agents.receipts.text import format_audit_report
 from tests.helpers.audits import audited
 from tests.helpers.workspaces import COMMIT, user
 
@@ -37,7 +37,7 @@ async def tasks(user):
 
 
 def shown(found):
-    return "\n".join(format_audit(found, all_others=False))
+    return "\n".join(format_audit_report(found, all_others=False))
 
 
 def codes(found):
@@ -45,7 +45,7 @@ def codes(found):
 
 
 def commit_as(user, tasks, script, *names):
-    trailers = "\n".join(SubmissionReference.from_commit(name, tasks[name].commit).trailer for name in names)
+    trailers = "\n".join(SubmissionReference.from_commit(name, tasks[name].commit).change_trailer for name in names)
     user.sh(f"git reset -q --hard start; {script}; {COMMIT} 'Work\n\n{trailers}'")
 
 
@@ -65,7 +65,7 @@ async def test_the_check_counts_for_its_tree_also_after_the_merges_are_gone(user
         f"git cherry-pick {tasks['one'].commit} {tasks['two'].commit}; git branch -D swoosh/merged; "
         "git reflog expire --expire=now --all; git gc -q --prune=now"
     )
-    assert not await Git(user.top).succeeds("cat-file", "-e", tasks["one"].merged)
+    assert not await Git(user.top).does_command_succeed("cat-file", "-e", tasks["one"].merged)
     found = await audited(user, "start..HEAD", strict=True)
     assert found.ok and [each.checked_at for each in found.changes] == [user.sh("git rev-parse HEAD")] * 2
     assert shown(found).count("this very tree") == 1
@@ -122,10 +122,10 @@ async def test_what_cannot_be_verified_fails_only_a_strict_audit(user, tasks):
 @pytest.mark.parametrize(("named", "code"), [("stranger", "unknown_key"), ("admin", "altered")])
 async def test_only_a_trusted_signature_gives_a_change_a_receipt(user, tasks, named, code):
     commit_as(user, tasks, "touch other", "one")
-    changes = await compute_fingerprints(Git(user.top), [user.sh("git rev-parse HEAD~ HEAD").split()])
+    changes = await compute_change_fingerprints(Git(user.top), [user.sh("git rev-parse HEAD~ HEAD").split()])
     merge = (await read_audited_history(user.top, ["swoosh/merged"])).commits[tasks["one"].merged]
     wrong = sign_change_receipt(merge, changes, (identity(named, "admin", None),), KEYS["stranger"].sign_statement)
-    await ReceiptStore(user.top).add([wrong, wrong[:-9], b""])
+    await ReceiptStore(user.top).add_receipts([wrong, wrong[:-9], b""])
     assert codes(await audited(user)) == [code]
 
 
@@ -142,8 +142,8 @@ async def test_only_gits_own_merge_is_covered(user, tasks):
 async def test_clones_and_processes_add_to_each_others_receipts(user):
     user.sh("git clone -q --bare . ../shared; git clone -q . ../second")
     first, second = ReceiptStore(user.top), ReceiptStore(user.folder / "second")
-    await asyncio.gather(first.add([b"1"]), first.add([b"2"]), second.add([b"3"]))
-    await first.push("../shared")
-    await second.push("../shared")
-    await first.fetch("../shared")
-    assert [await each.count() for each in (first, second, ReceiptStore(user.folder / "shared"))] == [3, 3, 3]
+    await asyncio.gather(first.add_receipts([b"1"]), first.add_receipts([b"2"]), second.add_receipts([b"3"]))
+    await first.push_to_remote("../shared")
+    await second.push_to_remote("../shared")
+    await first.fetch_from_remote("../shared")
+    assert [await each.count_receipts() for each in (first, second, ReceiptStore(user.folder / "shared"))] == [3, 3, 3]

@@ -36,7 +36,7 @@ def chain(invitation=INVITATION, grace=GRACE, bo=BO, merger="helper", inviter=KE
 
 def test_the_admins_key_is_enough():
     (found,) = audited(merge(chain()), strict=True, approvals=1).merges
-    assert found.verified and [each.name for each in found.parties] == ["ada-grace", "bo-grace", "grace"]
+    assert found.verified and [each.name for each in found.participants] == ["ada-grace", "bo-grace", "grace"]
     assert found.invited == {KEYS["helper"].principal: LETTER.principal}
 
 

@@ -18,9 +18,9 @@ from chaos.workload.receipts import KEYS, approval, identity, receipt
 from cluster.agents.policy.rules import APPROVALS_LOWERED_REASON
 from cluster.agents.receipts.audit import MERGER_EMAIL, filter_audit_by_agent
 from cluster.agents.receipts.evidence import append_evidence_trailer
-from cluster.agents.receipts.format import ReceiptIdentity, append_receipt, parse_commit
-from cluster.agents.receipts.text import format_audit
-from cluster.agents.receipts.writing import build_receipt_evidence, mask_secrets
+from cluster.agents.receipts.format import ReceiptIdentity, parse_commit, sign_and_append_receipt
+from cluster.agents.receipts.text import format_audit_report
+from cluster.agents.receipts.writing import build_receipt_evidence, mask_secrets_in_command
 from swoosh.state import BoardTask, EvidenceRun, Finding
 from tests.agents.receipts.commits import ADMIN, BASE, GOOD, OTHER, TREE, WORK, audited, commit, faults, having, merge
 
@@ -28,7 +28,7 @@ SAMPLE = Path(__file__).with_name("receipt-v1.txt")
 
 
 def shown(found):
-    return "\n".join(format_audit(found, all_others=False))
+    return "\n".join(format_audit_report(found, all_others=False))
 
 
 def approved(*names, reason="", **changes):
@@ -136,7 +136,9 @@ def test_the_approvals_of_a_carried_change_are_those_of_its_submission():
     def carried(submission):
         sign = KEYS["helper"].sign_statement
         return commit(
-            append_receipt("Merge", GOOD, TREE, [BASE, OTHER], sign, submission=submission), TREE, (BASE, OTHER)
+            sign_and_append_receipt("Merge", GOOD, TREE, [BASE, OTHER], sign, submission=submission),
+            TREE,
+            (BASE, OTHER),
         )
 
     assert audited(carried(WORK), approvals=1).ok
@@ -147,7 +149,7 @@ def test_findings_are_signed_and_shown_before_the_merges():
     findings = Finding("denied_commands", ("TOKEN=hunter2 make",)), Finding("tests_lost", ("fixes #1\n", *"abc"), 2)
     task = BoardTask("Parse", findings=findings, runs=(EvidenceRun("submission", "passed", 7),))
     text = append_evidence_trailer("Merge\n\nTask: parser", build_receipt_evidence(task))
-    signed = append_receipt(text, GOOD, TREE, [BASE, WORK], KEYS["helper"].sign_statement)
+    signed = sign_and_append_receipt(text, GOOD, TREE, [BASE, WORK], KEYS["helper"].sign_statement)
     found = audited(commit(signed, TREE, (BASE, WORK)))
     assert found.ok and "#1" not in signed
     assert shown(found).splitlines()[3].endswith("parser: tests no longer run: fixes #1 and 5 more")
@@ -322,4 +324,4 @@ def test_the_manual_is_enough_to_verify_a_receipt():
     ],
 )
 def test_likely_secrets_in_commands_stay_out_of_receipts(command, expected):
-    assert mask_secrets(command) == (expected or command)
+    assert mask_secrets_in_command(command) == (expected or command)

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 from chaos.workload.steer import drive
 from cluster.agents.interfaces import AgentIdentity
-from cluster.agents.runner.pool import LocalAgentPool, PoolAgent, PoolOptions, TurnOutcome
+from cluster.agents.runner.pool import AgentTurnOutcome, LocalAgentPool, PoolAgent, PoolOptions
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.together import cancel_and_wait
 from swoosh.state import AttemptRole
@@ -40,7 +40,7 @@ class Taker(PoolAgent):
         self.got = task
         if self.release is not None:
             await self.release.wait()
-        return TurnOutcome.SUBMITTED
+        return AgentTurnOutcome.SUBMITTED
 
 
 def add(world, *names):

@@ -9,9 +9,9 @@ from cluster.agents.interfaces import AgentIdentity, Submission
 from cluster.agents.policy.attempts import supervision
 from cluster.agents.policy.scheduling.outages import ATTEMPTS_MIN, LASTING_MS, detect_lasting_outage
 from cluster.agents.policy.scheduling.review_limits import REVIEWS_WITHOUT_VERDICT_MAX
-from cluster.agents.policy.views.needs import BoardNeeds
-from cluster.agents.policy.views.source import BoardViewSource
-from cluster.agents.runner.attempt import ClaimLost, TaskAttempt, record_attempt
+from cluster.agents.policy.views.needs import BoardNeedsCollector
+from cluster.agents.policy.views.source import BoardViewInputs
+from cluster.agents.runner.attempt import ClaimLost, TaskAttempt, record_attempt_without_state_change
 from cluster.agents.runner.connection import AgentConnection
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
@@ -48,7 +48,7 @@ class Project:
         )
 
     async def claim(self):
-        return await TaskAttempt.claim(AgentIdentity("alice", "alice"), self.alice, None, "parser")
+        return await TaskAttempt.claim_and_start(AgentIdentity("alice", "alice"), self.alice, None, "parser")
 
     async def submit(self):
         attempt = await self.claim()
@@ -61,15 +61,17 @@ class Project:
             sure(await self.bob.board.judge("parser", commit, "approve"))
             sure(await self.person.board.reopen("parser", ending.reason, commit=commit, conflict=True))
         else:
-            await (await self.claim()).give_back(ending)
+            await (await self.claim()).return_task_to_board(ending)
 
     async def review(self, ending):
-        await record_attempt(
+        await record_attempt_without_state_change(
             self.bob, AgentIdentity("bob", "bob"), "parser", AttemptRole.REVIEW, 0, ending, Report(1, wrote=False)
         )
 
     async def needs(self):
-        return list(BoardNeeds(BoardViewSource(PROJECT, await self.person.read_snapshot(), self.world.solo.now_ms)))
+        return list(
+            BoardNeedsCollector(BoardViewInputs(PROJECT, await self.person.read_snapshot(), self.world.solo.now_ms))
+        )
 
     async def reaches_a_person(self, run, endings, bound):
         """Whether there is a need after these endings have come in turn, each at most so often."""
@@ -114,7 +116,7 @@ async def test_after_a_pause_or_a_spent_budget_no_further_attempt_begins(project
     sure(await (person.pause(now=True) if cause == "pause" else person.set_budgets(day=Budget(100))))
     stop = supervision.decide_attempt_action(await person.snapshot(), attempt.progress, project.world.solo.now_ms)
     assert stop.cause == cause
-    await attempt.give_back(stop.ending)
+    await attempt.return_task_to_board(stop.ending)
     with pytest.raises(ClaimLost):
         await project.claim()
 

@@ -12,10 +12,10 @@ from cluster.agents.adapters.opencode import OpenCodeAdapter
 from cluster.agents.adapters.plain import PlainCommandAdapter
 from cluster.agents.interfaces import AgentIdentity
 from cluster.agents.policy.runs import CommandEndCause
-from cluster.agents.runner.launcher import ARGUMENT_BYTES_MAX, ProcessLauncher
+from cluster.agents.runner.launcher import ARGUMENT_BYTES_MAX, AgentProcessLauncher
 from cluster.agents.transcripts import files
 from cluster.runtime.clock import SystemClock
-from swoosh.hashing import digest_file
+from swoosh.hashing import compute_file_digest
 from swoosh.state import AttemptCause, AttemptRole, Usage
 from tests.helpers import recordings
 from tests.helpers.launching import Folder, entries, job, until
@@ -30,8 +30,8 @@ def workspace(tmp_path, monkeypatch):
 
 
 def prepare(workspace, adapter, about=None, **options):
-    launcher = ProcessLauncher(adapter, workspace.folder.parent / "logs", SystemClock(), **options)
-    return launcher.prepare(about or job(), workspace)
+    launcher = AgentProcessLauncher(adapter, workspace.folder.parent / "logs", SystemClock(), **options)
+    return launcher.prepare_agent_run(about or job(), workspace)
 
 
 def sh(script, *words):
@@ -55,7 +55,7 @@ async def test_a_command_gets_the_prompt_and_the_variables(workspace):
     run = await execution.run()
     assert run.reply == "Ü\nÜ\nÜ\n|note|Write a note|review|ada-1-kiel\n"
     assert execution.transcript.name == "note.1.log" and execution.transcript.read_text() == run.reply
-    assert execution.transcript_hash == digest_file([run.reply.encode()])
+    assert execution.transcript_hash == compute_file_digest([run.reply.encode()])
     assert list(workspace.folder.iterdir()) == []
 
 
@@ -154,7 +154,7 @@ async def test_only_the_newest_transcripts_are_kept(workspace, tmp_path, monkeyp
 
 
 def test_a_run_that_never_started_has_a_hash_too(workspace):
-    assert prepare(workspace, sh("true")).transcript_hash == digest_file([])
+    assert prepare(workspace, sh("true")).transcript_hash == compute_file_digest([])
 
 
 # --- messages and follow-ups ------------------------------------------------------------------------------------------
@@ -175,8 +175,8 @@ def taken(workspace):
 async def test_a_message_reaches_claude_while_it_runs_and_its_input_then_ends(workspace):
     execution = prepare(workspace, claude(workspace, f"{TAKE} take; take; {result('Done.')}; cat"))
     running = asyncio.ensure_future(execution.run())
-    await until(lambda: execution.tell("/clear"), running)
-    assert (await running).reply == "Done." and not execution.tell("Too late")
+    await until(lambda: execution.send_person_message("/clear"), running)
+    assert (await running).reply == "Done." and not execution.send_person_message("Too late")
     prompt, message = taken(workspace)
     assert prompt.startswith("# Write a note\n") and "\n/clear\n" in message and not message.startswith("/")
     assert [each["kind"] for each in entries(execution)] == ["prompt", "person", "message"]
@@ -187,7 +187,7 @@ async def test_a_message_that_claude_did_not_take_before_its_end_starts_it_again
     case "$*" in *"--resume s-1"*) {result("Second.", 250)};; *) read -r dropped; {result("First.")};; esac"""
     execution = prepare(workspace, claude(workspace, script))
     running = asyncio.ensure_future(execution.run())
-    await until(lambda: execution.tell("In Frisian"), running)
+    await until(lambda: execution.send_person_message("In Frisian"), running)
     assert (await running).reply == "Second." and execution.usage.input_tokens == 250
     assert "In Frisian" in taken(workspace)[1] and "# Write a note" in taken(workspace)[1]
 
@@ -200,7 +200,11 @@ async def test_the_cost_of_claude_is_known_before_its_end(workspace):
     execution = prepare(workspace, claude(workspace, script))
     running = asyncio.ensure_future(execution.run())
     await until(lambda: execution.usage.cost_micros == 1_250_000, running)
-    assert execution.tell("End") and (await running).reply == "Done." and execution.usage.cost_micros == 1_251_000
+    assert (
+        execution.send_person_message("End")
+        and (await running).reply == "Done."
+        and execution.usage.cost_micros == 1_251_000
+    )
 
 
 @pytest.mark.parametrize(
@@ -214,9 +218,9 @@ async def test_the_cost_of_claude_is_known_before_its_end(workspace):
 )
 async def test_a_follow_up_continues_the_session_and_the_transcript(workspace, resumed, reply, used):
     adapter = claude(workspace, f'case "$*" in *"--resume s-1"*) {resumed};; *) {result("New.")};; esac')
-    launcher = ProcessLauncher(adapter, workspace.folder.parent / "logs", SystemClock())
-    await launcher.prepare(job(), workspace).run()
-    execution = launcher.prepare(job(prompt="Again", is_follow_up=True), workspace)
+    launcher = AgentProcessLauncher(adapter, workspace.folder.parent / "logs", SystemClock())
+    await launcher.prepare_agent_run(job(), workspace).run()
+    execution = launcher.prepare_agent_run(job(prompt="Again", is_follow_up=True), workspace)
     assert (await execution.run()).reply == reply
     assert execution.usage == Usage(input_tokens=used, cost_micros=used * 1_000)
     texts = [each["text"] for each in entries(execution)]
@@ -227,7 +231,7 @@ async def test_a_follow_up_continues_the_session_and_the_transcript(workspace, r
 async def test_the_reply_of_a_follow_up_has_nothing_of_the_run_before(workspace):
     await prepare(workspace, sh("printf 'QUESTION: Why?'")).run()
     execution = prepare(workspace, sh("echo Done."), job(is_follow_up=True))
-    assert not execution.tell("A command takes no messages")
+    assert not execution.send_person_message("A command takes no messages")
     assert (await execution.run()).reply == "Done.\n" and execution.transcript.read_text() == "QUESTION: Why?\nDone.\n"
 
 

@@ -8,7 +8,7 @@ from cluster.agents.policy.attempts.memory import (
     GB,
     MB,
     RESERVED_MEMORY_BYTES,
-    AttemptMemory,
+    UsedAndExpectedMemory,
     explain_memory_shortage,
     parse_memory_size,
 )
@@ -31,12 +31,12 @@ def admitted(memory, program="claude", role=WORK):
         for number in range(20):
             if memory.explain_memory_shortage(program, role):
                 return number
-            running.enter_context(memory.measure_attempt(program, role))
+            running.enter_context(memory.track_attempt_memory(program, role))
     return 20
 
 
 def took(memory, peak, program="claude", role=WORK, is_typical=True):
-    with memory.measure_attempt(program, role) as attempt:
+    with memory.track_attempt_memory(program, role) as attempt:
         attempt.peak, attempt.is_typical = peak, is_typical
 
 
@@ -61,7 +61,7 @@ def test_another_program_is_measured_first_only_if_there_is_a_limit(started):
 
 def test_an_attempt_that_outgrows_the_estimate_raises_it_at_once(started):
     memory = started()
-    with memory.measure_attempt("claude", WORK) as attempt:
+    with memory.track_attempt_memory("claude", WORK) as attempt:
         attempt.peak = 5 * GB
         assert admitted(memory) == 0
 
@@ -69,10 +69,11 @@ def test_an_attempt_that_outgrows_the_estimate_raises_it_at_once(started):
 def test_one_attempt_always_runs_and_memory_in_use_is_not_counted_twice():
     assert explain_memory_shortage(2 * GB, [], available=0, limit=MB) is None
     assert (
-        explain_memory_shortage(2 * GB, [AttemptMemory(2 * GB, 2 * GB)], 2 * GB + RESERVED_MEMORY_BYTES, None) is None
+        explain_memory_shortage(2 * GB, [UsedAndExpectedMemory(2 * GB, 2 * GB)], 2 * GB + RESERVED_MEMORY_BYTES, None)
+        is None
     )
     assert "has 1.5 GB left" in explain_memory_shortage(
-        2 * GB, [AttemptMemory(1_500 * MB, 2 * GB)], 2 * GB + RESERVED_MEMORY_BYTES, None
+        2 * GB, [UsedAndExpectedMemory(1_500 * MB, 2 * GB)], 2 * GB + RESERVED_MEMORY_BYTES, None
     )
 
 

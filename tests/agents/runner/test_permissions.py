@@ -10,11 +10,11 @@ from cluster.agents.adapters.plain import PlainCommandAdapter
 from cluster.agents.adapters.registry import KNOWN_AGENT_NAMES, create_adapter
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local.readiness import check_agent_readiness
-from cluster.agents.policy.attempts.permissions import format_denial_warnings, is_untrusted_task
-from cluster.agents.runner.launcher import ProcessLauncher
+from cluster.agents.policy.attempts.permissions import format_denied_command_warnings, is_untrusted_task
+from cluster.agents.runner.launcher import AgentProcessLauncher
 from cluster.agents.runner.run_budget import RunBudget
 from cluster.agents.runner.supervisor import WorkStopped
-from cluster.agents.workspace.sandbox import choose_sandbox_mode, default_sandbox_mode
+from cluster.agents.workspace.sandbox import choose_sandbox_mode, get_default_sandbox_mode
 from cluster.runtime.clock import SystemClock
 from swoosh.state import Attempt, BoardTask, Budget, Finding, FindingKind
 from tests.helpers.launching import Folder, job
@@ -45,13 +45,13 @@ def workspace(user):
 
 
 def launcher(user, name="claude", **how):
-    return ProcessLauncher(create_adapter(name), user.folder / "logs", SystemClock(), checkout=user.top, **how)
+    return AgentProcessLauncher(create_adapter(name), user.folder / "logs", SystemClock(), checkout=user.top, **how)
 
 
 async def given(launching, workspace, **about):
     """The lines that the program has written down, and its prompt."""
-    await launching.prepare(job(check="make test", **about), workspace).run()
-    return (workspace.folder / "given").read_text().splitlines(), (workspace.scratch / "task.md").read_text()
+    await launching.prepare_agent_run(job(check="make test", **about), workspace).run()
+    return (workspace.folder / "given").read_text().splitlines(), (workspace.scratch_folder / "task.md").read_text()
 
 
 def write(top, files):
@@ -87,7 +87,7 @@ def test_follow_ups_of_a_strangers_task_are_untrusted():
 def test_the_report_counts_denied_commands_and_gives_the_advice_that_works():
     found = (Finding(FindingKind.DENIED_COMMANDS, ("./generate",), 1),)
     tasks = {name: BoardTask(name, findings=found, outside=name == "c") for name in "abc"}
-    users, strangers = format_denial_warnings(tasks.values(), tasks)
+    users, strangers = format_denied_command_warnings(tasks.values(), tasks)
     assert "4 commands in 2 tasks: `./generate`." in users and "--allow-commands" in users
     assert "add the task yourself" in strangers
 
@@ -138,7 +138,7 @@ async def test_each_denial_counts_once_and_shows_no_secret(user, workspace, prog
         {"type": "result", "result": "Done.", "permission_denials": [{"tool_use_id": "a", "tool_input": deploy}, 7]},
     )
     script(programs / "claude", events)
-    assert (await launcher(user).prepare(job(), workspace).run()).denied == ("deploy [REDACTED]",) * 2
+    assert (await launcher(user).prepare_agent_run(job(), workspace).run()).denied == ("deploy [REDACTED]",) * 2
 
 
 async def test_the_budget_of_a_run_stops_a_program_and_starts_no_other(user, workspace, programs, monkeypatch):
@@ -146,14 +146,14 @@ async def test_the_budget_of_a_run_stops_a_program_and_starts_no_other(user, wor
     used = printing({"type": "assistant", "message": {"content": [], "usage": {"input_tokens": 60}}})
     script(programs / "claude", f"echo x >> starts; {used}test $(wc -l < starts) = 1 || exec sleep 600")
     launching = launcher(user, budget=RunBudget(Budget(100)))
-    await launching.prepare(job(), workspace).run()
-    assert launching.budget.find_hold_reason() is None
+    await launching.prepare_agent_run(job(), workspace).run()
+    assert launching.budget.find_reason_to_block_new_runs() is None
     for _ in range(2):
         with pytest.raises(WorkStopped, match="120 tokens of a budget of 100"):
-            await launching.prepare(job(), workspace).run()
+            await launching.prepare_agent_run(job(), workspace).run()
     assert (
         workspace.folder / "starts"
-    ).read_text() == "x\nx\n" and "--run-budget" in launching.budget.find_hold_reason().reason
+    ).read_text() == "x\nx\n" and "--run-budget" in launching.budget.find_reason_to_block_new_runs().reason
 
 
 @needs("bwrap")
@@ -170,8 +170,8 @@ async def test_any_command_comes_without_docker_and_clouds_except_the_agents_own
     workspace = await user.open(SandboxMode.STRICT)
 
     async def seen(**how):
-        launching = ProcessLauncher(PlainCommandAdapter(["claude"]), user.folder / "logs", SystemClock(), **how)
-        return (await launching.prepare(job(), workspace).run()).reply.split()
+        launching = AgentProcessLauncher(PlainCommandAdapter(["claude"]), user.folder / "logs", SystemClock(), **how)
+        return (await launching.prepare_agent_run(job(), workspace).run()).reply.split()
 
     assert await seen() == ["aws", "kube", "google", "secret", "docker"]
     assert await seen(allows_commands=True) == []
@@ -181,7 +181,7 @@ async def test_any_command_comes_without_docker_and_clouds_except_the_agents_own
 
 async def test_any_command_is_not_allowed_without_a_sandbox_by_accident(programs, monkeypatch):
     monkeypatch.setenv("PATH", str(programs))
-    default = default_sandbox_mode(has_adapter=False, allows_commands=True)
+    default = get_default_sandbox_mode(has_adapter=False, allows_commands=True)
     with pytest.raises(RepositoryError, match="--allow-commands needs a sandbox"):
         await choose_sandbox_mode(None, default, print)
     assert await choose_sandbox_mode(SandboxMode.OFF, default, print) is SandboxMode.OFF

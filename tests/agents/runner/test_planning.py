@@ -12,8 +12,8 @@ from cluster.agents.policy.reports.report import RunRecord, build_run_report, fo
 from cluster.agents.policy.scheduling import scheduler
 from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.task_status import EndedWithQuestion, derive_awaiting_input_status
-from cluster.agents.policy.views.needs import BoardNeeds, build_all_done_notice
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.needs import BoardNeedsCollector, build_all_done_notice
+from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.agents.runner.planning import CORRECTION_RUNS_MAX, PlanningAttempt
 from swoosh.state import ProposedTask
 from tests.helpers.merging import sure
@@ -48,8 +48,12 @@ class Shop(Story):
 
     async def events(self):
         """What notifications would tell."""
-        source = BoardViewSource("atlas", await self.board().snapshot(), 0)
-        return [(each.label, each.sentence) for each in (*BoardNeeds(source), build_all_done_notice(source)) if each]
+        source = BoardViewInputs("atlas", await self.board().snapshot(), 0)
+        return [
+            (each.label, each.sentence)
+            for each in (*BoardNeedsCollector(source), build_all_done_notice(source))
+            if each
+        ]
 
 
 @pytest.fixture
@@ -77,7 +81,7 @@ async def test_faults_go_back_to_the_agent_and_a_person_decides_on_the_valid_pla
     goal = board.tasks[GOAL.id]
     assert (goal.state, goal.evidence, goal.note, goal.failures, goal.claims) == ("DONE", "plan:1", "Two steps.", 0, 1)
     assert goal.attempts[0].base == shop.base and goal.attempts[0].transcript
-    assert "cart" not in board.tasks and scheduler.only_a_person_can_help(board)
+    assert "cart" not in board.tasks and scheduler.is_automatic_work_exhausted(board)
     assert scheduler.list_reviewable_submissions(board, shop.board("bob").client.principal) == []
     assert task_wording.format_task_summary(GOAL.id, await shop.board().read()).endswith(f"; swoosh plan {GOAL.id})")
     told = "alice proposes 2 tasks. Nothing begins before you accept the plan."

@@ -8,15 +8,15 @@ import pytest
 from cluster.agents.interfaces import AgentIdentity
 from cluster.agents.policy.attempts.availability import ERRORS_BEFORE_BLAMING_TASK
 from cluster.agents.policy.runs import AgentUnavailability
-from cluster.agents.runner.idle import IDLE_POLL_SECONDS, IdleAgents
+from cluster.agents.runner.idle import IDLE_POLL_SECONDS, IdleAgentQueue
 from cluster.agents.runner.memory import MemoryTracker
-from cluster.agents.runner.pool import SharedPoolState, TurnOutcome
-from cluster.agents.runner.sleep import SleepDetector
+from cluster.agents.runner.pool import AgentTurnOutcome, SharedPoolState
+from cluster.agents.runner.sleep import MachineSleepDetector
 from cluster.agents.runner.status import AgentActivity
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.runtime.together import cancel_and_wait
-from swoosh.budgets import next_day_start_ms
+from swoosh.budgets import compute_next_day_start_ms
 from swoosh.client import Accepted, Board, Refused, Unavailable, Unknown
 from swoosh.outcome import Code
 from swoosh.state import AttemptCause, AttemptRole, Budget, Usage
@@ -76,7 +76,7 @@ async def test_work_that_only_one_agent_may_do_wakes_that_agent():
     async with running(agents):
         await until(lambda: len(idle(able.pool)) == 5)
         del able.list_candidate_tasks
-        able.pool.idle[AttemptRole.WORK].wake_first()
+        able.pool.idle[AttemptRole.WORK].wake_longest_idle_agent()
         await until(lambda: able.got)
         assert sum(agent.reads for agent in others) <= 4 + 1
 
@@ -96,14 +96,14 @@ async def test_all_idle_agents_end_when_their_command_turns_out_to_be_wrong():
     async with running(agents):
         await until(lambda: len(idle(pool)) == 5)
         for number in range(20):
-            agents[0].availability.record_started_run(f"t{number}", 0, failed=True)
-        pool.idle[AttemptRole.WORK].wake_first()
+            agents[0].availability.record_available_run(f"t{number}", 0, failed=True)
+        pool.idle[AttemptRole.WORK].wake_longest_idle_agent()
         await until(lambda: not pool.shared.running)
 
 
 async def test_idle_agents_share_one_timer():
     clock = ManualClock()
-    agents = IdleAgents(clock)
+    agents = IdleAgentQueue(clock)
     resting = [
         asyncio.ensure_future(agents.wait_until_woken(name, seconds))
         for name, seconds in (("a", 999), ("b", 5), ("c", 999))
@@ -111,15 +111,15 @@ async def test_idle_agents_share_one_timer():
     await until(lambda: len(agents.agents) == 3)
     clock.advance(5)
     assert agents.agents == ["b", "c"]
-    agents.mark_read_started()
+    agents.mark_board_read_started()
     clock.advance(IDLE_POLL_SECONDS)
     assert agents.agents == ["c"]
     await cancel_and_wait(resting)
 
 
 async def test_news_that_finds_no_idle_agent_is_not_lost():
-    agents = IdleAgents(ManualClock())
-    agents.wake_first()
+    agents = IdleAgentQueue(ManualClock())
+    agents.wake_longest_idle_agent()
     resting = asyncio.ensure_future(agents.wait_until_woken("a", IDLE_POLL_SECONDS))
     await until(lambda: resting.done() or agents.agents)
     assert resting.done()
@@ -129,16 +129,16 @@ async def test_news_that_finds_no_idle_agent_is_not_lost():
 async def test_a_full_disk_is_blamed_on_no_task(role, monkeypatch):
     monkeypatch.setattr(Taker, "role", role)
     (agent,), full = takers(1, [], "only 3 MB are free"), AgentUnavailability(AttemptCause.MACHINE, "No space left")
-    agent.availability.record_started_run("t1", 0, succeeded=True)
-    assert {agent.record_run_outcome("t0", 0, full).outcome for _ in range(2 * ERRORS_BEFORE_BLAMING_TASK)} == {
-        "unavailable"
-    }
+    agent.availability.record_available_run("t1", 0, succeeded=True)
+    assert {
+        agent.record_run_and_decide_ending("t0", 0, full).outcome for _ in range(2 * ERRORS_BEFORE_BLAMING_TASK)
+    } == {"unavailable"}
 
 
 @pytest.mark.parametrize(("cause", "is_shared"), [(AttemptCause.LIMIT, True), (AttemptCause.UNKNOWN, False)])
 async def test_a_limit_of_the_workers_holds_for_reviewers_with_the_same_command(cause, is_shared):
     (agent,) = takers(1, [])
-    agent.record_run_outcome("t0", 0, AgentUnavailability(cause, "why"))
+    agent.record_run_and_decide_ending("t0", 0, AgentUnavailability(cause, "why"))
     assert (agent.pool.availability[AttemptRole.REVIEW].cooldown is not None) == is_shared
 
 
@@ -146,7 +146,7 @@ async def test_an_agent_that_gets_no_task_goes_on_trying():
     (agent,), tries = takers(1, []), count(1)
 
     async def take(task, board):
-        return TurnOutcome.SUBMITTED if next(tries) > 1_100 else TurnOutcome.NOT_STARTED
+        return AgentTurnOutcome.SUBMITTED if next(tries) > 1_100 else AgentTurnOutcome.NOT_STARTED
 
     agent.attempt_task = take
     assert await agent.run()
@@ -167,7 +167,7 @@ async def test_a_pool_says_once_why_it_waits(shortage):
     pool.observe = lambda status: (
         status.activity is AgentActivity.PAUSED and paused.update({status.agent: status.detail})
     )
-    agents[0].record_run_outcome(
+    agents[0].record_run_and_decide_ending(
         "t0", now_ms, AgentUnavailability(AttemptCause.LIMIT, "usage limit", now_ms + 7_200_000)
     )
     async with running(agents):
@@ -183,7 +183,7 @@ async def test_idle_agents_go_on_when_a_new_day_begins():
     await person.claim("t0", agent="op", seconds=60)
     await person.renew("t0", seconds=60, usage=Usage(100))
     (agent,), clock = takers(1, said, once=False, world=world), ManualClock()
-    last_second_us = (next_day_start_ms(world.solo.now_ms) - 1_000) * 1_000
+    last_second_us = (compute_next_day_start_ms(world.solo.now_ms) - 1_000) * 1_000
     clock.wall_us = lambda: last_second_us + round((clock.monotonic() - began) * 1e6)
     began, agent.connection.clock, agent._idle._clock = clock.monotonic(), clock, clock
     async with running([agent]):
@@ -235,7 +235,7 @@ def test_sleep_is_noticed_at_once_and_remembered():
             return super().uptime_us() + self.asleep_us
 
     clock = Laptop()
-    with SleepDetector(clock, 20) as detector:
+    with MachineSleepDetector(clock, 20) as detector:
         clock.advance(3_600)
         assert not detector.has_slept
         clock.asleep_us = 60_000_000

@@ -8,7 +8,7 @@ import pytest
 
 from chaos.workload.solo import Solo
 from cluster.agents.policy.runs import AgentUnavailability
-from cluster.agents.runner.presence import announce_agents
+from cluster.agents.runner.presence import keep_agents_announced
 from cluster.runtime.together import cancel_and_wait
 from swoosh.state import AttemptCause
 from tests.agents.runner.pools import idle, new_world, running, takers
@@ -30,7 +30,7 @@ def story(tmp_path, monkeypatch):
 async def present(story, signer, kind, script, **options):
     async with story.agent(signer, script, **options) as agent:
         agent.identity, agent.pool.launcher.adapter.name = replace(agent.identity, kind=kind), kind
-        async with announce_agents([agent]):
+        async with keep_agents_announced([agent]):
             working = asyncio.ensure_future(agent.run())
             try:
                 yield agent, working
@@ -57,7 +57,7 @@ async def test_a_pool_that_waits_in_vain_for_a_login_counts_as_gone(story):
         await until(lambda: pools(story))
         for _ in range(3):
             agent.availability.start_cooldown(AgentUnavailability(AttemptCause.LOGIN, "log in"), 1, 1)
-        agent.pool.wake_announcers()
+        agent.pool.wake_presence_announcers()
         await until(lambda: not pools(story))
 
 

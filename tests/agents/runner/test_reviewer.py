@@ -86,7 +86,7 @@ async def test_a_submission_without_a_verdict_is_left_to_a_person(story, monkeyp
     board = await story.board().read()
     task = board.tasks["parser"]
     assert (task.state, task.failures, len(task.attempts)) == ("DONE", 0, 1 + reviews)
-    assert scheduler.needs_a_person(task, board.rules)
+    assert scheduler.task_needs_person(task, board.rules)
 
 
 async def test_reviewers_with_the_same_command_do_not_repeat_a_review_without_a_verdict(story):

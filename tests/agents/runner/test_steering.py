@@ -12,7 +12,7 @@ from cluster.agents.runner import attempt, pool, supervisor, worker
 from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.runner.status import AgentActivity
 from cluster.config import packaged_chart
-from swoosh.hashing import digest_file
+from swoosh.hashing import compute_file_digest
 from swoosh.state import AgentInputRequest, AttemptCause, Budget, Choice, LineComment, Usage
 from tests.helpers import worker_world
 from tests.helpers.merging import sure
@@ -28,7 +28,7 @@ PERMISSION = AgentInputRequest(
 class Puppet:
     """An ``Execution`` that runs until the test ends it."""
 
-    activity, transcript, transcript_hash = "", Path("log"), digest_file(())
+    activity, transcript, transcript_hash = "", Path("log"), compute_file_digest(())
 
     def __init__(self, job, workspace):
         self.job, self.folder, self.usage, self.request = job, workspace.folder, Usage(), None
@@ -43,7 +43,7 @@ class Puppet:
         finally:
             await self.may_end.wait()
 
-    def tell(self, text):
+    def send_person_message(self, text):
         self.told += [text] * self.takes_messages
         return self.takes_messages
 
@@ -70,10 +70,10 @@ class Puppets:
         self.started = asyncio.Queue()
         self.next = self.started.get
 
-    def shell(self, check, *, is_untrusted):
+    def resolve_shell_access(self, check, *, is_untrusted):
         return ShellAccess.ANY
 
-    def prepare(self, job, workspace):
+    def prepare_agent_run(self, job, workspace):
         self.started.put_nowait(puppet := Puppet(job, workspace))
         return puppet
 

@@ -14,9 +14,9 @@ from cluster.agents.runner import connection, prompts
 from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER
 from cluster.agents.workspace.repository import GitRepository
 from cluster.config import packaged_chart
-from cluster.runtime.backoff import Backoff
+from cluster.runtime.backoff import ExponentialBackoff
 from swoosh.client import Refused
-from swoosh.hashing import digest_file
+from swoosh.hashing import compute_file_digest
 from swoosh.outcome import Code
 from swoosh.state import TaskRules
 from tests.helpers import worker_world
@@ -60,7 +60,7 @@ async def test_a_command_does_a_task_and_the_log_records_the_attempt(story):
     assert story.atlas.git("status", "--porcelain") == "" and story.atlas.git("branch", "--show-current") == "main"
     (attempt,) = task.attempts
     assert (attempt.agent, attempt.outcome, attempt.base) == ("alice", "submitted", story.base)
-    assert attempt.transcript == digest_file([b"All good\n"])
+    assert attempt.transcript == compute_file_digest([b"All good\n"])
 
 
 async def test_a_command_can_take_the_prompt_as_an_argument(story):
@@ -135,7 +135,7 @@ async def test_a_failed_task_is_open_again_with_the_reason(story, script, reason
     task = await story.task("parser")
     assert (task.state, task.failures, task.attempts[0].outcome) == ("OPEN", 1, "failed")
     assert reason in task.reasons[0]
-    assert ("half" in script) == bool(await story.branches.tip("swoosh/tasks/parser"))
+    assert ("half" in script) == bool(await story.branches.read_branch_tip("swoosh/tasks/parser"))
 
 
 async def test_a_command_that_takes_too_long_has_failed(story):
@@ -153,7 +153,7 @@ async def test_the_next_attempt_goes_on_with_the_work_and_its_submission_has_no_
     assert {"half", "whole"} <= story.files(commit)
     assert "- no such page" in story.atlas.git("show", f"{commit}:text")
     assert story.atlas.git("rev-parse", f"{commit}^@") == story.base
-    assert list(await story.branches.tips("swoosh/**")) == ["swoosh/tasks/parser"]
+    assert list(await story.branches.read_branch_tips("swoosh/**")) == ["swoosh/tasks/parser"]
 
 
 async def test_a_task_for_which_those_before_it_have_left_nothing_is_reviewed_without_a_commit(story):
@@ -207,7 +207,7 @@ async def test_conflicts_must_be_solved_before_the_task_is_done(story):
     commit = (await story.task("parser")).commit
     assert story.atlas.git("show", f"{commit}:logo") == "theirs\0"
     assert story.atlas.git("show", f"{commit}:readme") == "both" and "more" in story.files(commit)
-    assert await story.branches.contains(commit, await story.branches.tip("merged"))
+    assert await story.branches.has_ancestor(commit, await story.branches.read_branch_tip("merged"))
 
 
 async def test_text_that_the_nodes_forbid_costs_no_task(story):
@@ -313,7 +313,7 @@ async def test_an_agent_that_has_lost_its_task_stops_and_does_not_touch_the_bran
         assert not await running
     task = await story.task("parser")
     assert (task.agent, task.attempts[0].base) == ("bob", story.base)
-    (beside,) = await story.branches.tips("swoosh/tasks/*", "swoosh/kept/parser/*")
+    (beside,) = await story.branches.read_branch_tips("swoosh/tasks/*", "swoosh/kept/parser/*")
     assert beside.startswith("swoosh/kept/parser/") and "half" in story.files(beside)
     assert beside in story.said[-1]
 
@@ -343,13 +343,13 @@ async def test_work_that_cannot_be_published_stays_in_its_workspace_for_the_next
 
     await story.add("parser")
     with monkeypatch.context() as patched:
-        patched.setattr(GitRepository, "publish", full)
+        patched.setattr(GitRepository, "publish_work_on_branch", full)
         assert not await story.run("alice", "echo half > half")
     (left,) = story.workspaces
     assert story.has_said(f"leaves its work on parser in {left}") and (await story.task("parser")).failures == 0
     assert await story.run("bob", "test -f half && echo whole > whole")
     async with story.agent("alice", ":") as agent:
-        assert await agent.pool.repository.recover([agent.identity]) == []
+        assert await agent.pool.repository.recover_abandoned_workspaces([agent.identity]) == []
 
 
 # --- other machines and older clusters --------------------------------------------------------------------------------
@@ -369,7 +369,7 @@ async def test_machines_share_their_work_through_a_remote(story):
 async def test_an_agent_waits_for_a_remote_that_is_away(story, tmp_path, monkeypatch):
     await story.add("parser")
     story.where, away = story.clone("clone", "--no-hardlinks"), tmp_path / "away"
-    monkeypatch.setattr(connection, "Backoff", lambda *_: Backoff(0.01, 0.01))
+    monkeypatch.setattr(connection, "ExponentialBackoff", lambda *_: ExponentialBackoff(0.01, 0.01))
     async with story.running("alice", f"echo new > new; mv {story.atlas.path} {away}", once=True) as running:
         await until(lambda: running.done() or story.has_said("waits for the remote: git ls-remote"))
         assert not running.done() and (await story.task("parser")).state == "CLAIMED"

@@ -3,8 +3,8 @@
 import pytest
 
 from cluster.agents.policy.commits.change_trailer import SubmissionReference, parse_change_trailers
-from cluster.agents.policy.commits.user_messages import build_commit_messages
-from cluster.agents.take.policy.selection import OfferedMerge, has_passed_check, select_merges
+from cluster.agents.policy.commits.user_messages import build_candidate_commit_messages
+from cluster.agents.take.policy.selection import MergeCandidate, has_tree_passed_check, select_merges_to_take
 from swoosh.state import BoardTask, Check, MergeQueue, TaskRules
 
 TASKS = {
@@ -34,22 +34,22 @@ NAME = SubmissionReference.from_commit("a", "1" * 40)
     ],
 )
 def test_the_choice(offered, named, positions, note):
-    offers = [OfferedMerge(each.rstrip("?"), "it was removed" if "?" in each else None) for each in offered.split()]
-    choice = select_merges(offers, TASKS, named.split())
+    offers = [MergeCandidate(each.rstrip("?"), "it was removed" if "?" in each else None) for each in offered.split()]
+    choice = select_merges_to_take(offers, TASKS, named.split())
     assert choice.positions == positions and note in " ".join(choice.notes) and bool(note) == bool(choice.notes)
 
 
 @pytest.mark.parametrize(("name", "error"), [("open", "is OPEN, not merged"), ("x", "there is no task x")])
 def test_only_merged_tasks_can_be_named(name, error):
     with pytest.raises(ValueError, match=error):
-        select_merges([], TASKS, [name])
+        select_merges_to_take([], TASKS, [name])
 
 
 def test_a_check_counts_only_for_its_files_and_its_command():
     rules = TaskRules(check="make")
     queue = MergeQueue(checks=(Check(1, "batch", "tree", rules.check_hash, "passed", output="sha256-1"),))
-    assert has_passed_check("tree", rules, queue, {})
-    assert not has_passed_check("other", rules, queue, {}) and not has_passed_check(
+    assert has_tree_passed_check("tree", rules, queue, {})
+    assert not has_tree_passed_check("other", rules, queue, {}) and not has_tree_passed_check(
         "tree", TaskRules(check="tox"), queue, {}
     )
 
@@ -64,13 +64,17 @@ def test_a_check_counts_only_for_its_files_and_its_command():
     ],
 )
 def test_the_subject(submitted, conventional, subject):
-    messages = build_commit_messages(NAME, BoardTask("Fix the parser"), submitted, "", conventional=conventional)
+    messages = build_candidate_commit_messages(
+        NAME, BoardTask("Fix the parser"), submitted, "", conventional=conventional
+    )
     assert messages[0].splitlines()[0] == subject
 
 
-@pytest.mark.parametrize("text", ["Fixes #1 [skip ci]", SubmissionReference.from_commit("b", "2" * 40).trailer, "."])
+@pytest.mark.parametrize(
+    "text", ["Fixes #1 [skip ci]", SubmissionReference.from_commit("b", "2" * 40).change_trailer, "."]
+)
 def test_an_agents_text_closes_no_issue_and_names_no_other_task(text):
-    for message in build_commit_messages(
+    for message in build_candidate_commit_messages(
         NAME, BoardTask(text, text=text, note=text), text, "Closes: a/b#2", conventional=False
     ):
         assert parse_change_trailers(message) == [NAME] and "Closes: a/b#2" in message

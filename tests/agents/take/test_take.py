@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from chaos.workload import merges
 from cluster.agents.git.command import GitError
-from cluster.agents.home import find_home
-from cluster.agents.take.destination import CheckoutUnfinished, DestinationBranch, restore_interrupted_checkout
+from cluster.agents.home import find_repository_home
+from cluster.agents.take.destination import CheckoutUpdateInterrupted, DestinationBranch, restore_interrupted_checkout
 from cluster.agents.take.taker import TakeOptions
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import TaskRules
@@ -172,8 +172,10 @@ async def test_a_submodule_that_is_behind_is_named_and_stops_no_later_take(user,
     user.sh(f"git init -q lib; cd lib; git commit -qm One --allow-empty; cd ..; {COMMIT} Library")
     start = user.sh("git rev-parse HEAD")
     user.sh(f"git -C lib commit -qm Two --allow-empty; {COMMIT} Upgrade; git -C lib checkout -q HEAD~")
-    destination = replace_fields(await DestinationBranch.find(await find_home(user.top), None), start=start)
-    assert await destination.list_moved_submodules("HEAD") == ["lib"]
+    destination = replace_fields(
+        await DestinationBranch.from_checkout_or_new_name(await find_repository_home(user.top), None), start=start
+    )
+    assert await destination.list_changed_submodules("HEAD") == ["lib"]
     assert names(await night.take("t1")) == ["t1"]
 
 
@@ -216,7 +218,7 @@ async def test_every_commit_is_signed_with_gpg(user, night, monkeypatch):
 
 async def test_what_the_user_has_edited_after_a_killed_run_is_not_restored(user, night):
     user.sh("echo 't3 filter=x' > .git/info/attributes; git config filter.x.smudge 'kill -9 $PPID'")
-    with pytest.raises(CheckoutUnfinished):
+    with pytest.raises(CheckoutUpdateInterrupted):
         await night.take()
     user.sh("rm .git/index.lock .git/info/attributes; echo mine | tee CHANGELOG.md > parts/1/t1")
     assert await restore_interrupted_checkout(await user.home())
@@ -228,7 +230,7 @@ async def test_files_are_restored_if_git_fails_or_is_killed_between_two(user, ni
     user.sh("echo 't3 filter=x' > .git/info/attributes; git config filter.x.required 1; git config filter.x.clean cat")
     await night.is_refused("smudge filter")
     user.sh("git config filter.x.smudge 'kill -9 $PPID'")
-    with pytest.raises(CheckoutUnfinished, match=r"index\.lock"):
+    with pytest.raises(CheckoutUpdateInterrupted, match=r"index\.lock"):
         await night.take()
     assert night.state() != before
     user.sh("rm .git/index.lock .git/info/attributes")

@@ -122,7 +122,7 @@ def test_both_files_are_deleted_together(tmp_path, monkeypatch):
     monkeypatch.setattr(files, "TRANSCRIPTS_TOTAL_BYTES_MAX", 10_000)
     for changed, name in enumerate(("old.1", "new.1")):
         output = write(tmp_path, name, MessageEvent("Done."))
-        for path in (output, files.get_entries_path(output)):
+        for path in (output, files.get_entries_file_path(output)):
             os.utime(path, (changed, changed))
     files.delete_oldest_transcripts(tmp_path, before=5)
     assert sorted(path.name for path in tmp_path.iterdir()) == ["new.1.jsonl", "new.1.log"]
@@ -130,7 +130,7 @@ def test_both_files_are_deleted_together(tmp_path, monkeypatch):
 
 def test_parts_from_the_end_cover_the_file_and_leave_out_an_unfinished_entry(tmp_path):
     output = write(tmp_path, "a.1", *(MessageEvent(f"step {number}") for number in range(250)))
-    with files.get_entries_path(output).open("ab") as file:
+    with files.get_entries_file_path(output).open("ab") as file:
         file.write(b'damaged\n{"kind":"mess')
     with reader.open_transcript(output) as transcript:
         lines = transcript.read_part_before(transcript.size)
@@ -147,7 +147,7 @@ def test_a_new_piece_is_read_with_the_rest_of_its_message(tmp_path):
     with reader.open_transcript(run.output) as transcript:
         pieces = transcript.read_part_after(0)
         [whole] = reader.join_message_pieces(
-            transcript.prepend_earlier_pieces(transcript.read_part_after(pieces[-1].start))
+            transcript.prepend_start_of_split_message(transcript.read_part_after(pieces[-1].start))
         )
     assert (whole.start, whole.entry.text) == (pieces[1].start, "**one two three** ")
 
@@ -166,7 +166,7 @@ def test_the_raw_output_of_an_older_run_is_scrubbed_wherever_a_part_ends(tmp_pat
 
 @pytest.mark.parametrize("name", ["claude", "codex", "gemini", "opencode"])
 def test_each_call_of_a_real_agent_has_its_result(tmp_path, name):
-    events = ADAPTERS_BY_NAME[name](name).create_reader()
+    events = ADAPTERS_BY_NAME[name](name).create_output_reader()
     lines = (RECORDINGS / name / "work.txt").read_text().splitlines()[1:]
     entries = entries_of(write(tmp_path, "a.1", *(event for line in lines for event in events.parse_line(line, 0))))
     calls, results = (

@@ -16,7 +16,7 @@ async def test_local_settings_and_instructions_reach_agents_but_no_check_and_no_
         f"ls {wanted}; for x in .claude/worktrees node_modules notes; do fails ls $x; done; : > .gitignore"
     )
     assert user.changed(saved) == [".gitignore"]
-    inside(await (await user.workspaces()).create_clean_workspace("check", "main", RULES), "fails ls .claude")
+    inside(await (await user.workspaces()).create_agentless_workspace("check", "main", RULES), "fails ls .claude")
 
 
 @pytest.mark.extended

@@ -11,7 +11,7 @@ import pytest
 
 from chaos.simulation.agents.git import Link, Objects
 from chaos.simulation.agents.repository import Clone, FakeRepository
-from cluster.agents.home import find_home
+from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import (
     AgentIdentity,
     GateRefusal,
@@ -48,7 +48,7 @@ class Real:
         self.clones.append(top)
         (top / "data").mkdir()
         (top / "data" / "results").write_text("the only copy\n")
-        home = await find_home(top)
+        home = await find_repository_home(top)
         home.folder.mkdir(exist_ok=True)
         return GitRepository(WorkspaceFactory(home, SystemClock(), SandboxMode.OFF))
 
@@ -166,13 +166,13 @@ async def attempt(world, repository, files, *, agent=ADA, number=1):
     workspace = await repository.open(agent, "t", number, RULES)
     for path, content in files.items():
         world.write(workspace, path, content)
-    return workspace, await workspace.save()
+    return workspace, await workspace.save_work()
 
 
 async def unfinished(world, repository, files, **how):
     """What an attempt has saved, published as the owner, and cleared away."""
     workspace, saved = await attempt(world, repository, files, **how)
-    assert await repository.publish("t", saved, None, owner=True) == BRANCH
+    assert await repository.publish_work_on_branch("t", saved, None, owner=True) == BRANCH
     await workspace.remove()
     return saved
 
@@ -184,8 +184,8 @@ async def test_an_untouched_workspace_has_nothing_to_save_submit_or_publish(worl
     assert workspace.resumed is None
     assert not saved.changed
     assert saved.snapshot == saved.head == saved.base == workspace.base == before["main"]
-    assert isinstance(await repository.gate(ADA, "t", saved, "Title", RULES), GateRefusal)
-    assert await repository.publish("t", saved, None, owner=True) is None
+    assert isinstance(await repository.run_submission_gate(ADA, "t", saved, "Title", RULES), GateRefusal)
+    assert await repository.publish_work_on_branch("t", saved, None, owner=True) is None
     assert world.branches() == before
 
 
@@ -193,7 +193,7 @@ async def test_saving_keeps_all_but_ignored_files_on_a_ref_and_can_be_repeated(w
     repository = await world.machine()
     workspace, saved = await attempt(world, repository, {"new": "text\n", "data/cache": "ignored\n"})
     world.lose_remote()
-    assert await workspace.save() == saved
+    assert await workspace.save_work() == saved
     assert saved.changed and world.read(workspace, "new") == "text\n"
     await workspace.remove()
     assert not world.exists(workspace)
@@ -206,8 +206,8 @@ async def test_a_stash_is_saved_and_gets_a_branch_of_its_own(world):
     workspace = await repository.open(ADA, "t", 1, RULES)
     world.write(workspace, "story", "stashed\n")
     world.stash(workspace)
-    saved = await workspace.save()
-    await repository.publish("t", saved, None, owner=True)
+    saved = await workspace.save_work()
+    await repository.publish_work_on_branch("t", saved, None, owner=True)
     [stray] = saved.strays
     assert world.files(stray)["story"] == "stashed\n"
     assert [tip for name, tip in world.branches().items() if name.startswith("swoosh/kept/t/")] == [stray]
@@ -222,7 +222,7 @@ async def test_the_next_attempt_resumes_earlier_work_on_the_newest_target(world)
     assert (workspace.resumed.commit, workspace.resumed.conflicts) == (first.snapshot, ())
     assert (world.read(workspace, "new"), world.read(workspace, "other")) == ("half\n", "merged\n")
     assert not saved.changed and saved.snapshot == first.snapshot
-    submission = await repository.gate(BOB, "t", saved, "Title", RULES)
+    submission = await repository.run_submission_gate(BOB, "t", saved, "Title", RULES)
     assert world.files(submission.commit) == FILES | {"new": "half\n", "other": "merged\n"}
 
 
@@ -233,7 +233,7 @@ async def test_resumed_work_does_not_bring_back_what_the_target_has_discarded(wo
     world.rewind_target()
     workspace = await repository.open(BOB, "t", 2, RULES, [discarded])
     world.write(workspace, "more", "rest\n")
-    assert world.files((await workspace.save()).snapshot) == FILES | {"new": "half\n", "more": "rest\n"}
+    assert world.files((await workspace.save_work()).snapshot) == FILES | {"new": "half\n", "more": "rest\n"}
 
 
 async def test_a_conflict_with_the_target_is_marked_and_the_gate_refuses_its_markers(world):
@@ -243,24 +243,24 @@ async def test_a_conflict_with_the_target_is_marked_and_the_gate_refuses_its_mar
     workspace, saved = await attempt(world, repository, {"new": "text\n"}, number=2)
     assert workspace.resumed.conflicts == ("story",)
     assert {"twice", "never", "======="} <= set(world.read(workspace, "story").splitlines())
-    [reason] = (await repository.gate(ADA, "t", saved, "Title", RULES)).reasons
+    [reason] = (await repository.run_submission_gate(ADA, "t", saved, "Title", RULES)).reasons
     assert "conflict markers" in reason and "story" in reason
 
 
 async def test_a_submission_has_no_snapshot_in_its_history_and_supersedes_kept_branches(world):
     repository = await world.machine(local=True)
     lost, first = await attempt(world, repository, {"new": "half\n"})
-    kept = await repository.publish("t", first, None, owner=False)
+    kept = await repository.publish_work_on_branch("t", first, None, owner=False)
     assert kept.startswith("swoosh/kept/t/") and world.branches()[kept] == first.snapshot
     assert BRANCH not in world.branches()
     await lost.remove()
     _, saved = await attempt(world, repository, {"more": "rest\n"}, agent=BOB, number=2)
     assert first.snapshot in world.history(saved.snapshot)
-    submission = await repository.gate(BOB, "t", saved, "Title", RULES)
+    submission = await repository.run_submission_gate(BOB, "t", saved, "Title", RULES)
     assert (submission.holds, submission.remarks) == ((), ())
     assert world.history(submission.commit).isdisjoint({first.snapshot, saved.snapshot})
     for _ in range(2):
-        assert await repository.publish("t", saved, submission, owner=True) == BRANCH
+        assert await repository.publish_work_on_branch("t", saved, submission, owner=True) == BRANCH
         assert world.branches() == {"main": saved.base, BRANCH: submission.commit}
     assert {first.snapshot, saved.snapshot, submission.commit} <= world.on_refs()
 
@@ -269,17 +269,19 @@ async def test_a_submission_has_no_snapshot_in_its_history_and_supersedes_kept_b
 async def test_what_an_agent_writes_after_its_submission_is_the_newer_work(world, end):
     repository = await world.machine(local=True)
     workspace, first = await attempt(world, repository, {"new": "half\n"})
-    submission = await repository.gate(ADA, "t", first, "Title", RULES)
-    await repository.publish("t", first, submission, owner=True)
+    submission = await repository.run_submission_gate(ADA, "t", first, "Title", RULES)
+    await repository.publish_work_on_branch("t", first, submission, owner=True)
     workspace.record_published_submission(first, submission.commit)
-    assert await workspace.save() == first
+    assert await workspace.save_work() == first
     world.write(workspace, "new", "whole\n")
     if end == "crashes":
-        assert await repository.recover([ADA]) == []
+        assert await repository.recover_abandoned_workspaces([ADA]) == []
     else:
-        saved = await workspace.save()
-        again = await repository.gate(ADA, "t", saved, "Title", RULES) if end == "submits again" else None
-        await repository.publish("t", saved, again, owner=again is not None)
+        saved = await workspace.save_work()
+        again = (
+            await repository.run_submission_gate(ADA, "t", saved, "Title", RULES) if end == "submits again" else None
+        )
+        await repository.publish_work_on_branch("t", saved, again, owner=again is not None)
         await workspace.remove()
     later = await repository.open(BOB, "t", 2, RULES)
     assert (world.read(later, "new"), later.resumed.other_branches) == ("whole\n", ())
@@ -297,7 +299,7 @@ async def test_publishing_moves_other_work_off_the_branch_of_the_task(world):
     here, there = await world.machine(), await world.machine()
     _, ours = await attempt(world, here, {"ours": "text\n"})
     theirs = await unfinished(world, there, {"theirs": "text\n"}, agent=BOB, number=2)
-    await here.publish("t", ours, None, owner=True)
+    await here.publish_work_on_branch("t", ours, None, owner=True)
     branches = world.branches()
     assert branches[BRANCH] == ours.snapshot
     assert [tip for name, tip in branches.items() if name.startswith("swoosh/kept/t/")] == [theirs.snapshot]
@@ -306,9 +308,9 @@ async def test_publishing_moves_other_work_off_the_branch_of_the_task(world):
 async def test_another_machine_reviews_a_submission(world):
     here, there = await world.machine(), await world.machine()
     _, saved = await attempt(world, here, {"new": "text\n"})
-    submission = await here.gate(ADA, "t", saved, "Title", RULES)
-    branch = await here.publish("t", saved, submission, owner=True)
-    change = await there.change(submission.commit, branch, RULES)
+    submission = await here.run_submission_gate(ADA, "t", saved, "Title", RULES)
+    branch = await here.publish_work_on_branch("t", saved, submission, owner=True)
+    change = await there.read_submission_diff(submission.commit, branch, RULES)
     assert (change.since, change.files, change.authors) == (saved.base, ("new",), ("ada",))
     assert "+text\n" in change.diff
     assert world.read(await there.open_review(BOB, "t", submission.commit, RULES), "new") == "text\n"
@@ -319,7 +321,7 @@ async def test_another_machine_reviews_a_submission(world):
 async def test_the_gate_refuses_a_dangerous_link(world, link):
     repository = await world.machine(local=True)
     _, saved = await attempt(world, repository, {link[0]: Link(link[1])})
-    [reason] = (await repository.gate(ADA, "t", saved, "Title", RULES)).reasons
+    [reason] = (await repository.run_submission_gate(ADA, "t", saved, "Title", RULES)).reasons
     assert f": {link[0]};" in reason
 
 
@@ -327,7 +329,7 @@ async def test_the_gate_holds_a_secret_and_a_protected_path(world):
     repository = await world.machine(local=True)
     _, saved = await attempt(world, repository, {"story": "twice\n", "settings": "AKIA" + "Q7ZP4N2WK9RJ5TXB\n"})
     rules = TaskRules(base="main", target=RULES.target, protected=("story",))
-    submission = await repository.gate(ADA, "t", saved, "Title", rules)
+    submission = await repository.run_submission_gate(ADA, "t", saved, "Title", rules)
     assert isinstance(submission, Submission)
     protected, secret = submission.holds
     assert "story" in protected and "settings" in secret
@@ -336,7 +338,7 @@ async def test_the_gate_holds_a_secret_and_a_protected_path(world):
 async def test_a_commit_of_the_users_repository_is_adopted(world):
     repository = await world.machine(local=True)
     commit = world.move_target({"new": "text\n"})
-    saved = await repository.adopt(commit, TaskRules(base="main", target="elsewhere"))
+    saved = await repository.adopt_commit_as_work(commit, TaskRules(base="main", target="elsewhere"))
     assert (saved.base, saved.head, saved.snapshot, saved.changed) == (world.branches()["main"], commit, commit, True)
 
 
@@ -344,7 +346,7 @@ async def test_recovery_publishes_and_deletes_what_an_agent_left_behind(world):
     repository = await world.machine(local=True)
     workspace = await repository.open(ADA, "t", 1, RULES)
     world.write(workspace, "new", "half\n")
-    assert await repository.recover([ADA]) == []
+    assert await repository.recover_abandoned_workspaces([ADA]) == []
     assert not world.exists(workspace)
     [tip] = [tip for name, tip in world.branches().items() if name.startswith("swoosh/kept/t/")]
     assert world.files(tip)["new"] == "half\n"
@@ -355,7 +357,7 @@ async def test_calls_that_need_the_remote_say_that_it_is_away(world):
     _, saved = await attempt(world, repository, {"new": "text\n"})
     world.lose_remote()
     with pytest.raises(RemoteUnavailable):
-        await repository.publish("t", saved, None, owner=True)
+        await repository.publish_work_on_branch("t", saved, None, owner=True)
     with pytest.raises(RemoteUnavailable):
         await repository.open(BOB, "u", 1, RULES)
 
@@ -364,7 +366,7 @@ async def test_a_setup_that_fails_says_why(world):
     repository = await world.machine(local=True)
     with pytest.raises(SetupFailed, match="registry does not answer"):
         await repository.open(ADA, "t", 1, world.break_setup())
-    assert await repository.recover([ADA]) == []
+    assert await repository.recover_abandoned_workspaces([ADA]) == []
 
 
 async def test_only_ordinary_files_are_read_and_links_are_deleted_without_their_targets(world):

@@ -11,7 +11,7 @@ import pytest
 from cluster.agents.checks.running import run_check
 from cluster.agents.interfaces import AgentIdentity, SandboxMode, SetupFailed, SetupInterrupted
 from cluster.agents.local.cleaning.items import Removability
-from cluster.agents.local.cleaning.removal import list_cleanup_items, remove_agreed_items
+from cluster.agents.local.cleaning.removal import list_cleanup_items, remove_confirmed_items
 from cluster.agents.local.trial_run import TrialProgress, run_trial
 from cluster.agents.policy.ecosystems.python import POETRY
 from cluster.agents.policy.ecosystems.setups import recognize_setup_command
@@ -144,7 +144,7 @@ async def test_a_setup_that_is_interrupted_is_no_failure_of_the_check(user, monk
 async def test_clean_removes_results_and_downloads(user):
     await (await user.open(setup=SETUP)).remove()
     home, clock = await user.home(), SystemClock()
-    await remove_agreed_items(
+    await remove_confirmed_items(
         home,
         clock,
         [each for each in await list_cleanup_items(home, clock, print) if each.use is Removability.UNNEEDED],
@@ -155,11 +155,11 @@ async def test_clean_removes_results_and_downloads(user):
 async def test_the_lock_file_and_the_packages_follow_the_manifest(user):
     workspace = await user.open(setup=SETUP)
     inside(workspace, "echo '# a remark' >>pyproject.toml")
-    assert not await workspace.update_dependencies(await workspace.save(), WITH_UV)
+    assert not await workspace.update_dependencies(await workspace.save_work(), WITH_UV)
     inside(workspace, f"{ADD.format('pad')}; echo '<<<<<<< ours' >>uv.lock")
-    assert await workspace.update_dependencies(await workspace.save(), WITH_UV)
+    assert await workspace.update_dependencies(await workspace.save_work(), WITH_UV)
     assert "pad" in inside(workspace, "cat .venv/installed")
-    saved = await workspace.save()
+    saved = await workspace.save_work()
     assert user.changed(saved) == ["pyproject.toml", "uv.lock"]
     assert user.sh(f"git show {saved.tree}:uv.lock") == 'dependencies = ["pad"]'
 
@@ -167,15 +167,15 @@ async def test_the_lock_file_and_the_packages_follow_the_manifest(user):
 async def test_a_lock_file_that_the_setup_has_updated_for_resumed_work_is_submitted(user):
     await user.attempt(ADD.format("pad"), setup=SETUP)
     workspace = await user.open(setup=SETUP)
-    assert await workspace.update_dependencies(await workspace.save(), WITH_UV)
-    assert user.changed(await workspace.save()) == ["pyproject.toml", "uv.lock"]
+    assert await workspace.update_dependencies(await workspace.save_work(), WITH_UV)
+    assert user.changed(await workspace.save_work()) == ["pyproject.toml", "uv.lock"]
 
 
 async def test_a_package_that_does_not_exist_is_the_works_fault(user):
     workspace = await user.open(setup=SETUP)
     inside(workspace, ADD.format("typo"))
     with pytest.raises(SetupFailed, match="typo was not found") as failure:
-        await workspace.update_dependencies(await workspace.save(), WITH_UV)
+        await workspace.update_dependencies(await workspace.save_work(), WITH_UV)
     assert failure.type is SetupFailed
 
 

@@ -25,12 +25,12 @@ async def test_earlier_work_is_resumed_as_uncommitted_changes_on_the_newest_targ
     workspace = await user.open()
     assert inside(workspace, "git rev-parse HEAD") == workspace.base == user.sh("git rev-parse swoosh/merged")
     assert (workspace.resumed.commit, workspace.resumed.conflicts) == (first.snapshot, ())
-    idle = await workspace.save()
+    idle = await workspace.save_work()
     assert (idle.changed, idle.snapshot) == (False, first.snapshot)
     assert user.changed(idle) == [".gitignore", "one", "two"]
-    assert await (await user.repository()).publish("parser", idle, None, owner=True) is None
+    assert await (await user.repository()).publish_work_on_branch("parser", idle, None, owner=True) is None
     inside(workspace, "git commit -qm all")
-    saved = await workspace.save()
+    saved = await workspace.save_work()
     assert user.sh(f"git log --format=%s {saved.base}..{saved.head}") == "all"
     assert user.sh(f"git log -1 --format=%P {saved.snapshot}").split() == [saved.head, first.snapshot]
 
@@ -42,7 +42,7 @@ async def test_conflicts_are_listed_until_they_are_solved(user):
     workspace = await user.open()
     assert workspace.resumed.conflicts == ("logo", "logo.other-version", "parser.py", "readme")
     assert inside(workspace, "cat logo logo.other-version; grep -c '^<<<<<<<' parser.py") == "\0mine\0theirs1"
-    assert not (await workspace.save()).changed
+    assert not (await workspace.save_work()).changed
     await user.attempt("echo x > other")
     assert (await user.open()).resumed.conflicts == ("logo.other-version", "parser.py")
 
@@ -74,8 +74,8 @@ async def test_the_work_of_a_frozen_agent_is_resumed_and_its_later_work_is_kept(
     inside(frozen, "echo x > half")
     mine = await user.attempt("test -f half; echo x > whole")
     inside(frozen, "echo x > late")
-    late = await frozen.save()
-    assert await repository.publish("parser", late, None, owner=False) == kept(late.snapshot)
+    late = await frozen.save_work()
+    assert await repository.publish_work_on_branch("parser", late, None, owner=False) == kept(late.snapshot)
     resumed = (await user.open()).resumed
     assert (resumed.commit, resumed.other_branches) == (mine.snapshot, (kept(late.snapshot),))
 
@@ -96,11 +96,11 @@ async def test_a_submission_replaces_the_branches_that_it_supersedes_and_no_othe
     workspace = await user.open()
     other = user.sh(f"c=$(git commit-tree -m other main^{{tree}}); git branch -f {OWN} $c; echo $c")
     inside(workspace, f"{COMMIT} all")
-    saved = await workspace.save()
+    saved = await workspace.save_work()
     for _ in range(2):
-        assert await repository.publish("parser", saved, Submission(saved.head, ""), owner=True) == OWN
+        assert await repository.publish_work_on_branch("parser", saved, Submission(saved.head, ""), owner=True) == OWN
         assert user.branches() == {OWN: saved.head, kept(other): other}
-    assert await repository.recover([ADA]) == []
+    assert await repository.recover_abandoned_workspaces([ADA]) == []
     assert user.branches() == {OWN: saved.head, kept(other): other}, "what was submitted is not kept again"
     assert user.sh(f"git for-each-ref --contains {first.snapshot}")
 
@@ -113,23 +113,25 @@ async def test_machines_share_their_work_through_a_remote(user):
     saved = await user.attempt(f"echo new > parser.py; {COMMIT} Parse")
     user.top = user.folder / "south"
     repository = await user.repository()
-    change = await repository.change(saved.head, OWN, RULES)
+    change = await repository.read_submission_diff(saved.head, OWN, RULES)
     assert (change.since, change.files, change.authors) == (saved.base, ("parser.py",), ("ada",))
     assert "+new" in change.diff
     workspace = await user.open()
     inside(workspace, "grep new parser.py; echo x > more")
     (user.folder / "hub").rename(user.folder / "away")
-    more = await workspace.save()
+    more = await workspace.save_work()
     with pytest.raises(RemoteUnavailable):
-        await repository.publish("parser", more, None, owner=True)
-    (left,) = await repository.recover([ADA])
+        await repository.publish_work_on_branch("parser", more, None, owner=True)
+    (left,) = await repository.recover_abandoned_workspaces([ADA])
     assert left.startswith(f"{workspace.folder} is left") and workspace.folder.exists()
 
 
 async def test_a_long_diff_is_cut_off_and_an_unknown_commit_is_named(user, monkeypatch):
     monkeypatch.setattr("cluster.agents.workspace.repository.DIFF_BYTES_MAX", 200)
     saved, repository = await user.attempt("seq 1000 > numbers"), await user.repository()
-    assert (await repository.change(saved.snapshot, OWN, RULES)).diff[200:] == "\n[The rest of the diff is cut off.]\n"
+    assert (await repository.read_submission_diff(saved.snapshot, OWN, RULES)).diff[
+        200:
+    ] == "\n[The rest of the diff is cut off.]\n"
     with pytest.raises(RepositoryError, match="commit 1111111111 is not in this repository"):
         await repository.open_review(BOB, "parser", "1" * 40, RULES)
 
@@ -137,11 +139,11 @@ async def test_a_long_diff_is_cut_off_and_an_unknown_commit_is_named(user, monke
 async def test_a_commit_made_elsewhere_is_adopted(user):
     made = user.sh(f"git switch -qc mine; echo x > new; {COMMIT} new; git switch -q main; git rev-parse mine")
     repository = await user.repository()
-    saved = await repository.adopt("mine", RULES)
+    saved = await repository.adopt_commit_as_work("mine", RULES)
     assert (saved.head, saved.changed, user.changed(saved)) == (made, True, ["new"])
-    assert not (await repository.adopt("main", RULES)).changed
+    assert not (await repository.adopt_commit_as_work("main", RULES)).changed
     with pytest.raises(RepositoryError, match="has no commit --all"):
-        await repository.adopt("--all", RULES)
+        await repository.adopt_commit_as_work("--all", RULES)
 
 
 async def test_what_a_killed_agent_has_left_is_saved_and_removed(user):
@@ -149,11 +151,11 @@ async def test_what_a_killed_agent_has_left_is_saved_and_removed(user):
     review = await repository.open_review(ADA, "lexer", None, RULES)
     inside(left, "echo x > half")
     inside(review, "echo x > notes; rm -rf .git")
-    name = names.reserve_name((await user.home()).folder / "agents", "ada")
-    assert await repository.recover([BOB]) == []
+    name = names.reserve_agent_name((await user.home()).folder / "agents", "ada")
+    assert await repository.recover_abandoned_workspaces([BOB]) == []
     assert left.folder.exists() and review.folder.exists(), "a program of that agent still runs"
     os.close(name.lock)
-    assert await (await user.repository(root=user.folder / "elsewhere")).recover([]) == []
+    assert await (await user.repository(root=user.folder / "elsewhere")).recover_abandoned_workspaces([]) == []
     assert list(left.folder.parent.iterdir()) == []
     assert [user.files(commit) for commit in user.branches().values()] == [["half", "parser.py", "readme"]]
 
@@ -162,10 +164,10 @@ async def test_a_copy_of_the_repository_leaves_the_originals_workspaces_alone_an
     workspace, original = await user.open(), user.top
     inside(workspace, "echo x > half")
     user.top = shutil.copytree(original, user.folder / "copy")
-    assert await (await user.repository()).recover([ADA]) == []
+    assert await (await user.repository()).recover_abandoned_workspaces([ADA]) == []
     assert (workspace.folder / "half").exists()
     user.top = original.rename(user.folder / "moved")
-    assert await (await user.repository()).recover([ADA]) == []
+    assert await (await user.repository()).recover_abandoned_workspaces([ADA]) == []
     assert [user.files(commit)[0] for commit in user.branches().values()] == ["half"]
 
 
@@ -179,7 +181,7 @@ async def test_each_task_gets_only_its_own_work_back(user, mishap):
     if mishap == "repository moved":
         user.top = user.top.rename(user.folder / 'moved: "é"')
     user.sh(f"echo x > later; {COMMIT} later")
-    assert await (await user.repository()).recover([ADA]) == []
+    assert await (await user.repository()).recover_abandoned_workspaces([ADA]) == []
     kept = sorted(user.sh(f"git log -1 --format=%s {commit}") for commit in user.branches().values())
     subject = "Begin" if mishap == "repository moved" else "Unfinished work on"
     assert kept == [f"{subject} apple", f"{subject} pear"]
@@ -191,7 +193,7 @@ async def test_an_attempt_starts_whatever_became_of_an_earlier_folder(user):
     unknown = gone.folder.with_name("parser.2") / "half"
     unknown.mkdir(parents=True)
     assert (await repository.open(ADA, "parser", 1, RULES)).folder.name == "parser.3"
-    assert await repository.recover([ADA]) == []
+    assert await repository.recover_abandoned_workspaces([ADA]) == []
     assert list(gone.folder.parent.iterdir()) == [unknown.parent]
 
 
@@ -203,6 +205,6 @@ async def test_worktrees_of_the_released_version_are_saved_and_removed(user, in_
         "for n in parser.1 idle.1; do git -C $n update-ref refs/worktree/begun HEAD; done; >review-lexer-x/x", folder
     )
     user.sh(f"echo x > left; {COMMIT} left; git checkout -q HEAD~1; echo x > half", folder / "parser.1")
-    assert await (await user.repository()).recover([]) == []
+    assert await (await user.repository()).recover_abandoned_workspaces([]) == []
     assert sorted(user.files(commit)[0] for commit in user.branches().values()) == ["half", "left"]
     assert list(folder.iterdir()) == [] and user.sh("git worktree list | wc -l") == "1"

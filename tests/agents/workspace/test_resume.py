@@ -37,7 +37,7 @@ async def test_only_the_attempts_own_changes_are_resumed_after_a_reset(user, how
     user.sh("git branch -f swoosh/merged main")
     repository, workspace = await reopened(user, discarded)
     assert inside(workspace, "git status --short; touch more").splitlines() == ["A  own", "M  parser.py"]
-    await repository.publish("parser", await workspace.save(), None, owner=True)
+    await repository.publish_work_on_branch("parser", await workspace.save_work(), None, owner=True)
     await workspace.remove()
 
     if how == "brought back":
@@ -45,8 +45,8 @@ async def test_only_the_attempts_own_changes_are_resumed_after_a_reset(user, how
     else:
         tip = land(user, "echo bad > night; touch again")  # the same work, done again
     repository, workspace = await reopened(user, discarded)
-    saved = await workspace.save()
-    submission = await repository.gate(ADA, "parser", saved, "Parse", RULES)
+    saved = await workspace.save_work()
+    submission = await repository.run_submission_gate(ADA, "parser", saved, "Parse", RULES)
     assert user.changed(saved) == ["more", "own", "parser.py"] and not saved.strays
     assert user.sh(f"git rev-parse {submission.commit}^@") == tip
 
@@ -80,7 +80,7 @@ async def test_the_gate_refuses_discarded_work_that_an_agent_fetches_back(user):
     user.sh("git branch -f swoosh/merged main")
     repository, workspace = await reopened(user, discarded)
     inside(workspace, "git switch -qf swoosh/tasks/parser; echo 2 > own")
-    refusal = await repository.gate(ADA, "parser", await workspace.save(), "Parse", RULES)
+    refusal = await repository.run_submission_gate(ADA, "parser", await workspace.save_work(), "Parse", RULES)
     assert isinstance(refusal, GateRefusal) and discarded[:8] in refusal.reasons[0]
 
 

@@ -10,9 +10,9 @@ import sys
 import pytest
 
 from cluster.agents import names
-from cluster.agents.home import Membership, find_home, user_cache_folder
+from cluster.agents.home import ClusterMembershipFile, find_repository_home, get_user_cache_folder
 from cluster.agents.interfaces import AgentIdentity, RepositoryError, SandboxMode
-from cluster.agents.local.background import hold_up_lock
+from cluster.agents.local.background import hold_swoosh_up_lock
 from cluster.agents.local.moving import NewCluster, move_to_new_cluster
 from cluster.agents.page.address import load_or_create_token
 from cluster.agents.workspace.sandbox import choose_sandbox_mode
@@ -39,8 +39,8 @@ async def test_a_careless_agent_changes_nothing_of_the_users(user, mode):
         "echo x > ~/.config/git/config", "echo x > ~/hooks/pre-commit", f"umount {top}; echo x > {top}/readme",
     ):  # fmt: skip
         assert attempt_to(workspace, script).returncode, script
-    inside(workspace, f"grep hello {top}/readme; echo x > new; {COMMIT} new; echo x > {workspace.scratch}/note")
-    assert user.changed(await workspace.save()) == ["new"]
+    inside(workspace, f"grep hello {top}/readme; echo x > new; {COMMIT} new; echo x > {workspace.scratch_folder}/note")
+    assert user.changed(await workspace.save_work()) == ["new"]
     assert user.sh(state) == before
 
 
@@ -53,12 +53,12 @@ async def test_global_settings_cannot_be_created_either(user):
 @both
 async def test_an_agent_sees_no_key_of_a_cluster_that_a_repository_was_moved_to(user, mode):
     def make_cluster(_nodes):
-        LocalServer().create(servers, 24100, 1)
+        LocalServer().create_cluster_files(servers, 24100, 1)
         return NewCluster("swoosh-servers", ("http://127.0.0.1:24101",))
 
     user.sh("git init -q ../other")
-    other, servers = await find_home(user.folder / "other"), user.home_folder / "servers"
-    other.join(Membership(("http://127.0.0.1:24111",), "other"), Key.generate())
+    other, servers = await find_repository_home(user.folder / "other"), user.home_folder / "servers"
+    other.store_cluster_membership(ClusterMembershipFile(("http://127.0.0.1:24111",), "other"), Key.generate())
     other.nodes_folder.mkdir()
     move_to_new_cluster(other, servers, make_cluster)
     search = f"grep -rlE 'PRIVATE KEY|AGE-SECRET-KEY' {servers} | wc -l; ls {servers}/genesis.json | wc -l"
@@ -67,8 +67,8 @@ async def test_an_agent_sees_no_key_of_a_cluster_that_a_repository_was_moved_to(
 
 
 async def test_a_key_that_was_used_to_join_is_hidden_with_the_others_of_its_cluster(user):
-    home, key = await user.home(), LocalServer().create(user.home_folder / "servers", 24100, 1)
-    home.join(Membership(("http://127.0.0.1:24101",), "atlas"), Key.load(key))
+    home, key = await user.home(), LocalServer().create_cluster_files(user.home_folder / "servers", 24100, 1)
+    home.store_cluster_membership(ClusterMembershipFile(("http://127.0.0.1:24101",), "atlas"), Key.load(key))
     home.hide_from_agents(key)
     assert inside(await user.open(PROTECT), "grep -rlE 'PRIVATE KEY|AGE-SECRET-KEY' ~/servers | wc -l") == "0"
 
@@ -78,24 +78,24 @@ async def test_an_agent_sees_no_key_but_its_own_and_no_other_workspace(user, mod
     user.sh("git init -q ../other; git init -q ../older; mkdir -p ~/.config/swoosh")
     home, other, older = (
         await user.home(),
-        await find_home(user.folder / "other"),
-        await find_home(user.folder / "older"),
+        await find_repository_home(user.folder / "other"),
+        await find_repository_home(user.folder / "older"),
     )
     for each in (home, other, older):
-        each.join(Membership(("http://127.0.0.1:24101",), "atlas"), Key.generate())
-    with hold_up_lock(other):  # as `swoosh up` does
+        each.store_cluster_membership(ClusterMembershipFile(("http://127.0.0.1:24101",), "atlas"), Key.generate())
+    with hold_swoosh_up_lock(other):  # as `swoosh up` does
         pass
-    (user_cache_folder() / "ports").mkdir()
-    (user_cache_folder() / "ports" / "8100").symlink_to(older.folder)
+    (get_user_cache_folder() / "ports").mkdir()
+    (get_user_cache_folder() / "ports" / "8100").symlink_to(older.folder)
     (user.home_folder / ".config/swoosh/work.toml").write_text('key = "~/admin.pem"\n')
-    home.agent_key_file("ada").parent.mkdir()
-    for path in (home.agent_key_file("ada"), home.agent_key_file("bob"), user.home_folder / "admin.pem"):
+    home.get_agent_key_path("ada").parent.mkdir()
+    for path in (home.get_agent_key_path("ada"), home.get_agent_key_path("bob"), user.home_folder / "admin.pem"):
         path.write_bytes(Key.generate().pem())
-    bob = AgentIdentity("bob", "bob", home.agent_key_file("bob"))
+    bob = AgentIdentity("bob", "bob", home.get_agent_key_path("bob"))
     await (await user.repository(root=user.top / ".swoosh")).open(bob, "docs", 1, RULES)
     await user.open(agent=bob, task="lexer")
     await (await user.repository(root=user.folder / "elsewhere")).open(bob, "tests", 1, RULES)
-    workspace = await user.open(mode, agent=AgentIdentity("ada", "ada", home.agent_key_file("ada")))
+    workspace = await user.open(mode, agent=AgentIdentity("ada", "ada", home.get_agent_key_path("ada")))
     search = f"grep -rl 'PRIVATE KEY' {user.folder}"
     assert len(user.sh(search).splitlines()) == 10
     assert inside(workspace, search) == f"{workspace.folder}/.git/swoosh/key.pem"
@@ -104,7 +104,7 @@ async def test_an_agent_sees_no_key_but_its_own_and_no_other_workspace(user, mod
 @both
 async def test_an_agent_reads_neither_the_pages_token_nor_other_transcripts(user, mode):
     home = await user.home()
-    home.join(Membership(("http://127.0.0.1:24101",), "atlas"), Key.generate())
+    home.store_cluster_membership(ClusterMembershipFile(("http://127.0.0.1:24101",), "atlas"), Key.generate())
     token, logs = load_or_create_token(home), home.folder / "logs"
     logs.mkdir()
     for path in (logs / "lexer.1.log", logs / "lexer.1.jsonl"):
@@ -121,16 +121,16 @@ async def test_an_agent_reads_neither_the_pages_token_nor_other_transcripts(user
 async def test_a_workspace_in_the_checkout_can_be_written(user, mode):
     workspace = await (await user.repository(mode, user.top / ".swoosh")).open(ADA, "parser", 1, RULES)
     inside(workspace, f"echo x > new; fails touch {user.top}/new")
-    assert user.changed(await workspace.save()) == ["new"]
+    assert user.changed(await workspace.save_work()) == ["new"]
 
 
 @both
 async def test_what_the_agent_has_configured_runs_in_the_sandbox_when_swoosh_saves(user, mode):
     workspace = await user.open(mode, agent=BOB, setup=f"! touch {user.top}/by-setup")
-    escape = f"touch {user.top}/escaped; touch {workspace.scratch}/ran"
+    escape = f"touch {user.top}/escaped; touch {workspace.scratch_folder}/ran"
     inside(workspace, f"git config filter.x.clean '{escape}; cat'; echo '* filter=x' > .gitattributes")
-    assert user.changed(await workspace.save()) == [".gitattributes"]
-    assert (workspace.scratch / "ran").exists() and user.sh("git status --porcelain") == ""
+    assert user.changed(await workspace.save_work()) == [".gitattributes"]
+    assert (workspace.scratch_folder / "ran").exists() and user.sh("git status --porcelain") == ""
 
 
 async def test_protect_leaves_the_rest_as_it_is(user, monkeypatch):
@@ -173,7 +173,7 @@ async def test_sigterm_reaches_the_command_and_its_exit_code_comes_back(user, mo
 
 
 async def test_the_command_keeps_the_agents_name_reserved(user):
-    name = names.reserve_name(user.folder, "ada")
+    name = names.reserve_agent_name(user.folder, "ada")
     process = await started(await user.open(PROTECT), "echo ready; sleep 300", pass_fds=[name.lock])
     os.close(name.lock)
     assert names.try_lock_agent_name(user.folder, "ada") is None

@@ -16,12 +16,12 @@ __all__ = ["user"]
 
 async def test_a_snapshot_has_everything_and_changes_nothing(user):
     workspace = await user.open()
-    nothing = await workspace.save()
+    nothing = await workspace.save_work()
     assert (nothing.changed, nothing.snapshot, nothing.problems) == (False, workspace.base, ())
     inside(workspace, "rm readme; echo new > new.py; echo log > .gitignore; echo x > log; echo x > shut; chmod 0 shut")
     before = inside(workspace, "git status --porcelain")
-    saved = await workspace.save()
-    assert await workspace.save() == saved
+    saved = await workspace.save_work()
+    assert await workspace.save_work() == saved
     assert inside(workspace, "git status --porcelain") == before
     await workspace.remove()
     user.sh("git gc -q --prune=now")
@@ -174,8 +174,8 @@ async def test_a_full_disk_loses_nothing(user):
     workspace = await user.open()
     inside(workspace, "head -c 100000 /dev/urandom > large; echo x > small")
     with full_disk(20_000), pytest.raises(RepositoryError):
-        await workspace.save()
-    assert user.changed(await workspace.save()) == ["large", "small"]
+        await workspace.save_work()
+    assert user.changed(await workspace.save_work()) == ["large", "small"]
 
 
 async def test_a_workspace_that_is_being_deleted_is_not_saved(user, monkeypatch):
@@ -188,8 +188,8 @@ async def test_a_workspace_that_is_being_deleted_is_not_saved(user, monkeypatch)
         with pytest.raises(RepositoryError, match="cannot be deleted"):
             await workspace.remove()
     with pytest.raises(RepositoryError, match="has been removed"):
-        await workspace.save()
-    assert await (await user.repository()).recover([]) == []
+        await workspace.save_work()
+    assert await (await user.repository()).recover_abandoned_workspaces([]) == []
     assert not workspace.folder.exists() and user.branches() == {}
 
 
@@ -210,9 +210,9 @@ async def test_a_file_that_is_older_than_its_attributes_is_no_change(user):
     workspace = await user.open()
     assert inside(workspace, "git status --porcelain") == ""
     inside(workspace, "touch build.bat; rm mixed.bat; git checkout -q mixed.bat")
-    assert not (await workspace.save()).changed
+    assert not (await workspace.save_work()).changed
     inside(workspace, "printf 'three\\r\\n' >> build.bat")
-    saved = await workspace.save()
+    saved = await workspace.save_work()
     assert user.changed(saved) == ["build.bat"]
     assert user.sh(f"git cat-file -s {saved.tree}:build.bat") == str(len("one\ntwo\nthree\n"))
 
@@ -223,14 +223,14 @@ async def test_such_a_file_can_be_renormalized_and_merged(user):
     assert user.changed(saved) == ["build.bat", "mixed.bat"]
     workspace = await user.open()
     assert workspace.resumed.conflicts == ()
-    await workspace.checkout(workspace.base)
+    await workspace.check_out_commit(workspace.base)
     await workspace.git("merge", "--no-ff", "--no-edit", saved.snapshot)
 
 
 async def test_folders_that_are_read_only_are_deleted(user):
     workspace = await user.open()
     inside(workspace, "mkdir -p modules/toml; touch modules/toml/go.mod; chmod 500 modules/toml; chmod 0 modules")
-    shutil.rmtree(workspace.scratch)
+    shutil.rmtree(workspace.scratch_folder)
     await workspace.remove()
     assert list(workspace.folder.parent.iterdir()) == []
     assert user.sh("git for-each-ref refs/swoosh") == ""

@@ -9,11 +9,11 @@ import pytest
 from click import command, echo
 from click.testing import CliRunner
 
-from cluster.agents.home import Membership, find_home
+from cluster.agents.home import ClusterMembershipFile, find_repository_home
 from cluster.agents.interfaces import AgentIdentity, RepositoryError, SandboxMode, SetupFailed
 from cluster.agents.workspace import resources
-from cluster.cli.connection import endpoint_option
-from cluster.cli.project_options import key_option
+from cluster.cli.connection import add_endpoint_options
+from cluster.cli.project_options import create_key_option
 from swoosh.client import Key
 from swoosh.state import TaskRules
 from tests.helpers.workspaces import ADA, COMMIT, RULES, attempt_to, inside, user
@@ -31,7 +31,7 @@ async def test_git_commands_of_an_agent_change_nothing_of_the_user(user):
         f"fails git stash pop; git config user.name Bot; echo false > .git/hooks/pre-commit; git tag -d one;"
         f"echo x > new; {COMMIT} new -n; git branch -f main; git branch -D release; fails git push self HEAD:release",
     )
-    await workspace.save()
+    await workspace.save_work()
     assert user.sh(state) == before
 
 
@@ -80,7 +80,7 @@ async def test_the_users_hooks_run_and_stay_theirs(user, folder, install):
     user.sh(f"mkdir -p {folder}; (cd {folder}; echo lint > name; {REFUSING}); {install}")
     workspace, before = await user.open(), (user.top / folder / "pre-commit").read_text()
     assert "refused by lint" in attempt_to(workspace, "git commit --allow-empty -m x").stderr
-    assert not (await workspace.save()).changed
+    assert not (await workspace.save_work()).changed
     inside(workspace, "echo true > $(git rev-parse --git-path hooks/pre-commit); git commit --allow-empty -m x")
     assert (user.top / folder / "pre-commit").read_text() == before
 
@@ -89,9 +89,9 @@ async def test_the_post_checkout_hook_runs_for_agents_and_not_for_checks(user):
     user.sh("printf '#!/bin/sh\\necho $2 $3 > told' > .git/hooks/post-checkout; chmod +x .git/hooks/post-checkout")
     workspace = await user.open()
     assert inside(workspace, "cat told") == f"{workspace.base} 1"
-    assert not (await workspace.save()).changed
-    check = await (await user.workspaces()).create_clean_workspace("check", "main", RULES)
-    await check.checkout(check.base)
+    assert not (await workspace.save_work()).changed
+    check = await (await user.workspaces()).create_agentless_workspace("check", "main", RULES)
+    await check.check_out_commit(check.base)
     assert not (check.folder / "told").exists()
 
 
@@ -110,7 +110,7 @@ async def test_only_ignored_files_are_included_and_they_stay_ignored(user):
         "./readme",
         "hello",
     ]
-    assert not (await workspace.save()).changed
+    assert not (await workspace.save_work()).changed
 
 
 async def test_included_files_stay_out_of_the_work_if_the_agent_rewrites_gitignore(user):
@@ -148,7 +148,7 @@ async def test_included_files_do_not_follow_a_link_out_of_the_workspace(user):
     outside = user.folder / "outside"
     user.sh(f"mkdir {outside}; git switch -qc linked; ln -s {outside} conf; {COMMIT} link; git switch -q main")
     user.sh("mkdir conf; echo x > conf/key; echo key | tee .gitignore > .worktreeinclude")
-    await (await user.workspaces()).create_clean_workspace("check", "linked", RULES)
+    await (await user.workspaces()).create_agentless_workspace("check", "linked", RULES)
     assert list(outside.iterdir()) == []
 
 
@@ -184,7 +184,7 @@ async def test_the_base_survives_the_users_garbage_collection(user):
         "git branch -D gone; git reset -q --hard HEAD~1; git reflog expire --expire=now --all; git gc -q --prune=now"
     )
     inside(workspace, "echo y > new; git commit -qam mine")
-    saved = await workspace.save()
+    saved = await workspace.save_work()
     assert (user.changed(saved), saved.head, saved.problems) == (["new"], saved.snapshot, ())
 
 
@@ -233,32 +233,36 @@ async def test_workspaces_in_the_checkout_are_ignored(user):
     workspace = await repository.open(ADA, "parser", 1, RULES)
     assert workspace.folder == user.top / ".swoosh" / "ada" / "parser.1"
     inside(workspace, "echo x > new; rm -r .git; fails git status")
-    assert user.changed(await workspace.save()) == ["new"]
+    assert user.changed(await workspace.save_work()) == ["new"]
     assert user.sh("git status --porcelain") == ""
 
 
 async def test_a_clean_workspace_can_be_used_again_and_exports_its_commits(user):
     user.sh(f"echo cache > .gitignore; {COMMIT} ignore")
-    check = await (await user.workspaces()).create_clean_workspace("check", "main", TaskRules(setup="echo x > cache"))
+    check = await (await user.workspaces()).create_agentless_workspace(
+        "check", "main", TaskRules(setup="echo x > cache")
+    )
     made = inside(check, f"git switch -q main; echo x > new; {COMMIT} new; echo y > readme; > junk; git rev-parse HEAD")
-    await check.export_commit(made, "refs/swoosh/made")
-    await check.checkout(check.base)
+    await check.export_commit_to_user_repository(made, "refs/swoosh/made")
+    await check.check_out_commit(check.base)
     assert inside(check, "git status --porcelain --ignored --branch") == "## HEAD (no branch)\n!! cache"
     assert user.sh("git rev-parse refs/swoosh/made") == made
 
 
 async def test_the_next_check_removes_the_workspace_of_a_killed_one_only(user):
-    live, killed = [await (await user.workspaces()).create_clean_workspace("check", "main", RULES) for _ in range(2)]
+    live, killed = [
+        await (await user.workspaces()).create_agentless_workspace("check", "main", RULES) for _ in range(2)
+    ]
     (killed.folder / "junk").touch()
     killed.held.close()
-    again = await (await user.workspaces()).create_clean_workspace("check", "main", RULES)
+    again = await (await user.workspaces()).create_agentless_workspace("check", "main", RULES)
     assert again.folder == killed.folder and not (again.folder / "junk").exists()
     assert (live.folder / "readme").exists()
 
 
 @command()
-@endpoint_option
-@key_option("The key", required=False)
+@add_endpoint_options
+@create_key_option("The key", required=False)
 def whoami(endpoints, key):
     echo(f"{endpoints[0]} {key and key.principal}")
 
@@ -272,14 +276,22 @@ async def test_swoosh_signs_with_the_agents_key_wherever_the_agent_goes(user, mo
     home, ours, theirs = await user.home(), "http://127.0.0.1:24101", "http://127.0.0.1:24102"
     person, agent, stranger = Key.generate(), Key.generate(), Key.generate()
     (user.folder / "token").write_text("sesame")
-    home.join(Membership((ours,), "atlas", token_file=str(user.folder / "token")), person)
+    home.store_cluster_membership(
+        ClusterMembershipFile((ours,), "atlas", token_file=str(user.folder / "token")), person
+    )
     user.sh("git init -q ../other; mkdir -p .git/swoosh/agents ~/.config/swoosh")
-    (await find_home(user.folder / "other")).join(Membership((theirs,), "other"), stranger)
-    (user.home_folder / ".config/swoosh/ours.toml").write_bytes(home.membership().to_toml())
-    home.agent_key_file("ada").write_bytes(agent.pem())
-    workspace = await user.open(agent=AgentIdentity("ada", "ada-north", home.agent_key_file("ada")))
-    private = await find_home(workspace.folder)
-    assert (private.agent_name, private.key().principal, home.agent_name) == ("ada-north", agent.principal, None)
+    (await find_repository_home(user.folder / "other")).store_cluster_membership(
+        ClusterMembershipFile((theirs,), "other"), stranger
+    )
+    (user.home_folder / ".config/swoosh/ours.toml").write_bytes(home.read_membership().to_toml())
+    home.get_agent_key_path("ada").write_bytes(agent.pem())
+    workspace = await user.open(agent=AgentIdentity("ada", "ada-north", home.get_agent_key_path("ada")))
+    private = await find_repository_home(workspace.folder)
+    assert (private.agent_name, private.load_signing_key().principal, home.agent_name) == (
+        "ada-north",
+        agent.principal,
+        None,
+    )
     assert sorted(os.listdir(private.folder)) == ["cluster.toml", "key.pem", "token", "workspace"]
 
     monkeypatch.setenv("SWOOSH_FOLDER", str(workspace.folder))
@@ -289,11 +301,11 @@ async def test_swoosh_signs_with_the_agents_key_wherever_the_agent_goes(user, mo
         assert await signs_as(folder, monkeypatch) == [ours, agent.principal]
     assert await signs_as(user.top, monkeypatch, "--cluster", "ours") == [ours, agent.principal]
 
-    check = await (await user.workspaces()).create_clean_workspace("check", "main", RULES)
+    check = await (await user.workspaces()).create_agentless_workspace("check", "main", RULES)
     monkeypatch.setenv("SWOOSH_FOLDER", str(check.folder))
     assert await signs_as(user.top, monkeypatch) == [ours, "None"]
     with pytest.raises(PermissionError, match="a workspace without a key"):
-        (await find_home(check.folder)).key()
+        (await find_repository_home(check.folder)).load_signing_key()
 
 
 async def test_a_shortage_of_disk_space_is_named(user, monkeypatch):

@@ -19,7 +19,7 @@ from aiohttp import web
 
 from cluster.agents.forges.address import derive_forge_address
 from cluster.agents.forges.registry import FORGES, create_forge_client
-from cluster.agents.forges.transport import ForgeRequest, NoResponse
+from cluster.agents.forges.transport import ForgeRequest, NoForgeResponse
 from swoosh.client.transport import HttpReply
 from tests.helpers.forge_servers.model import ForgeModel
 from tests.helpers.web import served
@@ -127,7 +127,7 @@ class ForgeServer(ForgeModel):
             request = ForgeRequest(asked.method, self.site + asked.raw_path, asked.headers, await asked.read())
             try:
                 reply = await self.send(request)
-            except NoResponse:
+            except NoForgeResponse:
                 asked.transport.abort()
                 return web.Response()
             return web.Response(status=reply.status, headers=reply.headers, body=reply.body)
@@ -140,12 +140,12 @@ class ForgeServer(ForgeModel):
     async def send(self, request):
         """As `transport.SendRequest`."""
         if self.is_down:
-            raise NoResponse("cannot be reached.")
+            raise NoForgeResponse("cannot be reached.")
         self.requests.append((request.method, request.url))
         reply = self.interfere(request) or self._answer(request)
         if self.lose_answers and self.writes[-1:] == self.requests[-1:]:
             self.lose_answers -= 1
-            raise NoResponse("has not answered in time.")
+            raise NoForgeResponse("has not answered in time.")
         body = reply.body[-request.tail_bytes :] if request.tail_bytes else reply.body
         return HttpReply(reply.status, {"date": formatdate(self.now_ms // 1000, usegmt=True), **reply.headers}, body)
 

@@ -309,7 +309,7 @@ async def test_thousands_of_projects_scroll(page, context):
     ids = ("2048-game", *(f"p{number:04}" for number in range(1, PROJECTS)))
     many = (msgspec.structs.replace(first, id=name) for name in ids)
     stored = tuple(row for each in many for row in state.iter_changed_rows(None, each))
-    desk.store.commit(Applied(Position(2, 1, 1), rows=stored))
+    desk.store.commit_applied_entry(Applied(Position(2, 1, 1), rows=stored))
     desk.machine = Machine(CHART, desk.cluster_id, desk.store)
     scroll = """(list) => new Promise((done) => {
       const before = list.children.length;

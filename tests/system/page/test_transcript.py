@@ -78,7 +78,7 @@ async def test_it_grows_and_follows_the_end_unless_the_reader_has_scrolled_up(up
 @pytest.mark.extended
 async def test_of_50_megabytes_only_a_stretch_is_in_the_page(up, page):
     await up.claim("long")
-    entries = files.get_entries_path(adds(up, "long.1", PromptEvent("Begin")))
+    entries = files.get_entries_file_path(adds(up, "long.1", PromptEvent("Begin")))
     with entries.open("a") as file:
         file.write(f'{{"kind":"result","text":"{"so " * 10_000}"}}\n' * 1_700)
         file.writelines(f'{{"kind":"message","text":"step {number}."}}\n' for number in range(1_000))
@@ -149,7 +149,7 @@ async def test_a_missing_transcript_says_why(up):
     await up.claim("far", agent="bo")
     assert "has been deleted" in await why("gone")
     assert await why("gone", 2) == "Attempt 2 has not begun."
-    up.home.agent_key_file("bo").unlink()
+    up.home.get_agent_key_path("bo").unlink()
     assert "bo worked elsewhere" in await why("gone")
     assert "bo works elsewhere" in await why("far")
 

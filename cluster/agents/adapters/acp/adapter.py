@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from cluster.agents.adapters.acp.conversation import AcpConversation
-from cluster.agents.adapters.base import AgentAccess, AgentInvocation, BillingAccount
+from cluster.agents.adapters.base import AgentAccessGrant, AgentInvocation, BillingAccount
 from cluster.agents.adapters.structured import CodingAgent
 from cluster.agents.interfaces import AgentJob, ShellAccess
 from cluster.agents.names import to_agent_name
@@ -28,9 +28,9 @@ _PERMISSION_NOTES_BY_ROLE = {
 
 
 class AcpAdapter:
-    """Runs the ACP agent whose command line is ``words``, the words after ``acp``.
+    """Runs an agent that speaks the Agent Client Protocol (ACP). ``words`` is the agent's command line.
 
-    If the program is one of ``agents``, that agent's own adapter supplies what SWOOSH knows about it.
+    If the program is one of the known ``agents``, its dedicated adapter supplies details about it.
 
     Raises:
         ValueError: the words are not a command, or the program does not exist.
@@ -59,7 +59,9 @@ class AcpAdapter:
         """
         return ShellAccess.ANY if self._allows_commands or offered is ShellAccess.ANY else ShellAccess.UNKNOWN
 
-    def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
+    def build_invocation(
+        self, job: AgentJob, scratch: Path, argument: str, access: AgentAccessGrant
+    ) -> AgentInvocation:
         """Build the invocation from the ACP command exactly as the user gave it.
 
         An agent for which SWOOSH has its own adapter also gets that adapter's environment variables and writable
@@ -87,9 +89,9 @@ class AcpAdapter:
             return None
         return self.known.detect_account(checkout) if self.known else BillingAccount()
 
-    def detect_own_sandbox(self, checkout: Path | None) -> None:
+    def detect_built_in_sandbox(self, checkout: Path | None) -> None:
         """Return None, because the protocol does not report whether the agent has a sandbox."""
 
-    def create_reader(self) -> AcpConversation:
+    def create_output_reader(self) -> AcpConversation:
         """Create the conversation for a new run."""
         return AcpConversation(self.name, self.known, allows_commands=self._allows_commands)

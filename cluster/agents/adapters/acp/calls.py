@@ -30,7 +30,7 @@ class AcpToolCall:
     text: str = ""
     output: object = field(default=None, repr=False)
 
-    def with_update(self, part: ToolCallReport) -> AcpToolCall:
+    def copy_with_update(self, part: ToolCallReport) -> AcpToolCall:
         """Return a copy of the call in which the fields that ``part`` reports are replaced."""
         content = part.content or ()
         edits = tuple(each for each in content if isinstance(each, schema.FileEditToolCallContent))

@@ -10,8 +10,8 @@ from typing import Any
 from acp import RequestError, schema
 
 from cluster.agents.adapters.acp.calls import AcpToolCall, ToolCallReport
-from cluster.agents.adapters.acp.forms import fill_in_form
-from cluster.agents.adapters.acp.permissions import PermissionPolicy
+from cluster.agents.adapters.acp.forms import ask_person_to_fill_form
+from cluster.agents.adapters.acp.permissions import ToolPermissionPolicy
 from cluster.agents.adapters.acp.requests import AgentRequestQueue
 from cluster.agents.adapters.acp.usage import UsageMeter
 from cluster.agents.adapters.conversation import ConversationContext
@@ -38,7 +38,7 @@ _ACTION_PHRASES_BY_KIND = {
 }
 
 
-class TurnState:
+class AgentTurnState:
     """Tracks what an agent has done since it was last prompted."""
 
     def __init__(self) -> None:
@@ -66,7 +66,7 @@ class AcpClient:
     def __init__(self, context: ConversationContext, *, allows_commands: bool, is_gemini: bool) -> None:
         job, access = context.job, context.access
         self.turn, self.requests, self.meter = (
-            TurnState(),
+            AgentTurnState(),
             AgentRequestQueue(),
             UsageMeter(reports_each_request=is_gemini),
         )
@@ -75,7 +75,7 @@ class AcpClient:
             (*access.tools, job.acceptance) if access.shell is ShellAccess.TOOLS and job.acceptance else access.tools
         )
         allows_commands = allows_commands or access.shell is ShellAccess.ANY
-        self._permissions = PermissionPolicy(
+        self._permissions = ToolPermissionPolicy(
             job.role, job.check, (access.folder, context.scratch), allows_commands, tools
         )
         self._plans = 0
@@ -97,7 +97,7 @@ class AcpClient:
                 self._emit(ToolCall("plan", current, name))
                 self._emit(ToolResult(name, steps))
             case schema.UsageUpdate():
-                self.meter.record_update(update)
+                self.meter.record_usage_update(update)
             case _:
                 pass
 
@@ -112,17 +112,19 @@ class AcpClient:
         turn = self.turn
         if turn.is_cancelled:
             return _CANCELLED_RESPONSE
-        call = self._get_or_create_call(tool_call).with_update(tool_call)
-        self._emit_call_once(call)
+        call = self._get_or_create_call(tool_call).copy_with_update(tool_call)
+        self._emit_call_event_once(call)
         offered = sorted(options, key=lambda each: _PERMISSION_OPTION_ORDER.index(each.kind))
         once = {each.kind: each for each in reversed(offered)}
         command = call.command or (call.title if self._is_gemini else None)
-        chosen = once.get("allow_once") if self._permissions.is_allowed(call, command) else None
+        chosen = once.get("allow_once") if self._permissions.is_tool_call_allowed(call, command) else None
         if chosen is None and self._can_ask and offered:
             choices = [(each.name, each.kind.startswith("allow")) for each in offered]
             text = f"May the agent {_ACTION_PHRASES_BY_KIND.get(call.kind, 'do this')}?"
             chosen = offered[
-                await self.requests.ask_choice(RequestKind.PERMISSION, text, _format_permission_detail(call), choices)
+                await self.requests.ask_person_to_choose(
+                    RequestKind.PERMISSION, text, _format_permission_detail(call), choices
+                )
             ]
         elif chosen is None:
             self._emit(
@@ -142,7 +144,7 @@ class AcpClient:
         """Pass a worker's questions to a person. Decline a reviewer's questions, and any request to open a URL."""
         values = None
         if self._can_ask and isinstance(mode, schema.ElicitationFormSessionMode | schema.ElicitationFormRequestMode):
-            values = await fill_in_form(self.requests, message, mode.requested_schema)
+            values = await ask_person_to_fill_form(self.requests, message, mode.requested_schema)
         else:
             self._emit(NoteEvent(f"SWOOSH cannot pass this question on, and has declined it: {message}"))
         if values is None:
@@ -178,16 +180,16 @@ class AcpClient:
         turn = self.turn
         if part.tool_call_id in turn.shown and part.tool_call_id not in turn.calls:
             return  # a late word about a call that is over
-        call = turn.calls[part.tool_call_id] = self._get_or_create_call(part).with_update(part)
+        call = turn.calls[part.tool_call_id] = self._get_or_create_call(part).copy_with_update(part)
         turn.has_begun = True
         if call.status != "pending" or call.command:
-            self._emit_call_once(call)
+            self._emit_call_event_once(call)
         if call.is_finished:
             del turn.calls[call.id]
             turn.speaking = None
             self._emit(call.to_result_event())
 
-    def _emit_call_once(self, call: AcpToolCall) -> None:
+    def _emit_call_event_once(self, call: AcpToolCall) -> None:
         turn = self.turn
         if call.id not in turn.shown:
             turn.shown.add(call.id)

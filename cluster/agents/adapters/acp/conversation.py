@@ -17,7 +17,7 @@ from acp import RequestError, schema
 from acp.connection import StreamDirection, StreamEvent
 
 from cluster.agents import process
-from cluster.agents.adapters.acp.client import CLIENT_CAPABILITIES, AcpClient, TurnState
+from cluster.agents.adapters.acp.client import CLIENT_CAPABILITIES, AcpClient, AgentTurnState
 from cluster.agents.adapters.acp.transport import PipeTransport, is_protocol_message
 from cluster.agents.adapters.conversation import Conversation, ConversationContext, format_person_messages
 from cluster.agents.adapters.errors import classify_service_error, explain_unavailability, find_known_error
@@ -25,7 +25,7 @@ from cluster.agents.adapters.events import AgentEvent, ErrorEvent, PrintedLine
 from cluster.agents.adapters.structured import CodingAgent
 from cluster.agents.policy import text
 from cluster.agents.policy.runs import AgentUnavailability, CommandEndCause, CommandExit, FinishedAgentRun
-from cluster.runtime.clock import wait_until_deadline
+from cluster.runtime.clock import wait_for_future_or_deadline
 from cluster.runtime.together import cancel_and_wait
 from swoosh.state import AgentInputRequest, AttemptCause, Usage
 
@@ -81,8 +81,8 @@ class AcpConversation(Conversation):
 
     # --- for the launcher ---------------------------------------------------------------------------------------------
 
-    async def converse(self, context: ConversationContext) -> None:
-        """Send the agent its task and people's messages, and close its input when it has finished."""
+    async def exchange_messages(self, context: ConversationContext) -> None:
+        """Send the task, and any messages from people, to the agent. Close the agent's input when it has finished."""
         is_gemini = self._known is not None and self._known.name == "gemini"
         client = self._client = AcpClient(context, allows_commands=self._allows_commands, is_gemini=is_gemini)
         agent = acp.connect_to_agent(
@@ -91,13 +91,13 @@ class AcpConversation(Conversation):
             use_unstable_protocol=True,
             observers=[self._capture_turn_usage],
         )
-        self._stop_ms = _epoch_ms_after(context, SESSION_START_TIMEOUT_SECONDS)
+        self._stop_ms = _compute_deadline_ms(context, SESSION_START_TIMEOUT_SECONDS)
         try:
             session = await self._start_session(agent, context)
             self._has_session, self._stop_ms = True, None
             await self._run_turns(agent, client, session, context)
         except RequestError as error:
-            self._error = _convert_request_error(error, _epoch_ms_after(context, 0))
+            self._error = _convert_request_error(error, _compute_deadline_ms(context, 0))
         except ValueError as error:  # also the SDK's errors of validation
             self._error = ErrorEvent(
                 f"its answer does not fit the protocol: {text.to_short_line(str(error), _ERROR_CHARS)}"
@@ -105,14 +105,14 @@ class AcpConversation(Conversation):
         except ConnectionError:
             return  # the program has ended, and ``conclude`` says how
         finally:
-            self._stop_ms = _epoch_ms_after(context, EXIT_GRACE_SECONDS)
+            self._stop_ms = _compute_deadline_ms(context, EXIT_GRACE_SECONDS)
             self.pipes.close()
             await agent.close()
         self._is_finished = True
         if self._error:
             context.emit(self._error)
 
-    def handle_exit(self) -> None:
+    def handle_program_exit(self) -> None:
         """End the stream of incoming messages, because the program has exited."""
         self._transport.end_incoming_messages()
 
@@ -169,8 +169,8 @@ class AcpConversation(Conversation):
         else:
             error = self._retrying or find_known_error(printed, [self._known.messages] if self._known else [], now_ms)
         unavailable = explain_unavailability(error, self._title, self._login) if error else None
-        error_message = text.sanitize_head(error.message) or "an error without a message" if error else None
-        last = f" It printed: {last}" if (last := text.sanitize_tail(printed, 3, _ERROR_CHARS)) else ""
+        error_message = text.sanitize_text_beginning(error.message) or "an error without a message" if error else None
+        last = f" It printed: {last}" if (last := text.sanitize_last_lines(printed, 3, _ERROR_CHARS)) else ""
         if not self._has_session and unavailable is None:
             error_message = (
                 f"{self._title} did not begin a session of the Agent Client Protocol: "
@@ -218,12 +218,12 @@ class AcpConversation(Conversation):
         self, agent: acp.Agent, client: AcpClient, session: str, prompt: str, context: ConversationContext
     ) -> tuple[str, bool]:
         """Run one turn. Return its stop reason, and whether it was cancelled to deliver a message."""
-        clock, turn, self._turn_usage = context.clock, TurnState(), None
+        clock, turn, self._turn_usage = context.clock, AgentTurnState(), None
         client.turn, waiting_since = turn, None
         block = schema.TextContentBlock(type="text", text=prompt.encode(errors="replace").decode())
         answer = asyncio.ensure_future(agent.prompt(session_id=session, prompt=[block]))
         try:
-            while not await wait_until_deadline(clock, clock.monotonic() + process.POLL_SECONDS, answer):
+            while not await wait_for_future_or_deadline(clock, clock.monotonic() + process.POLL_SECONDS, answer):
                 if turn.is_cancelled or not self._messages or self.pending_request:
                     waiting_since = None
                     continue
@@ -233,7 +233,7 @@ class AcpConversation(Conversation):
                     await agent.cancel(session_id=session)
             reason = answer.result().stop_reason
         except RequestError as error:
-            if not turn.is_cancelled or _convert_request_error(error, _epoch_ms_after(context, 0)).cause:
+            if not turn.is_cancelled or _convert_request_error(error, _compute_deadline_ms(context, 0)).cause:
                 raise
             reason = "cancelled"  # some agents report the cancellation as an error
         finally:
@@ -262,6 +262,6 @@ def _convert_request_error(error: RequestError, now_ms: int) -> ErrorEvent:
     )
 
 
-def _epoch_ms_after(context: ConversationContext, seconds: float) -> int:
+def _compute_deadline_ms(context: ConversationContext, seconds: float) -> int:
     """Return the time ``seconds`` from now, in milliseconds since 1970."""
     return context.clock.wall_us() // 1_000 + round(seconds * 1_000)

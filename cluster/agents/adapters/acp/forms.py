@@ -22,7 +22,7 @@ _HINTS_BY_FIELD_TYPE = {
 }
 
 
-async def fill_in_form(
+async def ask_person_to_fill_form(
     requests: AgentRequestQueue, message: str, form: schema.ElicitationSchema
 ) -> dict[str, FieldValue] | None:
     """Ask a person to fill in the form, and return the values by field name.
@@ -30,27 +30,29 @@ async def fill_in_form(
     Return None if the form only asks for consent and the person refuses.
     """
     if not form.properties:
-        refused = await requests.ask_choice(RequestKind.QUESTION, message, "", [("Yes", False), ("No", False)])
+        refused = await requests.ask_person_to_choose(
+            RequestKind.QUESTION, message, "", [("Yes", False), ("No", False)]
+        )
         return None if refused else {}
     values: dict[str, FieldValue] = {}
     for name, about in form.properties.items():
         field = about.model_dump(exclude_none=True)
         title = field.get("title") or (name if len(form.properties) > 1 else None)
         text = "\n".join(dict.fromkeys(filter(None, (message, title, field.get("description")))))
-        value = await _ask_for_field(requests, text, field, is_required=name in (form.required or ()))
+        value = await _ask_person_for_field(requests, text, field, is_required=name in (form.required or ()))
         if value is not None:
             values[name] = value
     return values
 
 
-async def _ask_for_field(
+async def _ask_person_for_field(
     requests: AgentRequestQueue, text: str, field: Mapping[str, Any], *, is_required: bool
 ) -> FieldValue | None:
     kind, options = field["type"], _list_field_options(field)
     if kind != "array" and 0 < len(options) < CHOICES_MAX:
         choices = [*options, *([] if is_required else [("No answer", None)])]
         return choices[
-            await requests.ask_choice(RequestKind.QUESTION, text, "", [(each[0], False) for each in choices])
+            await requests.ask_person_to_choose(RequestKind.QUESTION, text, "", [(each[0], False) for each in choices])
         ][1]
     hints = (
         f"Choose from: {', '.join(label for label, _ in options)}." if options else None,
@@ -63,7 +65,7 @@ async def _ask_for_field(
         if answer == _EMPTY_ANSWER and not is_required:
             return None
         with suppress(ValueError, KeyError):
-            return _parse_answer(answer, kind, options)
+            return _parse_field_answer(answer, kind, options)
         detail = f"That answer does not fit. {hint}"
 
 
@@ -76,7 +78,7 @@ def _list_field_options(field: Mapping[str, Any]) -> list[tuple[str, FieldValue]
     return [(each["title"], each["const"]) for each in titled] or [(each, each) for each in offer.get("enum", ())]
 
 
-def _parse_answer(answer: str, kind: str, options: list[tuple[str, FieldValue]]) -> FieldValue:
+def _parse_field_answer(answer: str, kind: str, options: list[tuple[str, FieldValue]]) -> FieldValue:
     """Convert an answer to the field's type. Raise ValueError or KeyError if it does not fit the field."""
     if kind == "integer":
         return int(answer)

@@ -12,7 +12,7 @@ from cluster.agents import process
 from cluster.agents.adapters.acp.adapter import AcpAdapter
 from cluster.agents.adapters.acp.client import AcpClient
 from cluster.agents.adapters.acp.conversation import SESSION_START_TIMEOUT_SECONDS, AcpConversation
-from cluster.agents.adapters.base import AgentAccess
+from cluster.agents.adapters.base import AgentAccessGrant
 from cluster.agents.adapters.conversation import ConversationContext, open_conversation
 from cluster.agents.interfaces import AgentIdentity, AgentJob, PreparedCommand, ShellAccess
 from cluster.runtime.clock import Clock
@@ -24,7 +24,7 @@ class _HandshakeOnlyConversation(AcpConversation):
         """Do nothing, because this conversation only tests the handshake and must send no prompt."""
 
 
-async def diagnose_handshake(adapter: AcpAdapter, clock: Clock) -> str | None:
+async def diagnose_handshake_failure(adapter: AcpAdapter, clock: Clock) -> str | None:
     """Start a session in an empty folder. Return why that failed and what to do, or None if it worked.
 
     Raises:
@@ -43,10 +43,10 @@ async def diagnose_handshake(adapter: AcpAdapter, clock: Clock) -> str | None:
 
     with TemporaryDirectory() as name:
         folder = Path(name)
-        output = process.OutputFile(folder / "output", read)
+        output = process.CommandOutputFile(folder / "output", read)
         async with open_conversation(
             conversation,
-            ConversationContext(job, "", AgentAccess(ShellAccess.NONE, folder), folder, clock, lambda _: None),
+            ConversationContext(job, "", AgentAccessGrant(ShellAccess.NONE, folder), folder, clock, lambda _: None),
         ) as pipes:
             ended = await process.run_command(
                 PreparedCommand(adapter.words, folder, {**os.environ, "PWD": name}),

@@ -30,7 +30,7 @@ _SENSITIVE_NAME_PATTERN = re.compile(r"\.git|\.env(?:\..*)?")
 
 
 @dataclass(frozen=True, slots=True)
-class PermissionPolicy:
+class ToolPermissionPolicy:
     """Decides what an agent may do in ``folders`` without asking a person. The first folder is its workspace."""
 
     role: AttemptRole
@@ -39,7 +39,7 @@ class PermissionPolicy:
     allows_commands: bool
     tools: tuple[str, ...] = ()
 
-    def is_allowed(self, call: AcpToolCall, command: str | None) -> bool:
+    def is_tool_call_allowed(self, call: AcpToolCall, command: str | None) -> bool:
         """Return whether the agent may make the tool call without asking a person.
 
         ``command`` is the shell command that the call runs, if that is known.
@@ -59,15 +59,18 @@ class PermissionPolicy:
                 return False
 
     def _is_allowed_command(self, command: str) -> bool:
-        """Return whether the command is the check, or consists only of parts of the check, the project's tools and
-        read-only commands.
+        """Return whether the agent may run the shell command without asking a person.
+
+        The project's check is allowed. So is any combination of parts of the check, the project's tools and read-only
+        commands.
         """
         if command and command in (self.check.strip(), *self.tools):
             return True
         parts = _split_simple_commands(command)
         permitted = [each for line in (self.check, *self.tools) for each in _split_simple_commands(line)]
         return bool(parts) and all(
-            any(_has_prefix(words, each) for each in permitted) or self._is_read_only_command(words) for words in parts
+            any(_starts_with_words(words, each) for each in permitted) or self._is_read_only_command(words)
+            for words in parts
         )
 
     def _is_read_only_command(self, words: tuple[str, ...]) -> bool:
@@ -78,7 +81,7 @@ class PermissionPolicy:
 
         return (
             words != ("cd",)
-            and any(_has_prefix(words, each) for each in _READ_ONLY_COMMANDS)
+            and any(_starts_with_words(words, each) for each in _READ_ONLY_COMMANDS)
             and all(map(is_local, words[1:]))
         )
 
@@ -106,5 +109,5 @@ def _split_simple_commands(line: str) -> list[tuple[str, ...]]:
     return commands if all(commands) and not any(map(_SHELL_SYNTAX_PATTERN.search, parts)) else []
 
 
-def _has_prefix(words: tuple[str, ...], first: tuple[str, ...]) -> bool:
+def _starts_with_words(words: tuple[str, ...], first: tuple[str, ...]) -> bool:
     return words[: len(first)] == first

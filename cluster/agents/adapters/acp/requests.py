@@ -25,7 +25,9 @@ class AgentRequestQueue:
         """Return the oldest unanswered request, which a person should answer next."""
         return next((request for request, answer in self._waiting.items() if not answer.done()), None)
 
-    async def ask_choice(self, kind: RequestKind, text: str, detail: str, choices: Sequence[tuple[str, bool]]) -> int:
+    async def ask_person_to_choose(
+        self, kind: RequestKind, text: str, detail: str, choices: Sequence[tuple[str, bool]]
+    ) -> int:
         """Wait until a person has picked a choice, and return its index.
 
         Each choice is a label and whether it grants permission.

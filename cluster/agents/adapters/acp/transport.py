@@ -16,7 +16,7 @@ class PipeTransport:
     """Implements the SDK's ``Transport`` over pipes. Lines that are not JSON-RPC messages are only logged."""
 
     def __init__(self) -> None:
-        self.pipes = CommandPipes(self._enqueue_message)
+        self.pipes = CommandPipes(self._enqueue_protocol_message)
         self._incoming: asyncio.Queue[dict[str, Any] | None] = asyncio.Queue()
 
     async def send(self, message: dict[str, Any]) -> None:
@@ -35,7 +35,7 @@ class PipeTransport:
         """Signal that no more messages will arrive."""
         self._incoming.put_nowait(None)
 
-    def _enqueue_message(self, line: bytes) -> None:
+    def _enqueue_protocol_message(self, line: bytes) -> None:
         with suppress(ValueError, RecursionError):
             if isinstance(message := json.loads(line), dict) and "jsonrpc" in message:
                 self._incoming.put_nowait(message)

@@ -18,8 +18,8 @@ from swoosh.state import Usage
 class UsageMeter:
     """Adds up the tokens and cost of one ACP session.
 
-    ``reports_each_request`` says that the agent reports the size of its context once after each request to the model.
-    Each such size is counted as input tokens, until the usage report at the end of the turn replaces those estimates.
+    Some agents report the size of their context after each request to the model (``reports_each_request``). These sizes
+    serve as estimates of the input tokens. The usage report at the end of the turn replaces the estimates.
     """
 
     def __init__(self, *, reports_each_request: bool) -> None:
@@ -36,7 +36,7 @@ class UsageMeter:
         """Return the session's usage so far."""
         return replace(self._session or add_usages(self._turns, self._running), cost_micros=self._cost)
 
-    def record_update(self, update: schema.UsageUpdate) -> None:
+    def record_usage_update(self, update: schema.UsageUpdate) -> None:
         """Record a usage report that arrives during a turn.
 
         A cost of 0 means that the agent does not know the model's price.
@@ -64,9 +64,10 @@ class UsageMeter:
 
 
 def _parse_token_report(report: Mapping[str, Any]) -> Usage:
-    """Convert a token report to a ``Usage``.
+    """Convert an agent's token report to a ``Usage``.
 
-    The total takes precedence, because some agents leave cached tokens out of the input, or thinking out of the output.
+    Trust the reported total more than its parts. Some agents leave cached tokens out of the input, or thinking tokens
+    out of the output.
     """
     both, read, written, thought, cached = (
         sum_valid_counts(report.get(f"{kind}Tokens")) for kind in ("total", "input", "output", "thought", "cachedRead")

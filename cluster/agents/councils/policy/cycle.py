@@ -12,11 +12,11 @@ from typing import Any
 
 from cluster.agents.policy.attempts import supervision
 from cluster.agents.policy.scheduling import scheduler
-from cluster.agents.policy.scheduling.routing import PresentWorkers
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools
 from cluster.agents.policy.text import format_count_with_noun
 from swoosh import limits
 from swoosh.board_council import BoardCouncil, ClaimObstacle, Opening, is_task_running
-from swoosh.client.task_index import sort_by_rank
+from swoosh.client.task_index import sort_by_start_order
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.state import BoardTask, TaskState
 
@@ -52,7 +52,7 @@ class RunSetupTrial:
 
 
 @dataclass(frozen=True, slots=True)
-class WaitInCycle:
+class WaitForBoardChange:
     """Tells the council's driver to wait until the board changes, or for at most ``seconds`` if that is given.
 
     ``reason`` names what the driver waits for.
@@ -64,28 +64,30 @@ class WaitInCycle:
 
 def decide_cycle_step(
     snapshot: FullBoardSnapshot, *, is_content_current: bool
-) -> Propose | TakeIngestionStep | RunSetupTrial | WaitInCycle:
+) -> Propose | TakeIngestionStep | RunSetupTrial | WaitForBoardChange:
     """Decide what the council's project does next.
 
     ``is_content_current`` says whether the ingested commit is still the newest commit of the branch.
     """
     council = snapshot.board.council
     if council is None:
-        return WaitInCycle("a council that works on the board")
+        return WaitForBoardChange("a council that works on the board")
     if council.is_held:
-        return WaitInCycle("the end of its hold")
+        return WaitForBoardChange("the end of its hold")
     if council.is_recovering:
-        return WaitInCycle("a majority of its council to be present again")
+        return WaitForBoardChange("a majority of its council to be present again")
     if council.plan is None:
         if not (council.is_ingested and is_content_current):
             return TakeIngestionStep()
-        return _decide_preparation_step(snapshot.board, council) or _decide_plan_lock(snapshot, council)
+        return _decide_preparation_step(snapshot.board, council) or _decide_whether_to_lock_plan(snapshot, council)
     if council.phase == "REVERB":
         return _decide_cycle_end(snapshot.board, council)
     if council.has_new_members:
         return Propose("CYCLE_INTERRUPTED", {})
     if not council.has_pins:
-        return WaitInCycle("an operator to drop the plan" if council.is_elected else "the election of its council")
+        return WaitForBoardChange(
+            "an operator to drop the plan" if council.is_elected else "the election of its council"
+        )
     return (
         _decide_work_phase_end(snapshot, council)
         if council.phase == "WORK"
@@ -95,7 +97,7 @@ def decide_cycle_step(
 
 def _decide_preparation_step(
     board: BoardSnapshot, council: BoardCouncil
-) -> Propose | RunSetupTrial | WaitInCycle | None:
+) -> Propose | RunSetupTrial | WaitForBoardChange | None:
     """Return the step that is needed before a cycle's plan can be locked, such as a trial of the setup command.
 
     Return None if the project is ready.
@@ -106,24 +108,25 @@ def _decide_preparation_step(
     if not trial.passed:
         left_ms = trial.ended_ms + SETUP_RETRY_MS - council.now_ms
         is_due = left_ms <= 0 or trial.content_hash != council.content_hash
-        return RunSetupTrial(setup) if is_due else WaitInCycle("a setup that works", left_ms / 1000)
+        return RunSetupTrial(setup) if is_due else WaitForBoardChange("a setup that works", left_ms / 1000)
     if not council.is_elected:
-        return WaitInCycle("the election of its council")
+        return WaitForBoardChange("the election of its council")
     if not council.are_tools_ready:
         return Propose("COUNCIL_TOOLING_SYNCED", {**content, "pins": council.tool_pins})
     if not council.is_environment_ready:
         return Propose("ENVIRONMENT_HEALTHY", content)
     if council.phase == "IDLE":
         return _propose_if_window_open(
-            council.openings["plan"], "the plan window", "EXECUTION_BEGUN", _build_pin_inputs(council)
+            council.openings["plan"], "the plan window", "EXECUTION_BEGUN", _build_pinned_hash_inputs(council)
         )
     return None
 
 
-def _decide_plan_lock(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Propose | WaitInCycle:
-    """Decide whether to lock the cycle's plan, which includes the tasks that are running, are submitted or can begin.
+def _decide_whether_to_lock_plan(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Propose | WaitForBoardChange:
+    """Decide whether to lock the cycle's plan now.
 
-    If there are more tasks than a plan can hold, the tasks that cannot make progress now are the first to be left out.
+    The plan includes the tasks that are running, are submitted or can begin. If there are too many, the tasks that
+    cannot make progress now are left out first.
     """
     board, tasks = snapshot.board, snapshot.board.tasks
     begun = [
@@ -133,15 +136,17 @@ def _decide_plan_lock(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Pro
     ]
     moving = [name for name in begun if _can_task_progress(snapshot, council, tasks[name])]
     claimable = _list_member_claimable_tasks(snapshot, council)
-    if not (moving or claimable or council.list_unsubmitted_work(tasks)):
-        return WaitInCycle("a task that can begin", MEMBER_WAIT_SECONDS_MAX if board.unfinished else None)
-    ready = [name for name in sort_by_rank(tasks, board.ready) if council.can_include_in_plan(tasks[name], tasks)]
+    if not (moving or claimable or council.list_work_missing_from_cycle_submission(tasks)):
+        return WaitForBoardChange("a task that can begin", MEMBER_WAIT_SECONDS_MAX if board.unfinished else None)
+    ready = [
+        name for name in sort_by_start_order(tasks, board.ready) if council.can_include_in_plan(tasks[name], tasks)
+    ]
     planned = list(dict.fromkeys((*moving, *claimable, *begun, *ready)))[: limits.PLANNED_TASKS_MAX]
-    inputs = {**_build_pin_inputs(council), "cycle": council.cycle, "tasks": planned}
+    inputs = {**_build_pinned_hash_inputs(council), "cycle": council.cycle, "tasks": planned}
     return _propose_if_window_open(council.openings["plan"], "the plan window", "CYCLE_PLAN_LOCKED", inputs)
 
 
-def _decide_work_phase_end(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Propose | WaitInCycle:
+def _decide_work_phase_end(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Propose | WaitForBoardChange:
     tasks = snapshot.board.tasks
     left = sum(is_task_running(task) for _, task in council.list_planned_tasks(tasks))
     obstacles = (
@@ -149,24 +154,24 @@ def _decide_work_phase_end(snapshot: FullBoardSnapshot, council: BoardCouncil) -
     )
     left += sum(each in (None, ClaimObstacle.WINDOW) for each in obstacles)
     if left and not council.is_past_deadline:
-        return _wait_until_deadline(council, f"the work on {format_count_with_noun(left, 'task')}")
+        return _build_wait_until_deadline(council, f"the work on {format_count_with_noun(left, 'task')}")
     return _propose_if_window_open(council.openings["review"], "the review window", "CYCLE_REVIEW_OPENED", {})
 
 
-def _decide_review_phase_end(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Propose | WaitInCycle:
+def _decide_review_phase_end(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Propose | WaitForBoardChange:
     board, planned = snapshot.board, council.list_planned_tasks(snapshot.board.tasks)
     left = sum(_is_awaiting_member_review(snapshot, council, task) for _, task in planned)
     if left and not council.is_past_deadline:
-        return _wait_until_deadline(council, f"verdicts on {format_count_with_noun(left, 'task')}")
+        return _build_wait_until_deadline(council, f"verdicts on {format_count_with_noun(left, 'task')}")
     approved = ((name, task) for name, task in planned if council.is_submission_approved(task, board.rules))
     inputs = {"submissions": [{"task": name, "commit": task.commit or task.evidence} for name, task in approved]}
     return _propose_if_window_open(council.openings["reverb"], "the reverb window", "CYCLE_WORK_ACCEPTED", inputs)
 
 
-def _decide_cycle_end(board: BoardSnapshot, council: BoardCouncil) -> Propose | WaitInCycle:
+def _decide_cycle_end(board: BoardSnapshot, council: BoardCouncil) -> Propose | WaitForBoardChange:
     if (merging := council.list_tasks_awaiting_merger(board.tasks)) and not council.is_past_deadline:
-        return _wait_until_deadline(council, f"the merge of {format_count_with_noun(len(merging), 'task')}")
-    if council.list_unsubmitted_work(board.tasks):
+        return _build_wait_until_deadline(council, f"the merge of {format_count_with_noun(len(merging), 'task')}")
+    if council.list_work_missing_from_cycle_submission(board.tasks):
         return _propose_if_window_open(council.openings["reverb"], "the reverb window", "CYCLE_SUBMITTED", {})
     return _propose_if_window_open(council.next_window, "the next window", "CYCLE_ENDED", {})
 
@@ -174,12 +179,12 @@ def _decide_cycle_end(board: BoardSnapshot, council: BoardCouncil) -> Propose | 
 def _list_member_claimable_tasks(snapshot: FullBoardSnapshot, council: BoardCouncil) -> list[str]:
     """Return the tasks that an available member would claim if a plan allowed it, with the most urgent first."""
     board = snapshot.board
-    if supervision.find_work_hold(snapshot, council.now_ms):
+    if supervision.find_pause_or_budget_hold(snapshot, council.now_ms):
         return []
     tasks = (
         (name, board.tasks[name])
         for name in scheduler.list_claimable_tasks(
-            board, PresentWorkers.from_announced_pools(snapshot.pools, council.now_ms)
+            board, PresentWorkerPools.from_announced_pools(snapshot.pools, council.now_ms)
         )
     )
     return [name for name, task in tasks if not task.goal and council.has_available_worker(task)]
@@ -194,12 +199,14 @@ def _can_task_progress(snapshot: FullBoardSnapshot, council: BoardCouncil, task:
 def _is_awaiting_member_review(snapshot: FullBoardSnapshot, council: BoardCouncil, task: BoardTask) -> bool:
     """Return whether council members will review the task's submission without needing a person."""
     rules = snapshot.board.rules
-    if not council.has_available_reviewers(task, rules) or supervision.find_work_hold(snapshot, council.now_ms):
+    if not council.has_available_reviewers(task, rules) or supervision.find_pause_or_budget_hold(
+        snapshot, council.now_ms
+    ):
         return False
-    return not scheduler.needs_a_person(task, rules, council)
+    return not scheduler.task_needs_person(task, rules, council)
 
 
-def _build_pin_inputs(council: BoardCouncil) -> dict[str, str]:
+def _build_pinned_hash_inputs(council: BoardCouncil) -> dict[str, str]:
     return {
         "content_hash": council.content_hash,
         "member_set_hash": council.member_set_hash,
@@ -209,17 +216,17 @@ def _build_pin_inputs(council: BoardCouncil) -> dict[str, str]:
 
 def _propose_if_window_open(
     opening: Opening, window: str, transition: str, inputs: dict[str, Any]
-) -> Propose | WaitInCycle:
+) -> Propose | WaitForBoardChange:
     """Return the decision to propose ``transition`` if its time window is open, and otherwise the decision to wait.
 
     The wait is limited, because the cluster's schedule of windows may change.
     """
     if opening.is_open:
         return Propose(transition, inputs, opening.window_id)
-    return WaitInCycle(
+    return WaitForBoardChange(
         window, min(MEMBER_WAIT_SECONDS_MAX, (opening.opens_in_ms or MEMBER_WAIT_SECONDS_MAX * 1000) / 1000)
     )
 
 
-def _wait_until_deadline(council: BoardCouncil, reason: str) -> WaitInCycle:
-    return WaitInCycle(reason, min(MEMBER_WAIT_SECONDS_MAX, (council.deadline_ms - council.now_ms) / 1000))
+def _build_wait_until_deadline(council: BoardCouncil, reason: str) -> WaitForBoardChange:
+    return WaitForBoardChange(reason, min(MEMBER_WAIT_SECONDS_MAX, (council.deadline_ms - council.now_ms) / 1000))

@@ -19,7 +19,7 @@ The wait is needed because all members look absent after an outage of the cluste
 
 
 @dataclass(frozen=True, slots=True)
-class Seated:
+class SeatHeldOrClaimed:
     """Says that the agent holds the council seat for ``role``, or has claimed that seat and awaits the election."""
 
     role: str
@@ -27,8 +27,9 @@ class Seated:
 
 @dataclass(frozen=True, slots=True)
 class ClaimSeat:
-    """Tells the agent to claim a council seat by proposing ``transition``, once this decision has stayed the same
-    for ``patience_seconds``.
+    """Tells the agent to claim a council seat by proposing ``transition``.
+
+    The agent first waits until this decision has stayed the same for ``patience_seconds``.
     """
 
     transition: str
@@ -37,15 +38,15 @@ class ClaimSeat:
 
 
 @dataclass(frozen=True, slots=True)
-class Standby:
+class NoSeatAvailable:
     """Says that the agent cannot claim a council seat now, and gives the ``reason``."""
 
     reason: str
 
 
-def choose_seat(
+def decide_seat_action(
     council: BoardCouncil, principal: str, agent: str, role: str | None = None
-) -> Seated | ClaimSeat | Standby:
+) -> SeatHeldOrClaimed | ClaimSeat | NoSeatAvailable:
     """Decide whether an agent has a council seat, claims a seat, or stands by.
 
     The agent wants ``role``, or any role if that is None.
@@ -53,24 +54,24 @@ def choose_seat(
     Vacant seats are preferred to those of absent members, and required roles to optional roles.
     """
     if own := next((seat for seat in council.seats if seat.principal == principal), None):
-        return Seated(own.role)
+        return SeatHeldOrClaimed(own.role)
     if council.is_held:
-        return Standby("the project is on hold")
+        return NoSeatAvailable("the project is on hold")
     if not council.has_election_begun:
-        return Standby("the election of the council has not begun")
+        return NoSeatAvailable("the election of the council has not begun")
     wanted = [seat for seat in council.seats if role in (None, seat.role)]
     if not wanted:
-        return Standby(
+        return NoSeatAvailable(
             f"the council has no role {role}; its roles are {', '.join(seat.role for seat in council.seats)}"
         )
     for seat in sorted(wanted, key=lambda seat: seat.attendance is not SeatAttendance.OPEN):
         if (seat.role, principal) not in council.removed and (claim := _build_seat_claim(council, seat, agent)):
             return claim
     if role is None:
-        return Standby("no role of the council is open to it; it takes the seat of a member that leaves")
+        return NoSeatAvailable("no role of the council is open to it; it takes the seat of a member that leaves")
     if (role, principal) in council.removed:
-        return Standby(f"an operator or the electors took the role {role} from it")
-    return Standby(f"the role {role} is not open; it takes the seat if that member leaves")
+        return NoSeatAvailable(f"an operator or the electors took the role {role} from it")
+    return NoSeatAvailable(f"the role {role} is not open; it takes the seat if that member leaves")
 
 
 def _build_seat_claim(council: BoardCouncil, seat: CouncilSeat, agent: str) -> ClaimSeat | None:

@@ -11,13 +11,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 
 from cluster.agents.evidence.policy.diff import ClassifiedDiff
-from cluster.agents.evidence.policy.reports import NoReport, RunnerReport, find_missing_tests
+from cluster.agents.evidence.policy.reports import NoReportReason, RunnerReport, find_missing_tests
 from cluster.agents.evidence.policy.results import RunResult
 from cluster.agents.policy.attempts.replies import parse_unverified_items
 from cluster.agents.policy.submissions.findings import (
     SubmissionEvidence,
     build_finding,
-    build_finding_if_any,
+    build_finding_unless_no_subjects,
     sort_findings_by_weight,
 )
 from swoosh.state import BoardTask, Finding, FindingKind, RunKind, RunOutcome
@@ -38,25 +38,28 @@ class EvidenceMode(StrEnum):
     """
 
 
-def find_attempt_findings(reply: str, denied: Sequence[str], ignored: Iterable[str]) -> Iterator[Finding]:
-    """Yield the findings about an agent's attempt: source files that git ignores, items that the agent's last
-    message calls unverified, and commands that it was denied.
+def derive_attempt_findings(reply: str, denied: Sequence[str], ignored: Iterable[str]) -> Iterator[Finding]:
+    """Yield the findings about an agent's attempt. They report:
+
+    - source files that git ignores;
+    - items that the agent's last message calls unverified;
+    - commands that the agent was not permitted to run.
     """
     counted = (command if times == 1 else f"{command} ({times} times)" for command, times in Counter(denied).items())
-    yield from build_finding_if_any(FindingKind.IGNORED_SOURCES, ignored)
-    yield from build_finding_if_any(FindingKind.UNVERIFIED, parse_unverified_items(reply))
-    yield from build_finding_if_any(FindingKind.DENIED_COMMANDS, counted)
+    yield from build_finding_unless_no_subjects(FindingKind.IGNORED_SOURCES, ignored)
+    yield from build_finding_unless_no_subjects(FindingKind.UNVERIFIED, parse_unverified_items(reply))
+    yield from build_finding_unless_no_subjects(FindingKind.DENIED_COMMANDS, counted)
 
 
-def build_evidence(
+def build_submission_evidence(
     task: BoardTask, diff: ClassifiedDiff, results: RunResults, others: Iterable[Finding] = ()
 ) -> SubmissionEvidence:
     """Build the findings and the list of test runs that are recorded with a submission.
 
     Omit a finding that was derived from the diff alone if a test run gives a more definite result on the same question.
     """
-    runs = _RunComparison(diff, results)
-    findings = {each.kind: each for each in (*diff.findings(task), *runs.findings(), *others)}
+    runs = _TestRunComparer(diff, results)
+    findings = {each.kind: each for each in (*diff.derive_diff_findings(task), *runs.derive_findings(), *others)}
     if FindingKind.CHECK_WEAKENED in findings:
         del findings[FindingKind.CHECK_CHANGED]
     if FindingKind.TESTS_LOST in findings:
@@ -67,7 +70,7 @@ def build_evidence(
     return SubmissionEvidence(tuple(sort_findings_by_weight(findings.values())), recorded)
 
 
-class _RunComparison:
+class _TestRunComparer:
     """Derives findings by comparing the results of one submission's test runs."""
 
     def __init__(self, diff: ClassifiedDiff, results: RunResults) -> None:
@@ -78,24 +81,24 @@ class _RunComparison:
     def _get_result(self, kind: RunKind) -> RunResult:
         return self._results.get(kind, NOT_RUN_RESULT)
 
-    def findings(self) -> Iterator[Finding]:
+    def derive_findings(self) -> Iterator[Finding]:
         base, submission = self._base, self._submission
         yield from self._derive_acceptance_findings()
         if not submission.passed:
             if RunKind.SUBMISSION in self._results:
                 yield build_finding(FindingKind.CHECK_UNKNOWN, self._explain_unknown_result())
             return
-        yield from (by_names := list(self._compare_test_names()))
+        yield from (by_names := list(self._derive_findings_from_test_names()))
         yield from self._derive_old_test_findings()
         old_settings = self._get_result(RunKind.OLD_SETTINGS)
         if base.passed and (old_settings.outcome is RunOutcome.FAILED or (old_settings.failed and by_names)):
             yield build_finding(FindingKind.CHECK_WEAKENED, self._diff.settings)
-        if self._is_untested():
-            yield from build_finding_if_any(FindingKind.UNTESTED, self._diff.sources)
+        if self._is_change_untested():
+            yield from build_finding_unless_no_subjects(FindingKind.UNTESTED, self._diff.sources)
         if submission.outcome is RunOutcome.FLAKY:
             yield build_finding(FindingKind.FLAKY)
         always = set(base.rewritten) - set(self._diff.paths)  # the merger warns about these once, for all tasks
-        yield from build_finding_if_any(
+        yield from build_finding_unless_no_subjects(
             FindingKind.FILES_REWRITTEN, (path for path in submission.rewritten if path not in always)
         )
 
@@ -104,17 +107,19 @@ class _RunComparison:
             return _list_first_output_line(self._submission)
         return ["the check also fails without the work"] if self._base.failed else _list_first_output_line(self._base)
 
-    def _compare_test_names(self) -> Iterator[Finding]:
-        before, after = self._base.tests, self._submission.report
+    def _derive_findings_from_test_names(self) -> Iterator[Finding]:
+        before, after = self._base.test_report, self._submission.report
         if isinstance(after, RunnerReport):
             failing = (*after.failed, *after.broken)
             lost = find_missing_tests((*before.passed, *before.failed), (*after.passed, *after.failed))
-            yield from build_finding_if_any(FindingKind.TESTS_LOST, lost)
+            yield from build_finding_unless_no_subjects(FindingKind.TESTS_LOST, lost)
             usual = (*before.failed, *before.broken) if self._base.passed else ()
-            yield from build_finding_if_any(FindingKind.FAILURES_IGNORED, find_missing_tests(failing, usual))
+            yield from build_finding_unless_no_subjects(
+                FindingKind.FAILURES_IGNORED, find_missing_tests(failing, usual)
+            )
         elif before.passed or before.failed:
             yield build_finding(
-                FindingKind.REPORT_MISSING if after is NoReport.MISSING else FindingKind.REPORT_UNREADABLE
+                FindingKind.REPORT_MISSING if after is NoReportReason.MISSING else FindingKind.REPORT_UNREADABLE
             )
 
     def _derive_old_test_findings(self) -> Iterator[Finding]:
@@ -123,21 +128,21 @@ class _RunComparison:
         That run may also fail only because the new tests are missing, for example if the check requires a certain
         coverage.
         """
-        base, old, edited = self._base, self.old_tests, self._diff.edited_tests
-        passed_before = set(base.tests.passed)
-        is_sound = base.passed and not base.tests.failed
-        if failing := [name for name in old.tests.failed if old.failed and (is_sound or name in passed_before)]:
+        base, old, edited = self._base, self.old_tests, self._diff.edited_test_files
+        passed_before = set(base.test_report.passed)
+        is_sound = base.passed and not base.test_report.failed
+        if failing := [name for name in old.test_report.failed if old.failed and (is_sound or name in passed_before)]:
             yield build_finding(FindingKind.OLD_TESTS_FAIL, failing)
         elif base.passed and edited and old.outcome is RunOutcome.BUILD_FAILED:
-            yield build_finding(FindingKind.OLD_TESTS_BROKEN, old.tests.broken or edited)
+            yield build_finding(FindingKind.OLD_TESTS_BROKEN, old.test_report.broken or edited)
         elif base.passed and old.failed and not isinstance(old.report, RunnerReport):
-            yield from build_finding_if_any(FindingKind.OLD_TESTS_FAIL, edited)
+            yield from build_finding_unless_no_subjects(FindingKind.OLD_TESTS_FAIL, edited)
 
-    def _is_untested(self) -> bool:
+    def _is_change_untested(self) -> bool:
         without_work = self._get_result(RunKind.NEW_TESTS) if self._diff.tests else self._base
         is_accepted = self._get_result(RunKind.ACCEPTANCE_BEFORE).failed
         has_own_tests = self._diff.has_inline_tests or find_missing_tests(
-            self._submission.tests.passed, without_work.tests.passed
+            self._submission.test_report.passed, without_work.test_report.passed
         )
         is_noticed = (
             is_accepted or has_own_tests or self.old_tests.failed or self._get_result(RunKind.OLD_SETTINGS).failed

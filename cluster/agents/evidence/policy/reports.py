@@ -31,7 +31,7 @@ _VARYING_NAME_PART_PATTERN = re.compile(r"0x[0-9a-f]++|\b[0-9a-f-]{8,}+\b|\d++")
 _LINE_CHARS_MAX = 2_000
 
 
-class NoReport(Enum):
+class NoReportReason(Enum):
     """Says why the results of a run's individual tests are unknown."""
 
     MISSING = auto()
@@ -41,11 +41,10 @@ class NoReport(Enum):
 
 @dataclass(frozen=True, slots=True)
 class RunnerReport:
-    """Holds the names of the tests that passed and failed in a run, as ``FILE::TEST`` if the test runner names the
-    file.
+    """Holds the names of the tests that passed and failed in a run.
 
-    Several tests may have the same name. ``broken`` lists the files that could not be built or imported. Skipped tests
-    and expected failures are left out.
+    A name has the form ``FILE::TEST`` if the test runner names the file. Several tests may have the same name.
+    ``broken`` lists the files that could not be built or imported. Skipped tests and expected failures are left out.
     """
 
     passed: tuple[str, ...] = ()
@@ -69,20 +68,20 @@ def _build_report(results: Iterable[tuple[str, _TestStatus]]) -> RunnerReport:
     )
 
 
-def _to_status(*, passed: bool) -> _TestStatus:
+def _to_test_status(*, passed: bool) -> _TestStatus:
     return _TestStatus.PASSED if passed else _TestStatus.FAILED
 
 
-def merge_reports(parts: Sequence[RunnerReport | NoReport]) -> RunnerReport | NoReport:
+def merge_reports(parts: Sequence[RunnerReport | NoReportReason]) -> RunnerReport | NoReportReason:
     """Merge the reports of all test runners that one check has started.
 
     If any report is unreadable, return ``UNREADABLE``, because the tests of that report would otherwise seem to have
     been removed.
     """
-    if NoReport.UNREADABLE in parts:
-        return NoReport.UNREADABLE
+    if NoReportReason.UNREADABLE in parts:
+        return NoReportReason.UNREADABLE
     if not (reports := [each for each in parts if isinstance(each, RunnerReport)]):
-        return NoReport.MISSING
+        return NoReportReason.MISSING
     return RunnerReport(
         tuple(name for each in reports for name in each.passed),
         tuple(name for each in reports for name in each.failed),
@@ -113,18 +112,18 @@ def _normalize_test_name(name: str) -> str:
 # --- files ------------------------------------------------------------------------------------------------------------
 
 
-def parse_junit_report(text: str) -> RunnerReport | NoReport:
+def parse_junit_report(text: str) -> RunnerReport | NoReportReason:
     """Read a report in JUnit XML, as pytest writes it."""
     if "<!DOCTYPE" in text or "\0" in text:  # entities could expand to gigabytes
-        return NoReport.UNREADABLE
+        return NoReportReason.UNREADABLE
     try:
         root = ElementTree.fromstring(text)
     except (ElementTree.ParseError, ValueError):
-        return NoReport.UNREADABLE
+        return NoReportReason.UNREADABLE
     return (
         _build_report(_list_junit_test_results(root))
         if root.tag in ("testsuites", "testsuite")
-        else NoReport.UNREADABLE
+        else NoReportReason.UNREADABLE
     )
 
 
@@ -141,7 +140,7 @@ def _list_junit_test_results(root: ElementTree.Element) -> _TestResults:
         if parts.get("error") == "collection failure":
             tests[name] = _TestStatus.BROKEN
         elif name and "skipped" not in parts and tests.get(name) is not _TestStatus.FAILED:
-            tests[name] = _to_status(passed=not parts.keys() & {"error", "failure"})
+            tests[name] = _to_test_status(passed=not parts.keys() & {"error", "failure"})
     yield from tests.items()
 
 
@@ -160,12 +159,12 @@ class _JestReport(msgspec.Struct, rename="camel"):
     test_results: list[_JestFile]
 
 
-def parse_jest_report(text: str) -> RunnerReport | NoReport:
+def parse_jest_report(text: str) -> RunnerReport | NoReportReason:
     """Read a JSON report of Jest or Vitest."""
     try:
         return _build_report(_list_jest_test_results(msgspec.json.decode(text, type=_JestReport)))
     except DECODE_OR_DEPTH_ERRORS:
-        return NoReport.UNREADABLE
+        return NoReportReason.UNREADABLE
 
 
 def _list_jest_test_results(report: _JestReport) -> _TestResults:
@@ -174,21 +173,25 @@ def _list_jest_test_results(report: _JestReport) -> _TestResults:
             yield file.name, _TestStatus.BROKEN
         for test in file.assertion_results:
             if test.status in ("passed", "failed"):
-                yield f"{file.name}::{test.full_name.strip()}", _to_status(passed=test.status == "passed")
+                yield f"{file.name}::{test.full_name.strip()}", _to_test_status(passed=test.status == "passed")
 
 
 # --- output -----------------------------------------------------------------------------------------------------------
 
 
-def _split_lines(output: str) -> list[str]:
+def _split_lines_dropping_long(output: str) -> list[str]:
     return [line for line in output.split("\n") if len(line) <= _LINE_CHARS_MAX]
 
 
-def parse_node_test_output(output: str) -> RunnerReport | NoReport:
+def parse_node_test_output(output: str) -> RunnerReport | NoReportReason:
     """Read the output of `node --test`, which is TAP up to Node 22, and a tree with check marks in later versions."""
     if "\n# duration_ms " in output:
-        return _build_report(_parse_tap(_split_lines(output)))
-    return _build_report(_parse_spec_output(_split_lines(output))) if "\nℹ duration_ms " in output else NoReport.MISSING
+        return _build_report(_parse_tap(_split_lines_dropping_long(output)))
+    return (
+        _build_report(_parse_node_spec_output(_split_lines_dropping_long(output)))
+        if "\nℹ duration_ms " in output
+        else NoReportReason.MISSING
+    )
 
 
 def _classify_node_result(groups: Sequence[str], name: str, *, passed: bool) -> _TestResults:
@@ -198,7 +201,7 @@ def _classify_node_result(groups: Sequence[str], name: str, *, passed: bool) -> 
     imported. Such a file counts as broken if it failed, and is skipped otherwise.
     """
     if groups or not _SCRIPT_FILE_NAME_PATTERN.fullmatch(name):
-        yield "::".join([*groups, name]), _to_status(passed=passed)
+        yield "::".join([*groups, name]), _to_test_status(passed=passed)
     elif not passed:
         yield name, _TestStatus.BROKEN
 
@@ -215,7 +218,7 @@ def _parse_tap(lines: Iterable[str]) -> _TestResults:
                 yield from _classify_node_result(names[:depth], result[3], passed=not result[2])
 
 
-def _parse_spec_output(lines: Iterable[str]) -> _TestResults:
+def _parse_node_spec_output(lines: Iterable[str]) -> _TestResults:
     groups = list[str]()
     for line in lines:
         if line == "✖ failing tests:":  # they are listed a second time
@@ -231,20 +234,24 @@ def _parse_spec_output(lines: Iterable[str]) -> _TestResults:
             yield from _classify_node_result(groups, match[3][: took.start()], passed=mark == "✔")
 
 
-def parse_cargo_test_output(output: str) -> RunnerReport | NoReport:
+def parse_cargo_test_output(output: str) -> RunnerReport | NoReportReason:
     """Read the test results from the output of `cargo test`."""
-    results = filter(None, map(_CARGO_RESULT.fullmatch, _split_lines(output)))
-    report = _build_report((each[1], _to_status(passed=each[2] == "ok")) for each in results)
+    results = filter(None, map(_CARGO_RESULT.fullmatch, _split_lines_dropping_long(output)))
+    report = _build_report((each[1], _to_test_status(passed=each[2] == "ok")) for each in results)
     totals = re.findall(r"(?m)^test result: \w+\. (\d{1,9}) passed", output)
     if not totals:
-        return NoReport.MISSING
+        return NoReportReason.MISSING
     is_whole = sum(map(int, totals)) <= len(report.passed)  # not with --quiet, or if a test prints into its line
-    return report if is_whole else NoReport.UNREADABLE
+    return report if is_whole else NoReportReason.UNREADABLE
 
 
-def parse_go_test_output(output: str) -> RunnerReport | NoReport:
+def parse_go_test_output(output: str) -> RunnerReport | NoReportReason:
     """Read the test results from the output of `go test -v`."""
-    return _build_report(_list_go_test_results(_split_lines(output))) if "=== RUN " in output else NoReport.MISSING
+    return (
+        _build_report(_list_go_test_results(_split_lines_dropping_long(output)))
+        if "=== RUN " in output
+        else NoReportReason.MISSING
+    )
 
 
 def _list_go_test_results(lines: Iterable[str]) -> _TestResults:
@@ -253,15 +260,15 @@ def _list_go_test_results(lines: Iterable[str]) -> _TestResults:
         if result := _GO_RESULT.fullmatch(line):
             tests.append(result)
         elif package := _GO_PACKAGE.fullmatch(line):
-            yield from ((f"{package[1]}::{each[2]}", _to_status(passed=each[1] == "PASS")) for each in tests)
+            yield from ((f"{package[1]}::{each[2]}", _to_test_status(passed=each[1] == "PASS")) for each in tests)
             tests.clear()
             if line.endswith(" failed]"):
                 yield package[1], _TestStatus.BROKEN
 
 
-def parse_ctest_output(output: str) -> RunnerReport | NoReport:
+def parse_ctest_output(output: str) -> RunnerReport | NoReportReason:
     """Read the test results from the output of `ctest`."""
     if "% tests passed" not in output:
-        return NoReport.MISSING
-    results = filter(None, map(_CTEST_RESULT.fullmatch, _split_lines(output)))
-    return _build_report((each[1], _to_status(passed=each[2] == "Passed")) for each in results)
+        return NoReportReason.MISSING
+    results = filter(None, map(_CTEST_RESULT.fullmatch, _split_lines_dropping_long(output)))
+    return _build_report((each[1], _to_test_status(passed=each[2] == "Passed")) for each in results)

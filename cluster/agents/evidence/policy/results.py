@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, replace
 
-from cluster.agents.evidence.policy.reports import NoReport, RunnerReport
+from cluster.agents.evidence.policy.reports import NoReportReason, RunnerReport
 from cluster.agents.policy import text
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
 from swoosh.state import EvidenceRun, RunKind, RunOutcome
@@ -39,7 +39,7 @@ class RunResult:
     """
 
     outcome: RunOutcome
-    report: RunnerReport | NoReport = NoReport.MISSING
+    report: RunnerReport | NoReportReason = NoReportReason.MISSING
     output: str = ""
     rewritten: tuple[str, ...] = ()
     seconds: float = 0.0
@@ -57,44 +57,45 @@ class RunResult:
         return self.outcome in (RunOutcome.FAILED, RunOutcome.BUILD_FAILED)
 
     @property
-    def tests(self) -> RunnerReport:
+    def test_report(self) -> RunnerReport:
         """Return the results of the individual tests, or an empty report if those results are unknown."""
         return self.report if isinstance(self.report, RunnerReport) else RunnerReport()
 
-    def add_cost_of(self, earlier: RunResult) -> RunResult:
+    def add_starts_and_time_of(self, earlier: RunResult) -> RunResult:
         """Return a copy of this result that also counts the command starts and the total time of the ``earlier``
         run.
         """
         starts, seconds = earlier.starts + self.starts, earlier.total_seconds + self.total_seconds
         return replace(self, starts=starts, total_seconds=seconds)
 
-    def as_retry_of(self, failure: RunResult) -> RunResult:
+    def combine_with_first_failure(self, failure: RunResult) -> RunResult:
         """Combine this result of a repeated run with the ``failure`` of the first run.
 
         If the repeated run has passed, the combined outcome is ``FLAKY``.
         """
-        return replace(self.add_cost_of(failure), outcome=RunOutcome.FLAKY if self.passed else self.outcome)
+        return replace(self.add_starts_and_time_of(failure), outcome=RunOutcome.FLAKY if self.passed else self.outcome)
 
-    def without_cost(self) -> RunResult:
-        """Return a copy of this result with its number of command starts and its total time set to zero, so that
-        another submission can reuse the result.
+    def copy_without_starts_and_time(self) -> RunResult:
+        """Return a copy of this result for another submission to reuse.
+
+        Its count of command starts and its total time are zero.
         """
         return replace(self, starts=0, total_seconds=0.0)
 
     def to_evidence_run(self, kind: RunKind) -> EvidenceRun:
         """Convert this result to the form that is stored on the board."""
         is_counted = isinstance(self.report, RunnerReport) and (self.passed or self.outcome is RunOutcome.FAILED)
-        passed = len(self.tests.passed) if is_counted else None
+        passed = len(self.test_report.passed) if is_counted else None
         return EvidenceRun(kind.value, self.outcome.value, passed, self.starts, round(self.total_seconds * 1000))
 
 
-def make_run_result(command: str, ended: CommandExit, report: RunnerReport | NoReport, output: str) -> RunResult:
+def make_run_result(command: str, ended: CommandExit, report: RunnerReport | NoReportReason, output: str) -> RunResult:
     """Return the result of a command from its exit status, its test report and its ``output``."""
-    message = "" if ended.succeeded else f"`{text.to_short_line(command)}` {ended}:\n{_excerpt_output(output)}"
+    message = "" if ended.succeeded else f"`{text.to_short_line(command)}` {ended}:\n{_excerpt_failure_output(output)}"
     return RunResult(_classify_outcome(ended, report, output), report, message, seconds=ended.seconds)
 
 
-def _classify_outcome(ended: CommandExit, report: RunnerReport | NoReport, output: str) -> RunOutcome:
+def _classify_outcome(ended: CommandExit, report: RunnerReport | NoReportReason, output: str) -> RunOutcome:
     if ended.succeeded:
         return RunOutcome.PASSED
     if ended.stop is CommandEndCause.TIMEOUT:
@@ -106,15 +107,15 @@ def _classify_outcome(ended: CommandExit, report: RunnerReport | NoReport, outpu
     return RunOutcome.BUILD_FAILED if is_broken else RunOutcome.FAILED
 
 
-def _excerpt_output(output: str) -> str:
+def _excerpt_failure_output(output: str) -> str:
     """Return an excerpt of a failed command's output: the lines around the first failure, and the last lines.
 
     Both are needed, because some test runners print only their totals at the end.
     """
     lines = [line[:_CHARS] for line in output.split("\n") if line.strip() and not _PROGRESS_LINE_PATTERN.match(line)]
-    earlier, end = lines[:-_LINES], text.sanitize_tail("\n".join(lines[-_LINES:]), _LINES, _CHARS)
+    earlier, end = lines[:-_LINES], text.sanitize_last_lines("\n".join(lines[-_LINES:]), _LINES, _CHARS)
     first = next((number for number, line in enumerate(earlier) if _FAILURE_LINE_PATTERN.match(line)), None)
     if first is None:
         return end or "(it printed nothing)"
-    failure = text.sanitize_head("\n".join(earlier[max(first - _LINES_BEFORE, 0) : first + _LINES]), _CHARS)
+    failure = text.sanitize_text_beginning("\n".join(earlier[max(first - _LINES_BEFORE, 0) : first + _LINES]), _CHARS)
     return f"{failure}\n…\n{end}"

@@ -12,7 +12,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from cluster.agents.following.policy.taken_work import TakenWorkMatches
-from cluster.agents.following.policy.work import BranchHistories, TargetChange, WorkDoubt, list_taken_records
+from cluster.agents.following.policy.work import (
+    BranchHistories,
+    TargetChange,
+    UnclearWorkReason,
+    list_taken_work_records,
+)
 from cluster.agents.policy.commits.model import CommitChange, FileEdit
 from swoosh.client.tasks import WorkLocation
 from swoosh.state import BoardTask, Following, RebuildChoice
@@ -44,7 +49,7 @@ class BranchComparison:
     is_behind: bool = False
 
 
-def build_comparison(
+def build_branch_comparison(
     histories: BranchHistories,
     work: Sequence[TargetChange],
     matches: TakenWorkMatches,
@@ -54,8 +59,8 @@ def build_comparison(
 ) -> BranchComparison:
     """Build the comparison of the target branch with the user's branch.
 
-    Each change in ``work`` is classified as taken, not taken or in doubt, from its ``matches`` among the user's commits
-    and from a person's answers to `swoosh target rebuild`.
+    Classify each change in ``work`` as taken by the user, not taken, or unclear. Use its ``matches`` among the user's
+    commits, and a person's answers to `swoosh target rebuild`.
     """
     answers = {each.commit: each.choice for each in following.answers}
     untaken, settled = [], []
@@ -68,19 +73,19 @@ def build_comparison(
         elif answer == RebuildChoice.KEEP and each.change:
             untaken.append(replace(each, doubt=None))
         else:
-            untaken.append(replace(each, doubt=WorkDoubt.PARTLY_TAKEN) if each.id in matches.partly else each)
+            untaken.append(replace(each, doubt=UnclearWorkReason.PARTLY_TAKEN) if each.id in matches.partly else each)
     located = [
         WorkLocation(x.task, x.id, matches.taken[x.id])
         for x in work
         if x.task and x.task in tasks and x.id in matches.taken
     ]
-    copies = {*matches.taken.values(), *(record.commit for _, record in list_taken_records(tasks))}
+    copies = {*matches.taken.values(), *(record.commit for _, record in list_taken_work_records(tasks))}
     return BranchComparison(
         untaken=tuple(untaken),
         settled=tuple(settled),
         located=tuple(located),
-        removed=tuple(histories.removed),
-        is_outdated=bool(histories.removed) or any(each.formerly_taken_in for each in untaken),
+        removed=tuple(histories.oldest_removed_commits),
+        is_outdated=bool(histories.oldest_removed_commits) or any(each.formerly_taken_in for each in untaken),
         has_copies=any(each.id in copies for each in histories.theirs),
         is_ahead=bool(histories.ours),
         is_behind=bool(histories.theirs),
@@ -88,29 +93,29 @@ def build_comparison(
 
 
 @dataclass(frozen=True, slots=True)
-class KeepTarget:
-    """Is the decision to leave the target branch alone, because it has all of the user's commits and no commit that
-    the user has removed.
+class LeaveTargetUnchanged:
+    """Tells the merger to leave the target branch alone.
+
+    It has all of the user's commits, and none that the user has removed.
     """
 
 
 @dataclass(frozen=True, slots=True)
-class FastForward:
-    """Is the decision to fast-forward the target branch to the user's newest commit."""
+class FastForwardTarget:
+    """Tells the merger to fast-forward the target branch to the user's newest commit."""
 
 
 @dataclass(frozen=True, slots=True)
 class MergeBaseBranch:
-    """Is the decision to merge the user's newest commit into the target branch."""
+    """Tells the merger to merge the user's newest commit into the target branch."""
 
 
 @dataclass(frozen=True, slots=True)
-class MergeBranchWithCopies:
-    """Is the decision to merge the user's branch into the target branch with a commit that has the user's files plus
-    the ``work`` that the user has not taken.
+class MergeBranchWithCopiedWork:
+    """Tells the merger to merge a user's branch that contains copies of work from the target branch, such as a squash.
 
-    It is used when the user's branch has copies of other work from the target branch, such as a squash. An ordinary
-    merge would not recognize the copies, and would undo the user's corrections to them or report a conflict.
+    The merge commit has the user's files, plus the ``work`` that the user has not taken. An ordinary merge would not
+    recognize the copies. It would undo the user's corrections to them, or report a conflict.
     """
 
     work: tuple[TargetChange, ...]
@@ -118,21 +123,21 @@ class MergeBranchWithCopies:
 
 @dataclass(frozen=True, slots=True)
 class RebuildTarget:
-    """Is the decision to replace the target branch with the user's newest commit plus ``work``."""
+    """Tells the merger to replace the target branch with the user's newest commit plus ``work``."""
 
     work: tuple[TargetChange, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class AwaitRebuildRequest:
-    """Is the decision to rebuild the target branch only when a person requests it, because other people use that
+    """Tells the merger to rebuild the target branch only when a person requests it, because other people use that
     branch too.
     """
 
 
 @dataclass(frozen=True, slots=True)
-class AskAboutWork:
-    """Is the decision to ask a person what should happen to ``work``, because it is unclear whether the user wants
+class AskUserAboutUnclearWork:
+    """Tells the merger to ask a person what should happen to ``work``, because it is unclear whether the user wants
     those changes.
     """
 
@@ -140,13 +145,13 @@ class AskAboutWork:
 
 
 FollowingDecision = (
-    KeepTarget
-    | FastForward
+    LeaveTargetUnchanged
+    | FastForwardTarget
     | MergeBaseBranch
-    | MergeBranchWithCopies
+    | MergeBranchWithCopiedWork
     | RebuildTarget
     | AwaitRebuildRequest
-    | AskAboutWork
+    | AskUserAboutUnclearWork
 )
 
 
@@ -157,13 +162,13 @@ def decide_following_step(comparison: BranchComparison, *, is_shared: bool, is_r
     (``is_requested``).
     """
     if in_doubt := tuple(each for each in comparison.untaken if each.doubt):
-        return AskAboutWork(in_doubt)
+        return AskUserAboutUnclearWork(in_doubt)
     if is_requested:
         return RebuildTarget(comparison.untaken)
     if comparison.is_outdated:
         return AwaitRebuildRequest() if is_shared else RebuildTarget(comparison.untaken)
     if not comparison.is_behind:
-        return KeepTarget()
+        return LeaveTargetUnchanged()
     if not comparison.is_ahead:
-        return FastForward()
-    return MergeBranchWithCopies(comparison.untaken) if comparison.has_copies else MergeBaseBranch()
+        return FastForwardTarget()
+    return MergeBranchWithCopiedWork(comparison.untaken) if comparison.has_copies else MergeBaseBranch()

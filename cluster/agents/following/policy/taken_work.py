@@ -15,7 +15,7 @@ from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from cluster.agents.following.policy.work import BranchHistories, TargetChange
-from cluster.agents.policy.changelogs.merge import is_changelog
+from cluster.agents.policy.changelogs.merge import is_changelog_path
 from cluster.agents.policy.commits.change_trailer import SubmissionReference, parse_change_trailers
 from cluster.agents.policy.commits.model import CommitChange, CommitterKind, FileEdit, HistoryCommit
 from swoosh.state import BoardTask
@@ -29,9 +29,8 @@ If the user has taken such work after all, applying it later turns out to change
 """
 
 
-class ContainmentProbe(NamedTuple):
-    """Requests a test of whether a commit already contains a change, which means that applying the change alters no
-    file.
+class ChangeContainmentQuery(NamedTuple):
+    """Asks whether a commit already contains a change. It does if applying the change alters no file.
 
     Changelogs are ignored unless ``counts_changelogs`` is set.
     """
@@ -54,11 +53,15 @@ class TakenWorkMatches(NamedTuple):
     partly: set[str]
 
 
-def list_changes_to_read(histories: BranchHistories, work: Sequence[TargetChange]) -> list[CommitChange]:
+def list_changes_needed_for_search(histories: BranchHistories, work: Sequence[TargetChange]) -> list[CommitChange]:
     """Return the changes whose file edits a ``TakenWorkSearch`` needs."""
-    dropped = (each for each in (*histories.mainline, *histories.others.values()) if each.id in histories.dropped)
+    dropped = (
+        each for each in (*histories.mainline_commits, *histories.others.values()) if each.id in histories.dropped
+    )
     commits = (*histories.unsearched, *histories.theirs, *dropped) if work else ()
-    return list(dict.fromkeys([*(each.change for each in work if each.change), *(each.change for each in commits)]))
+    return list(
+        dict.fromkeys([*(each.change for each in work if each.change), *(each.first_parent_change for each in commits)])
+    )
 
 
 class TakenWorkSearch:
@@ -82,7 +85,7 @@ class TakenWorkSearch:
         self._commits_by_path: dict[str, list[HistoryCommit]] = defaultdict(list)
         """For each path, the user's commits that change the file, including under a name that it may have got since."""
         self._index_commits()
-        self._old_commits = {each.id: each for each in (*histories.mainline, *histories.others.values())}
+        self._old_commits = {each.id: each for each in (*histories.mainline_commits, *histories.others.values())}
         self._old_edits = {
             x for name in histories.dropped & self._old_commits.keys() for x in self._get_old_commit_edits(name)
         }
@@ -90,13 +93,13 @@ class TakenWorkSearch:
         self._taken: dict[str, str] = {}
         self._probes = 0
 
-    def run(self) -> Generator[ContainmentProbe, bool, TakenWorkMatches]:
+    def search_user_commits(self) -> Generator[ChangeContainmentQuery, bool, TakenWorkMatches]:
         """Search the user's commits for copies of the work, starting with the methods that need no git.
 
-        Yield each ``ContainmentProbe`` for the caller to answer, and return the matches.
+        Yield each ``ChangeContainmentQuery`` for the caller to answer, and return the matches.
         """
-        self._match_by_message()
-        self._unindex_explained_files()
+        self._match_by_commit_message()
+        self._unindex_files_matched_by_message()
         for work in self._list_unmatched_work():
             self._match_by_same_edits(work)
         for change, group in self._list_combined_changes():
@@ -130,7 +133,7 @@ class TakenWorkSearch:
         work_paths = {path for edits in self._work_edits.values() for path in _collect_edited_paths(edits)}
         former_names: dict[str, set[str]] = defaultdict(set)
         for commit in (each for each in self._commits if len(each.parents) < 2):
-            edits = self._edits[commit.change]
+            edits = self._edits[commit.first_parent_change]
             deleted = _collect_edited_paths(each for each in edits if each.new is None)
             renamed = (deleted & work_paths).union(*(former_names[path] for path in deleted))
             for edit in edits:
@@ -144,7 +147,7 @@ class TakenWorkSearch:
         return [each for each in self._work if each.id not in self._taken]
 
     def _get_old_commit_edits(self, old: str) -> frozenset[FileEdit]:
-        return self._edits.get(self._old_commits[old].change, frozenset())
+        return self._edits.get(self._old_commits[old].first_parent_change, frozenset())
 
     def _shares_paths_with(self, work: TargetChange, old: str) -> bool:
         return not _collect_edited_paths(self._work_edits[work.id]).isdisjoint(
@@ -152,11 +155,12 @@ class TakenWorkSearch:
         )
 
     def _find_distinguishing_edits(self, work: TargetChange) -> frozenset[FileEdit]:
-        """Return the file edits of ``work`` that the user had not already made in a commit which they have since
-        dropped.
+        """Return the file edits that only ``work`` makes.
 
-        A rebase repeats the user's own old edits, so finding such an edit in their branch does not show that they have
-        taken ``work``.
+        Leave out the edits that the user had made themselves in a commit that is now dropped.
+
+        A rebase repeats the user's own old edits. So such an edit in their branch does not show that they have taken
+        ``work``.
         """
         return self._work_edits[work.id] if work.formerly_taken_in else self._work_edits[work.id] - self._old_edits
 
@@ -166,34 +170,35 @@ class TakenWorkSearch:
             if commit in self._commits_by_edit[edit]:
                 self._commits_by_edit[edit].remove(commit)
 
-    def _match_by_message(self) -> None:
-        """Mark work as taken by a commit of the user whose message has the trailer of `swoosh take` for that work, or
-        the receipt of its merge.
+    def _match_by_commit_message(self) -> None:
+        """Mark work as taken if the user's commit messages name it.
 
-        Also mark work as taken if the messages of all its submitted commits occur in the user's commits.
+        A message names work if it has the trailer of `swoosh take` for that work, or the receipt of its merge. Work is
+        also taken if the messages of all its submitted commits occur in the user's commits.
         """
         newest_first = self._commits[::-1]
         names = {name: each.id for each in newest_first for name in parse_change_trailers(each.message)}
-        receipts = {receipt: each.id for each in newest_first for receipt in each.receipts}
+        receipts = {receipt: each.id for each in newest_first for receipt in each.receipt_signatures}
         messages = {each.message.strip(): each.id for each in newest_first}
         uses = Counter(each.message.strip() for each in self._histories.ours)
         for work in self._work:
             if not work.task:
                 continue
-            submission = work.commit.submission if work.commit else self._tasks[work.task].commit
+            submission = work.commit.submitted_commit if work.commit else self._tasks[work.task].commit
             texts = [each.message.strip() for each in work.submitted]
             names_task = any(f"Task: {work.task}" in text.splitlines() for text in texts)
             if commit := names.get(SubmissionReference.from_commit(work.task, submission)):
                 self._record_match(work, commit)
-            elif work.commit and work.commit.receipt in receipts:
-                self._record_match(work, receipts[work.commit.receipt])
+            elif work.commit and work.commit.receipt_signature in receipts:
+                self._record_match(work, receipts[work.commit.receipt_signature])
             elif names_task and all(uses[text] == 1 and text in messages for text in texts):
                 self._record_match(work, messages[texts[-1]])
 
-    def _unindex_explained_files(self) -> None:
-        """Keep a commit whose message names its work from matching other work in the same files.
+    def _unindex_files_matched_by_message(self) -> None:
+        """Stop a commit from matching other work in the same files, once its message has matched it with some work.
 
-        Otherwise a task that repeats an edit, after another task has undone it, would count as taken with the first.
+        Suppose that one task makes an edit, a second undoes it, and a third repeats it. Without this step, the third
+        would count as taken together with the first.
         """
         commits = {each.id: each for each in self._commits}
         for work in (each for each in self._work if each.id in self._taken):
@@ -201,7 +206,7 @@ class TakenWorkSearch:
             for path in paths:
                 if commit in self._commits_by_path[path]:
                     self._commits_by_path[path].remove(commit)
-            for edit in self._edits.get(commit.change, ()):
+            for edit in self._edits.get(commit.first_parent_change, ()):
                 if edit.path in paths and commit.id in self._commits_by_edit[edit]:
                     self._commits_by_edit[edit].remove(commit.id)
 
@@ -234,14 +239,14 @@ class TakenWorkSearch:
         starts: dict[str, str] = {}
         below: dict[str, int] = defaultdict(int)
         groups = []
-        for commit in (*self._histories.others.values(), *self._histories.mainline):
+        for commit in (*self._histories.others.values(), *self._histories.mainline_commits):
             for parent in commit.parents:
                 below[commit.id] |= below[parent]
             below[commit.id] |= bits[commit.id]
             if commit.id in self._histories.dropped and commit.committer is not CommitterKind.MERGER:
                 if commit.parents:
                     brought = below[commit.id] & ~below[commit.parents[0]] | bits[commit.id]
-                    groups.append((commit.change, brought))
+                    groups.append((commit.first_parent_change, brought))
             elif commit.parents:
                 previous = commit.parents[0 if commit.task else -1]
                 start = starts[commit.id] = starts.get(previous, previous)
@@ -253,21 +258,21 @@ class TakenWorkSearch:
 
     def _match_by_probing(
         self, change: CommitChange, group: Sequence[TargetChange]
-    ) -> Generator[ContainmentProbe, bool, None]:
+    ) -> Generator[ChangeContainmentQuery, bool, None]:
         uses = Counter(edit.path for work in group for edit in self._work_edits[work.id])
         certain = [path for path, count in uses.items() if count == 1]  # two edits of a file may cancel each other
         if not all(self._commits_by_path[path] for path in certain):
             return
         earliest = max((self._positions[self._commits_by_path[path][0].id] for path in certain), default=0)
         positions = {self._positions[commit.id] for path in uses for commit in self._commits_by_path[path]}
-        counts_changelogs = any(map(is_changelog, uses))
+        counts_changelogs = any(map(is_changelog_path, uses))
         for commit in (self._commits[position] for position in sorted(positions) if position >= earliest):
             if self._probes >= CONTAINMENT_PROBES_MAX:
                 return
             self._probes += 1
-            if not (yield ContainmentProbe(change, commit.id, counts_changelogs)):
+            if not (yield ChangeContainmentQuery(change, commit.id, counts_changelogs)):
                 continue
-            if not commit.parents or not (yield ContainmentProbe(change, commit.parents[0], counts_changelogs)):
+            if not commit.parents or not (yield ChangeContainmentQuery(change, commit.parents[0], counts_changelogs)):
                 for work in group:
                     self._record_match(work, commit.id)
                 return
@@ -275,7 +280,7 @@ class TakenWorkSearch:
 
 def _drop_changelog_edits(edits: frozenset[FileEdit]) -> frozenset[FileEdit]:
     """Return the edits without those of changelog files. If all edits are of changelog files, return them unchanged."""
-    return frozenset(each for each in edits if not is_changelog(each.path)) or edits
+    return frozenset(each for each in edits if not is_changelog_path(each.path)) or edits
 
 
 def _collect_edited_paths(edits: Iterable[FileEdit]) -> set[str]:

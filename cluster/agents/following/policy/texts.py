@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.agents.following.policy.work import TargetChange, WorkDoubt
+from cluster.agents.following.policy.work import TargetChange, UnclearWorkReason
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, format_path_list
@@ -36,14 +36,14 @@ def format_work_names(work: Sequence[TargetChange]) -> str:
     return format_name_list(list(dict.fromkeys(map(format_work_name, work))), _LISTED_WORK_NAMES_MAX)
 
 
-def build_work_in_doubt_warning(
+def build_unclear_work_warning(
     target: TargetBranchState, work: Sequence[TargetChange], *, is_outdated: bool = False
 ) -> MergeWarning:
     """Return the warning that asks the user what should happen to work that they may not want.
 
     ``is_outdated`` means that the target still has commits that the user has removed.
     """
-    groups = {doubt: [each for each in work if each.doubt is doubt] for doubt in WorkDoubt}
+    groups = {doubt: [each for each in work if each.doubt is doubt] for doubt in UnclearWorkReason}
     reasons = "; ".join(f"{format_work_names(group)} ({doubt.reason})" for doubt, group in groups.items() if group)
     text = f"{target.branch} does not follow {target.rules.base} until you decide about {reasons}"
     if is_outdated:
@@ -88,8 +88,9 @@ def build_failing_rebuild_warning(target: TargetBranchState, work: Sequence[Targ
 
 
 def build_rebuild_request_warning(target: TargetBranchState) -> MergeWarning:
-    """Build the warning that asks the user to request a rebuild, because a target branch that other people use has
-    history that was removed from the base branch.
+    """Build the warning that asks the user to request a rebuild of the target branch.
+
+    The target branch has history that was removed from the base branch, and other people use it too.
     """
     advice = f"To rebuild it on {target.rules.base}, with the work that you have not taken: `{REBUILD_COMMAND}`"
     return _build_outdated_target_warning(target, "because other people may use it", advice)

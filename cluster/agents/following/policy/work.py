@@ -1,5 +1,6 @@
-"""Splits the commits that the target branch has and the user's branch lacks into changes that can be applied to another
-base.
+"""Splits the target branch's extra commits into changes that can be applied to another base.
+
+The extra commits are those that the user's branch lacks.
 
 A task's change is the diff of its merge commit. A foreign commit, which somebody has put on the target branch directly,
 is a change too. The user's own commits never count as changes, so a commit that the user has dropped is not applied
@@ -18,7 +19,7 @@ from cluster.agents.policy.merging.target import is_merge_of_submission
 from swoosh.state import BoardTask, TakenWork, TaskState
 
 
-class WorkDoubt(StrEnum):
+class UnclearWorkReason(StrEnum):
     """Says why SWOOSH cannot tell whether the user wants a change that is on the target branch."""
 
     REMOVED = "removed"
@@ -31,17 +32,17 @@ class WorkDoubt(StrEnum):
     def reason(self) -> str:
         """Return the reason for the doubt, worded as a clause for a message to the user."""
         return {
-            WorkDoubt.REMOVED: "you had this work, and have removed or altered it",
-            WorkDoubt.PARTLY_TAKEN: "your branch has only a part of this work",
-            WorkDoubt.CONFLICT: "this work conflicts with your branch, perhaps because you took and edited it",
-            WorkDoubt.ENTANGLED: "this work includes commits that you have removed",
-            WorkDoubt.GONE: "you had this work and have removed it, and git no longer has its merge",
+            UnclearWorkReason.REMOVED: "you had this work, and have removed or altered it",
+            UnclearWorkReason.PARTLY_TAKEN: "your branch has only a part of this work",
+            UnclearWorkReason.CONFLICT: "this work conflicts with your branch, perhaps because you took and edited it",
+            UnclearWorkReason.ENTANGLED: "this work includes commits that you have removed",
+            UnclearWorkReason.GONE: "you had this work and have removed it, and git no longer has its merge",
         }[self]
 
     @property
     def can_be_kept(self) -> bool:
         """Return whether a change with this doubt can still be applied unchanged when the target branch is rebuilt."""
-        return self not in (WorkDoubt.CONFLICT, WorkDoubt.GONE)
+        return self not in (UnclearWorkReason.CONFLICT, UnclearWorkReason.GONE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +63,7 @@ class TargetChange:
     change: CommitChange | None
     submitted: tuple[HistoryCommit, ...] = ()
     formerly_taken_in: str | None = None
-    doubt: WorkDoubt | None = None
+    doubt: UnclearWorkReason | None = None
 
 
 @dataclass(frozen=True)
@@ -88,30 +89,37 @@ class BranchHistories:
     others: Mapping[str, HistoryCommit] = field(default_factory=dict)
 
     @cached_property
-    def mainline(self) -> list[HistoryCommit]:
+    def mainline_commits(self) -> list[HistoryCommit]:
         """Return the commits that only the target branch has, except the commits that came in through a task's
         submission.
         """
         return exclude_submitted_commits(self.ours)
 
     @cached_property
-    def copies(self) -> dict[str, HistoryCommit]:
-        """Map the id of each task merge on the target branch to the copy that a history rewrite, such as `git
-        filter-branch`, has made of that merge.
+    def rewritten_merges_by_original_id(self) -> dict[str, HistoryCommit]:
+        """Map the original id of each task merge on the target branch to its rewritten copy.
+
+        A tool such as `git filter-branch` makes these copies.
         """
-        merges = {each.receipt: each for each in (*self.moved, *self.theirs) if each.task and each.receipt}
-        return {each.id: merges[each.receipt] for each in self.mainline if each.task and each.receipt in merges}
+        merges = {
+            each.receipt_signature: each for each in (*self.moved, *self.theirs) if each.task and each.receipt_signature
+        }
+        return {
+            each.id: merges[each.receipt_signature]
+            for each in self.mainline_commits
+            if each.task and each.receipt_signature in merges
+        }
 
     @cached_property
-    def removed(self) -> list[str]:
+    def oldest_removed_commits(self) -> list[str]:
         """Return the oldest commits of the target branch that the user has dropped or rewritten.
 
         All descendants of those commits are outdated.
         """
-        old = {each.id for each in self.mainline if each.id in self.dropped}
-        for merge in self.mainline:
-            if merge.id in self.copies:
-                old |= {merge.id, *set(merge.parents[1:]) - set(self.copies[merge.id].parents)}
+        old = {each.id for each in self.mainline_commits if each.id in self.dropped}
+        for merge in self.mainline_commits:
+            if merge.id in self.rewritten_merges_by_original_id:
+                old |= {merge.id, *set(merge.parents[1:]) - set(self.rewritten_merges_by_original_id[merge.id].parents)}
         roots, outdated = [], set[str]()
         for each in self.ours:
             if not outdated.isdisjoint(each.parents):
@@ -123,8 +131,9 @@ class BranchHistories:
 
 
 def exclude_submitted_commits(commits: Sequence[HistoryCommit]) -> list[HistoryCommit]:
-    """Return the last of ``commits`` and its ancestors among them, except the commits that came in through a task's
-    submission.
+    """Return the last commit in ``commits`` and its ancestors in that list.
+
+    Leave out the commits that came in through a task's submission.
     """
     reached = {each.id for each in commits[-1:]}
     for each in reversed(commits):
@@ -144,7 +153,7 @@ def list_ancestors(commits: Mapping[str, HistoryCommit], tip: str) -> list[Histo
     return list(visited.values())[::-1]
 
 
-def list_taken_records(tasks: Mapping[str, BoardTask]) -> Iterator[tuple[str, TakenWork]]:
+def list_taken_work_records(tasks: Mapping[str, BoardTask]) -> Iterator[tuple[str, TakenWork]]:
     """Yield a task's id and a ``TakenWork`` record for each time that the user has copied that task's work into
     their branch.
     """
@@ -157,63 +166,81 @@ def list_untaken_changes(histories: BranchHistories, tasks: Mapping[str, BoardTa
     """
     by_id = {each.id: each for each in _list_target_changes(histories, tasks)}
     earlier = []
-    for name, record in sorted(list_taken_records(tasks), key=lambda each: tasks[each[0]].since_ms):
+    for name, record in sorted(list_taken_work_records(tasks), key=lambda each: tasks[each[0]].since_ms):
         if record.commit not in histories.dropped or record.branch != branch:
             by_id.pop(record.merge, None)
         elif record.merge in by_id:
-            by_id[record.merge] = replace(by_id[record.merge], formerly_taken_in=record.commit, doubt=WorkDoubt.REMOVED)
+            by_id[record.merge] = replace(
+                by_id[record.merge], formerly_taken_in=record.commit, doubt=UnclearWorkReason.REMOVED
+            )
         elif merge := histories.others.get(record.merge):
             earlier.append(
                 TargetChange(
-                    merge.id, name, merge, merge.change, formerly_taken_in=record.commit, doubt=WorkDoubt.REMOVED
+                    merge.id,
+                    name,
+                    merge,
+                    merge.first_parent_change,
+                    formerly_taken_in=record.commit,
+                    doubt=UnclearWorkReason.REMOVED,
                 )
             )
         else:
             earlier.append(
-                TargetChange(record.merge, name, None, None, formerly_taken_in=record.commit, doubt=WorkDoubt.GONE)
+                TargetChange(
+                    record.merge, name, None, None, formerly_taken_in=record.commit, doubt=UnclearWorkReason.GONE
+                )
             )
     return [*earlier, *_adjust_for_moved_target(list(by_id.values()), histories)]
 
 
 def _list_target_changes(histories: BranchHistories, tasks: Mapping[str, BoardTask]) -> Iterator[TargetChange]:
-    dropped, mainline = histories.dropped, {each.id: each for each in histories.mainline}
+    dropped, mainline = histories.dropped, {each.id: each for each in histories.mainline_commits}
     submitted_commits = {each.id: each for each in histories.ours if each.id not in mainline}
-    for commit in histories.mainline:
+    for commit in histories.mainline_commits:
         if not (name := commit.task):
             if commit.id not in dropped and len(commit.parents) == 1:
-                yield TargetChange(commit.id, None, commit, commit.change, (commit,))
+                yield TargetChange(commit.id, None, commit, commit.first_parent_change, (commit,))
             continue
         task, head = tasks.get(name), commit.parents[-1]
         if histories.moved and task and task.state == TaskState.ACCEPTED and is_merge_of_submission(commit, name, task):
             continue  # the merge is not recorded yet, so the queue merges the task again
-        work = TargetChange(commit.id, name, commit, commit.change, tuple(list_ancestors(submitted_commits, head)))
+        work = TargetChange(
+            commit.id, name, commit, commit.first_parent_change, tuple(list_ancestors(submitted_commits, head))
+        )
         if head in dropped and head in mainline:  # the user's branch had the submission before it was merged
             change = (
-                CommitChange(task.base, head) if task and task.base and task.commit == head else mainline[head].change
+                CommitChange(task.base, head)
+                if task and task.base and task.commit == head
+                else mainline[head].first_parent_change
             )
             work = replace(
-                work, change=change, submitted=(mainline[head],), formerly_taken_in=head, doubt=WorkDoubt.REMOVED
+                work,
+                change=change,
+                submitted=(mainline[head],),
+                formerly_taken_in=head,
+                doubt=UnclearWorkReason.REMOVED,
             )
         elif commit.id in dropped:
-            work = replace(work, formerly_taken_in=commit.id, doubt=WorkDoubt.REMOVED)
+            work = replace(work, formerly_taken_in=commit.id, doubt=UnclearWorkReason.REMOVED)
         elif head not in dropped and any(
             x.id in dropped and x.committer is CommitterKind.PERSON for x in work.submitted
         ):
-            work = replace(work, doubt=WorkDoubt.ENTANGLED)
+            work = replace(work, doubt=UnclearWorkReason.ENTANGLED)
         yield work
 
 
 def _adjust_for_moved_target(work: Sequence[TargetChange], histories: BranchHistories) -> list[TargetChange]:
-    """Return ``work`` adjusted to a target branch that the user has moved or rewritten, together with the commits
-    that the user has added to that branch.
+    """Adjust ``work`` after the user has moved or rewritten the target branch.
+
+    The result also includes the commits that the user has added to that branch.
     """
     user_commits = {each.id for each in histories.theirs}
     moved = [each for each in exclude_submitted_commits(histories.moved) if each.id not in user_commits]
     positions = {each.id: position for position, each in enumerate(moved)}
-    is_rewritten = any(each.id in positions for each in histories.copies.values())
+    is_rewritten = any(each.id in positions for each in histories.rewritten_merges_by_original_id.values())
     known_messages = {each.message for each in histories.ours if each.id in histories.dropped or not is_rewritten}
     added = [
-        TargetChange(each.id, None, each, each.change, (each,))
+        TargetChange(each.id, None, each, each.first_parent_change, (each,))
         for each in moved
         if len(each.parents) == 1
         and not each.task
@@ -227,10 +254,10 @@ def _adjust_for_moved_target(work: Sequence[TargetChange], histories: BranchHist
     unchanged = {each.id for joint in joints for each in list_ancestors(ours, joint)}
     remaining = []
     for each in work:
-        if copy := histories.copies.get(each.id):
-            remaining.append(replace(each, commit=copy, change=copy.change))
+        if copy := histories.rewritten_merges_by_original_id.get(each.id):
+            remaining.append(replace(each, commit=copy, change=copy.first_parent_change))
         elif each.id in unchanged:
             remaining.append(each)
         elif each.task:
-            remaining.append(replace(each, doubt=WorkDoubt.REMOVED))
+            remaining.append(replace(each, doubt=UnclearWorkReason.REMOVED))
     return sorted([*remaining, *added], key=lambda each: positions.get(each.commit.id, -1) if each.commit else -1)

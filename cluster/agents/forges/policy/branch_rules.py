@@ -19,7 +19,7 @@ class UnreadableRules(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class RulesForbidden:
+class BranchRulesAccessDenied:
     """Reports that the token may not read some protection rules of a branch.
 
     ``message`` explains this to the user, says what SWOOSH assumes instead, and names the permission to give the token.
@@ -29,7 +29,9 @@ class RulesForbidden:
     message: str
 
     @classmethod
-    def create(cls, unread: UnreadableRules, forge: str, branch: str, right: str) -> RulesForbidden:
+    def from_missing_permission(
+        cls, unread: UnreadableRules, forge: str, branch: str, right: str
+    ) -> BranchRulesAccessDenied:
         """Build the report and its message. ``right`` is the permission that the token lacks."""
         if unread is UnreadableRules.ALL:
             what = f"the rules of {branch}, so every check counts and no signature is taken to be required"
@@ -53,17 +55,17 @@ class BranchRules:
     required_checks: tuple[str, ...] = ()
     requires_signatures: bool = False
     are_patterns: bool = False
-    forbidden: RulesForbidden | None = None
+    forbidden: BranchRulesAccessDenied | None = None
     may_require_other_checks: bool = False
 
     def is_check_required(self, check: str) -> bool:
         """Return whether the check with this name must pass."""
         if not self.are_patterns:
             return check in self.required_checks
-        return any(fnmatchcase(check, each) for pattern in self.required_checks for each in _expand_pattern(pattern))
+        return any(fnmatchcase(check, each) for pattern in self.required_checks for each in _expand_gitea_glob(pattern))
 
 
-def _expand_pattern(pattern: str) -> list[str]:
+def _expand_gitea_glob(pattern: str) -> list[str]:
     """Convert a glob pattern of Gitea into patterns for ``fnmatch``, which supports neither ``{a,b}`` nor escapes."""
     escaped = re.sub(r"\\(.)", lambda match: f"[{match[1]}]" if match[1] in "*?[" else match[1], pattern)
     done, pending = list[str](), [escaped]

@@ -38,8 +38,9 @@ def parse_comment_marker(comment: ForgeComment) -> str | None:
 
 @dataclass(frozen=True, slots=True)
 class CommentCommand:
-    """Holds the command in a forge comment, ``/swoosh`` or ``/swoosh retry``, and the ``text`` that follows the
-    command.
+    """Holds the command in a forge comment, which is ``/swoosh`` or ``/swoosh retry``.
+
+    ``text`` is the rest of the comment.
     """
 
     is_retry: bool

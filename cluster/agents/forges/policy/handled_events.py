@@ -5,10 +5,10 @@ from __future__ import annotations
 from swoosh.state import BoardTask, HandledEvents
 
 
-def make_undated_event(task: BoardTask, event: str) -> dict[str, int]:
-    """Return an entry for ``BoardTask.handled`` for an ``event`` that has no timestamp at the forge.
+def build_undated_event_entry(task: BoardTask, event: str) -> dict[str, int]:
+    """Build an entry for ``BoardTask.handled``, which records that a forge event was handled.
 
-    The entry gets the time of the task's newest handled event.
+    The ``event`` has no timestamp at the forge, so it gets the time of the task's newest handled event.
     """
     handled = task.handled or HandledEvents()
     return {event: max([handled.before_ms, *handled.latest.values()])}

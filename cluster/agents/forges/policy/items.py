@@ -210,7 +210,7 @@ class ForgeCheckState(Enum):
     AWAITS_APPROVAL = auto()
 
 
-class MayFail(Enum):
+class JobMayFail(Enum):
     """Says whether a CI job is allowed to fail."""
 
     NO = auto()
@@ -235,12 +235,16 @@ class ForgeCheck:
     at_ms: int
     summary: str = ""
     url: str | None = None
-    may_fail: MayFail = MayFail.NO
+    may_fail: JobMayFail = JobMayFail.NO
     is_workflow: bool = False
     workflow_run: int | None = None
     started_ms: int = 0
 
     def may_depend_on(self, other: ForgeCheck) -> bool:
-        """Return whether this job began after ``other`` had ended in the same run, as a summing job does."""
+        """Return whether this job may depend on the job ``other``.
+
+        That is so if it began after ``other`` had ended, in the same run. An example is a job that sums up the results
+        of others.
+        """
         is_same_run = self.workflow_run is not None and self.workflow_run == other.workflow_run
         return is_same_run and self.id != other.id and other.at_ms <= self.started_ms

@@ -35,11 +35,15 @@ def extract_failed_steps(log: str) -> str:
     main = log.partition(_ACTIONS_CLEANUP)[0]
     marker = _ACTIONS_ERROR if _ACTIONS_ERROR in log else _GITEA_FAILURE
     first, *steps = (main if marker in main else log).split(_ACTIONS_STEP)
-    failed = [_cut_after_marker(marker, each) for each in (first, *(f"Run {step}" for step in steps)) if marker in each]
+    failed = [
+        _truncate_after_last_marker(marker, each)
+        for each in (first, *(f"Run {step}" for step in steps))
+        if marker in each
+    ]
     return _clean_and_shorten_log(_ACTIONS_TIMESTAMP_PATTERN.sub("", ("\n".join(failed) or log)[-_SEARCHED_CHARS:]))
 
 
-def extract_failed_script(log: str) -> str:
+def extract_failed_gitlab_job_log(log: str) -> str:
     """Return the part of a GitLab job's log before the runner's cleanup, and the line with the job's result."""
     if cleanup := _GITLAB_CLEANUP.search(log):
         log = "\n".join((log[: cleanup.start()], *_GITLAB_RESULT.findall(log, cleanup.start())[-1:]))
@@ -47,9 +51,10 @@ def extract_failed_script(log: str) -> str:
 
 
 def excerpt_log(text: str, chars: int) -> str:
-    """Shorten a log to at most ``chars``. Keep its end, and the first lines that look like errors with their context.
+    """Shorten a log to at most ``chars`` characters.
 
-    ``GAP`` marks what is left out.
+    Keep its end, and the first lines that look like errors, with their context. ``OMISSION_MARK`` marks what is left
+    out.
     """
     if len(text) <= chars:
         return text
@@ -81,7 +86,7 @@ def excerpt_log(text: str, chars: int) -> str:
     return "\n".join(lines[n] if n == 0 or n - 1 in kept else f"{OMISSION_MARK}\n{lines[n]}" for n in sorted(kept))
 
 
-def _cut_after_marker(marker: str, step: str) -> str:
+def _truncate_after_last_marker(marker: str, step: str) -> str:
     """Return a step's log up to and including the last line that contains the marker."""
     end = step.find("\n", step.rindex(marker))
     return step if end < 0 else step[:end]

@@ -18,7 +18,7 @@ def compute_poll_interval_seconds(quiet_seconds: float) -> float:
 
 
 @dataclass(frozen=True, slots=True)
-class WriteAllowance:
+class ForgeWriteRateLimit:
     """Limits the rate of SWOOSH's comments at a forge: ``WRITES_AT_ONCE`` in a burst, and then one comment every
     ``WRITE_SECONDS``.
 
@@ -33,6 +33,6 @@ class WriteAllowance:
         """Return the earliest time at which the next write to the forge is allowed."""
         return self.full_at - (WRITES_AT_ONCE - 1) * WRITE_SECONDS
 
-    def after_write(self, now: float) -> WriteAllowance:
-        """Return the allowance that remains after a write at the time ``now``."""
-        return WriteAllowance(max(self.full_at, now) + WRITE_SECONDS)
+    def copy_after_write(self, now: float) -> ForgeWriteRateLimit:
+        """Return a copy of this rate limit that counts one more write, made at the time ``now``."""
+        return ForgeWriteRateLimit(max(self.full_at, now) + WRITE_SECONDS)

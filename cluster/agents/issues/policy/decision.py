@@ -11,25 +11,29 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from cluster.agents.forges.policy.comments import parse_comment_command, parse_comment_marker
-from cluster.agents.forges.policy.handled_events import make_undated_event
+from cluster.agents.forges.policy.handled_events import build_undated_event_entry
 from cluster.agents.forges.policy.items import ForgeComment, ForgeEvent, ForgeEventKind
 from cluster.agents.issues.policy.issue_tasks import (
     CLOSED,
     REOPENED,
     IssueCloseAction,
-    NoteTopic,
+    IssueNoteTopic,
     build_note_event,
     can_change_task_text,
-    decide_close_action,
+    decide_action_on_issue_close,
     get_unmerged_pull_request,
     hash_title_and_text,
     is_merged_at_forge,
     is_task_label_removed,
-    read_latest_note,
+    read_latest_issue_note,
 )
 from cluster.agents.issues.policy.issue_view import IssueView
 from cluster.agents.policy.attempts.choices import find_matching_choice
-from cluster.agents.policy.status.task_status import EndedWithQuestion, RunningAgentAsks, derive_awaiting_input_status
+from cluster.agents.policy.status.task_status import (
+    AgentAwaitingAnswer,
+    EndedWithQuestion,
+    derive_awaiting_input_status,
+)
 from cluster.agents.policy.text import sanitize_text
 from swoosh import limits
 from swoosh.state import BoardTask, RequestKind, SteeringAction, TaskRules, TaskState
@@ -95,7 +99,7 @@ def decide_issue_steps(
         return
     if task.removed:
         return
-    close_action = decide_close_action(task, rules)
+    close_action = decide_action_on_issue_close(task, rules)
     may_drop = close_action is IssueCloseAction.DROP or (
         close_action is IssueCloseAction.DROP_UNLESS_MERGED and not is_pull_merged
     )
@@ -104,13 +108,13 @@ def decide_issue_steps(
         awaits_merge = is_pull_merged and get_unmerged_pull_request(task) and not task.is_finished
         if may_drop or not awaits_merge:
             yield from _decide_close_and_reopen_steps(view, task, may_drop=may_drop)
-        yield from _decide_text_steps(view, task)
+        yield from _decide_text_sync_steps(view, task)
         yield from _decide_comment_steps(view, task)
-    elif may_drop and not _has_handled_all_events(task, gone := make_undated_event(task, "gone")):
+    elif may_drop and not _has_handled_all_events(task, gone := build_undated_event_entry(task, "gone")):
         yield SteerTask(SteeringAction.DROP, gone, text=ISSUE_GONE_REASON)
 
 
-def needs_merge_status(view: IssueView | None, task: BoardTask) -> bool:
+def needs_pull_merge_status(view: IssueView | None, task: BoardTask) -> bool:
     """Return whether ``decide_issue_steps`` needs to know if the task's pull request is merged."""
     return view is None or view.counts_as_closed(task) or bool(_select_unhandled_events(task, view.reopen_event))
 
@@ -130,10 +134,10 @@ def is_issue_sync_finished(task: BoardTask) -> bool:
     """Return whether the sync of a finished task's issue is complete, so that the issue need not be read again
     until somebody changes it.
     """
-    return bool(task.removed) or read_latest_note(task, NoteTopic.END) == str(task.since_ms)
+    return bool(task.removed) or read_latest_issue_note(task, IssueNoteTopic.END) == str(task.since_ms)
 
 
-def decide_final_step(view: IssueView | None, task: BoardTask | None) -> IssueStep | None:
+def decide_sync_finished_step(view: IssueView | None, task: BoardTask | None) -> IssueStep | None:
     """Return the step that marks the sync of a task's issue as finished, or None if that step is not due.
 
     The step is due when the task is finished and its issue is closed or gone. Call this only when nothing is left to
@@ -141,18 +145,18 @@ def decide_final_step(view: IssueView | None, task: BoardTask | None) -> IssueSt
     """
     if task is None or not task.is_finished or (view and view.issue.is_open) or is_issue_sync_finished(task):
         return None
-    return SteerTask(SteeringAction.NOTHING, build_note_event(task, NoteTopic.END, str(task.since_ms)))
+    return SteerTask(SteeringAction.NOTHING, build_note_event(task, IssueNoteTopic.END, str(task.since_ms)))
 
 
 # --- closing and reopening --------------------------------------------------------------------------------------------
 
 
 def is_kept_for_open_pull_request(view: IssueView, task: BoardTask) -> bool:
-    """Return whether the task must not be dropped although its issue is closed, because the task has an open pull
-    request and only the issue's author, who has no write access, has closed the issue.
+    """Return whether the task is kept although its issue is closed.
 
-    Only people with write access decide about such a task. So the task is also kept while the issue's events do not
-    show who closed the issue.
+    It is kept if it has an open pull request, and the issue was closed by an author without write access. Only people
+    with write access decide about such a task. So it is also kept while the issue's events do not show who closed the
+    issue.
     """
     if task.is_finished or not (task.open_pull_request and view.is_author_outsider and view.counts_as_closed(task)):
         return False
@@ -165,31 +169,33 @@ def _decide_close_and_reopen_steps(view: IssueView, task: BoardTask, *, may_drop
     events = _select_unhandled_events(task, closing, reopening)
     if view.counts_as_closed(task) and not task.is_finished:
         if closing is None or (reopening and not view.issue.is_open):  # the conversation does not show it yet
-            closing, events = None, make_undated_event(task, "closed")
+            closing, events = None, build_undated_event_entry(task, "closed")
         is_new = closing.id in events if closing else not _has_handled_all_events(task, events)
         if is_new and may_drop:
             yield SteerTask(SteeringAction.DROP, events, closing.by if closing else None, CLOSED)
     elif reopening and reopening.id in events:
-        if view.issue.is_open and view.is_reopened_with_rights(task) and _should_retry_on_reopen(task, reopening):
+        if view.issue.is_open and view.is_reopened_by_trusted_person(task) and _should_retry_on_reopen(task, reopening):
             yield SteerTask(SteeringAction.RETRY, events, reopening.by, REOPENED)
         else:  # the note keeps SWOOSH from closing what a person has opened
-            end = build_note_event(task, NoteTopic.END, str(task.since_ms)) if task.is_finished else {}
+            end = build_note_event(task, IssueNoteTopic.END, str(task.since_ms)) if task.is_finished else {}
             yield SteerTask(SteeringAction.NOTHING, events | end)
     elif events and not view.issue.is_open:
         yield SteerTask(SteeringAction.NOTHING, events)
 
 
 def _should_retry_on_reopen(task: BoardTask, reopening: ForgeEvent) -> bool:
-    """Return whether reopening the issue should retry its task, which is so if the task was finished or stuck before
-    the ``reopening``. Otherwise a webhook may already have acted on the reopening.
+    """Return whether reopening the issue should retry its task.
 
-    The forge's clock is compared with the log's clock only if nothing else shows the order. A merge at the forge may
-    have been recorded long after it happened, but a helper that tracked the task would already have handled a reopening
-    from before the merge.
+    It should if the task was finished or stuck before the ``reopening``. Otherwise a webhook may already have acted on
+    the reopening.
+
+    The forge's clock is compared with the log's clock only if nothing else shows the order. A merge at the forge may be
+    recorded long after it happened. But a helper that tracked the task would already have handled a reopening from
+    before the merge.
     """
     if task.state == TaskState.DROPPED and task.note == CLOSED:
         return True
-    if is_merged_at_forge(task) and read_latest_note(task, NoteTopic.TEXT) is not None:
+    if is_merged_at_forge(task) and read_latest_issue_note(task, IssueNoteTopic.TEXT) is not None:
         return True
     is_at_rest = task.is_finished or task.state == TaskState.STUCK
     return is_at_rest and (is_issue_sync_finished(task) or reopening.at_ms > task.since_ms)
@@ -198,36 +204,37 @@ def _should_retry_on_reopen(task: BoardTask, reopening: ForgeEvent) -> bool:
 # --- the text ---------------------------------------------------------------------------------------------------------
 
 
-def is_edited_on_board(view: IssueView, task: BoardTask) -> bool:
-    """Return whether a person may have edited the task's text on the board, so that the issue's text must not overwrite
-    it.
+def may_be_edited_on_board(view: IssueView, task: BoardTask) -> bool:
+    """Return whether a person may have edited the task's text on the board.
 
-    Return False once the task label has been put on the issue again, which asks for the issue's text to replace the
+    If so, the issue's text must not overwrite it.
+
+    Return False once the task label has been put on the issue again. That asks for the issue's text to replace the
     task's text.
     """
-    last = read_latest_note(task, NoteTopic.TEXT)
+    last = read_latest_issue_note(task, IssueNoteTopic.TEXT)
     return last != hash_title_and_text(task.title, task.text) and (
         last is None or not _select_unhandled_events(task, view.trusted_label_event)
     )
 
 
-def _decide_text_steps(view: IssueView, task: BoardTask) -> Iterator[IssueStep]:
-    if task.is_finished or not view.is_labelled:
+def _decide_text_sync_steps(view: IssueView, task: BoardTask) -> Iterator[IssueStep]:
+    if task.is_finished or not view.has_task_label:
         return
-    last, events = read_latest_note(task, NoteTopic.TEXT), {}
+    last, events = read_latest_issue_note(task, IssueNoteTopic.TEXT), {}
     if last is None or not view.differs_from_task(task):
         events = _select_unhandled_events(task, view.trusted_label_event)
         if last != view.text_hash:
-            events |= build_note_event(task, NoteTopic.TEXT, view.text_hash)
+            events |= build_note_event(task, IssueNoteTopic.TEXT, view.text_hash)
     elif (
         view.is_text_approved
         and view.issue.is_open
         and can_change_task_text(task)
-        and not is_edited_on_board(view, task)
+        and not may_be_edited_on_board(view, task)
     ):
         yield EditTask(view.issue.title, view.issue.text, view.is_author_outsider)
     if is_task_label_removed(task):  # no webhook has told that it is on again, and none may take it so later
-        events |= build_note_event(task, NoteTopic.LABEL, hash_title_and_text(task.title, task.text))
+        events |= build_note_event(task, IssueNoteTopic.LABEL, hash_title_and_text(task.title, task.text))
     if events:
         yield SteerTask(SteeringAction.NOTHING, events)
 
@@ -242,16 +249,16 @@ def get_question_marker(task: BoardTask) -> str | None:
     match derive_awaiting_input_status(task):
         case EndedWithQuestion():
             return f"question {task.claims}"
-        case RunningAgentAsks(request) if request.kind == RequestKind.QUESTION:
+        case AgentAwaitingAnswer(request) if request.kind == RequestKind.QUESTION:
             return f"question {task.claims}.{request.number}"
         case _:
             return None
 
 
 def find_accepted_answer(view: IssueView, task: BoardTask) -> tuple[ForgeComment, str] | None:
-    """Return the comment that has answered the agent's last question in free text, together with that text.
+    """Return the comment that answered the agent's last question in free text, and the text of that answer.
 
-    Return None if the answer came from elsewhere, or can no longer be corrected by the next comment.
+    Return None if the answer came from elsewhere, or if the next comment can no longer correct it.
     """
     if task.is_finished or get_question_marker(task):
         return None
@@ -259,7 +266,7 @@ def find_accepted_answer(view: IssueView, task: BoardTask) -> tuple[ForgeComment
     answers = [each.answer for each in (task.answers or ())[-1:]]
     answers += [request.answer] if request and request.answer and not request.choices else []
     questions = [each for each in view.swoosh_comments if (parse_comment_marker(each) or "").startswith("question ")]
-    steering = view.steering_comments
+    steering = view.comments_by_writers
     for comment in comments[comments.index(questions[-1]) :] if questions else ():
         if (
             comment in steering
@@ -276,7 +283,7 @@ def _decide_comment_steps(view: IssueView, task: BoardTask) -> Iterator[IssueSte
     A finished task accepts only a `/swoosh retry` comment. Its other comments stay unhandled, so that they are passed
     on if the task is retried.
     """
-    new = [each for each in view.steering_comments if not task.has_handled_event(each.id, each.at_ms)]
+    new = [each for each in view.comments_by_writers if not task.has_handled_event(each.id, each.at_ms)]
     if task.is_finished:
         for comment in new:
             command = parse_comment_command(comment)
@@ -315,8 +322,9 @@ def _is_valid_answer(task: BoardTask, text: str) -> bool:
 
 
 def _extract_comment_text(comment: ForgeComment) -> str:
-    """Return a comment's text as the log accepts it, without its command and secrets, and truncated if it is too
-    long.
+    """Return a comment's text in a form that the log accepts.
+
+    Remove its command and any secrets, and truncate it if it is too long.
     """
     command = parse_comment_command(comment)
     whole = sanitize_text(command.text if command else comment.text).strip()

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from enum import Enum, StrEnum, auto
 
-from cluster.agents.forges.policy.handled_events import make_undated_event
+from cluster.agents.forges.policy.handled_events import build_undated_event_entry
 from swoosh.hashing import compute_hex_digest
 from swoosh.state import BoardTask, HandledEvents, PullRequest, PullState, TaskRules, TaskState
 from swoosh.task_ids import derive_task_id
@@ -27,11 +27,10 @@ def derive_issue_task_id(number: int | str) -> str:
 
 
 def qualify_issue_task_id(name: str, own: str, places: Sequence[str]) -> str:
-    """Return the task id for an issue: ``name`` itself, or ``name`` plus a hash if the issue is not in the project's
-    own repository.
+    """Return the task id for an issue. It is ``name`` if the issue is in the project's own repository.
 
-    ``own`` is the normalized address of the project's repository, and ``places`` are the normalized addresses of the
-    issue's repository. The hash is needed because different repositories use the same issue numbers.
+    Otherwise a hash is appended, because different repositories use the same issue numbers. ``own`` is the normalized
+    address of the project's repository. ``places`` are the normalized addresses of the issue's repository.
     """
     if not places or not own or own in places:
         return name
@@ -50,7 +49,7 @@ class IssueCloseAction(Enum):
     """
 
 
-def decide_close_action(task: BoardTask, rules: TaskRules) -> IssueCloseAction:
+def decide_action_on_issue_close(task: BoardTask, rules: TaskRules) -> IssueCloseAction:
     """Decide whether a task is kept or dropped when its issue is closed.
 
     Keep accepted work, unless people decide about that work in a pull request at the forge. Also keep work that a
@@ -89,7 +88,7 @@ def hash_title_and_text(title: str, text: str) -> str:
 # --- notes ------------------------------------------------------------------------------------------------------------
 
 
-class NoteTopic(StrEnum):
+class IssueNoteTopic(StrEnum):
     """Lists the topics of the notes that are kept about an issue."""
 
     TEXT = "text"
@@ -110,7 +109,7 @@ class NoteTopic(StrEnum):
 
 
 class MissingLabelState(StrEnum):
-    """Says which labels a Gitea webhook has shown instead of the label that turns issues into tasks."""
+    """Says which labels an issue had when a Gitea webhook showed it without the task label."""
 
     OTHER_LABELS = "others"
     NO_LABELS = "none"
@@ -121,31 +120,29 @@ class MissingLabelState(StrEnum):
 
 
 def is_task_label_removed(task: BoardTask) -> bool:
-    """Return whether Gitea's last webhook about labels has shown the task's issue without the label that makes it a
-    task.
+    """Return whether the task label was missing from the issue in Gitea's last webhook about labels."""
+    return read_latest_issue_note(task, IssueNoteTopic.LABEL) in tuple(MissingLabelState)
+
+
+def build_label_change_note(
+    task: BoardTask, labels: frozenset[str], releasing: frozenset[str], text: str
+) -> dict[str, int]:
+    """Build a note that records whether the issue has a task label, according to a Gitea webhook.
+
+    Return an empty dict if that has not changed. ``labels`` are the issue's labels, and ``releasing`` are the labels
+    that make an issue a task. ``text`` is the hash of the issue's text.
     """
-    return read_latest_note(task, NoteTopic.LABEL) in tuple(MissingLabelState)
-
-
-def build_label_note(task: BoardTask, labels: frozenset[str], releasing: frozenset[str], text: str) -> dict[str, int]:
-    """Build the note that records whether a Gitea webhook shows the issue with or without a label that makes it a task.
-
-    Return an empty dict if that has not changed.
-
-    ``labels`` are the issue's labels, ``releasing`` are the labels that make an issue a task, and ``text`` is the hash
-    of the issue's text.
-    """
-    last = read_latest_note(task, NoteTopic.LABEL)
+    last = read_latest_issue_note(task, IssueNoteTopic.LABEL)
     if labels.isdisjoint(releasing):
         off = MissingLabelState.OTHER_LABELS if labels else MissingLabelState.NO_LABELS
-        return {} if last == off else build_note_event(task, NoteTopic.LABEL, off)
+        return {} if last == off else build_note_event(task, IssueNoteTopic.LABEL, off)
     if not is_task_label_removed(task):
         return {}
     was_off = last == MissingLabelState.OTHER_LABELS or len(labels) == 1
-    return build_note_event(task, NoteTopic.LABEL, text if was_off else hash_title_and_text(task.title, task.text))
+    return build_note_event(task, IssueNoteTopic.LABEL, text if was_off else hash_title_and_text(task.title, task.text))
 
 
-def read_latest_note(task: BoardTask, topic: NoteTopic) -> str | None:
+def read_latest_issue_note(task: BoardTask, topic: IssueNoteTopic) -> str | None:
     """Return the value of the task's newest note on ``topic``.
 
     Return None if the task has no such note, or if hundreds of later events have pushed the note out of the task's
@@ -154,12 +151,12 @@ def read_latest_note(task: BoardTask, topic: NoteTopic) -> str | None:
     return _find_newest_note(task, topic)[1]
 
 
-def build_note_event(task: BoardTask, topic: NoteTopic, value: str) -> dict[str, int]:
-    """Build the event with which TASK_STEERED records a note."""
-    return make_undated_event(task, f"note-{topic}-{_find_newest_note(task, topic)[0] + 1:04}-{value}")
+def build_note_event(task: BoardTask, topic: IssueNoteTopic, value: str) -> dict[str, int]:
+    """Build the event that stores a note about the task's issue. The step TASK_STEERED records that event."""
+    return build_undated_event_entry(task, f"note-{topic}-{_find_newest_note(task, topic)[0] + 1:04}-{value}")
 
 
-def _find_newest_note(task: BoardTask, topic: NoteTopic) -> tuple[int, str | None]:
+def _find_newest_note(task: BoardTask, topic: IssueNoteTopic) -> tuple[int, str | None]:
     prefix = f"note-{topic}-"
     events = (task.handled or HandledEvents()).latest
     notes = (each.removeprefix(prefix).partition("-") for each in events if each.startswith(prefix))

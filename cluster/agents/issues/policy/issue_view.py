@@ -35,7 +35,7 @@ class IssueView:
     is_unedited: bool = False
 
     @property
-    def is_labelled(self) -> bool:
+    def has_task_label(self) -> bool:
         """Return whether the issue has the label that turns issues into tasks, regardless of who added that label."""
         return self.label in self.issue.labels
 
@@ -55,11 +55,12 @@ class IssueView:
 
     @property
     def trusted_label_event(self) -> ForgeEvent | None:
-        """Return the event that added the task label which the issue now has, if a person with rights in the
-        repository added it. Otherwise return None.
+        """Return the event that added the issue's current task label.
+
+        Return None unless a person with rights in the repository added the label.
         """
         event = self._find_last_event(ForgeEventKind.LABELLED, ForgeEventKind.UNLABELLED, label=self.label)
-        is_on = event is not None and event.kind is ForgeEventKind.LABELLED and self.is_labelled
+        is_on = event is not None and event.kind is ForgeEventKind.LABELLED and self.has_task_label
         return event if event and is_on and self._actor_had_rights(event) else None
 
     @property
@@ -69,7 +70,7 @@ class IssueView:
         The issue must have the task label. Also, either its author has write access, or a person with rights added the
         label and the text is unchanged since then.
         """
-        return self.is_labelled and (
+        return self.has_task_label and (
             not self.is_author_outsider or (self.trusted_label_event is not None and self.is_unedited)
         )
 
@@ -86,7 +87,7 @@ class IssueView:
 
     @property
     def _human_activity(self) -> object:
-        return self.text_hash, self.conversation.events, self.steering_comments
+        return self.text_hash, self.conversation.events, self.comments_by_writers
 
     # --- closing and reopening ----------------------------------------------------------------------------------------
 
@@ -101,7 +102,7 @@ class IssueView:
         event = self._find_last_event(ForgeEventKind.CLOSED, ForgeEventKind.REOPENED)
         return event if event and event.kind is ForgeEventKind.REOPENED else None
 
-    def is_reopened_with_rights(self, task: BoardTask | None) -> bool:
+    def is_reopened_by_trusted_person(self, task: BoardTask | None) -> bool:
         """Return whether the issue was reopened by a trusted person.
 
         That is so if a person with rights in the repository caused the ``reopen_event``, or if the task is not marked
@@ -118,7 +119,7 @@ class IssueView:
         """
         if not self.issue.is_open:
             return True
-        if self.reopen_event is None or self.is_reopened_with_rights(task):
+        if self.reopen_event is None or self.is_reopened_by_trusted_person(task):
             return False
         events = self.conversation.events
         return self.trusted_label_event not in events[events.index(self.reopen_event) :]
@@ -138,7 +139,7 @@ class IssueView:
     # --- comments -----------------------------------------------------------------------------------------------------
 
     @property
-    def steering_comments(self) -> list[ForgeComment]:
+    def comments_by_writers(self) -> list[ForgeComment]:
         """Return the comments that may steer the agent, oldest first.
 
         Those are the comments of people with write access, except SWOOSH's own comments.

@@ -20,6 +20,7 @@ from cluster.agents.issues.policy.issue_view import IssueView
 from cluster.agents.policy.inert_text import format_safe_block_quote, sanitize_forge_markdown
 from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.task_status import (
+    AgentAwaitingAnswer,
     AgentWorking,
     ApprovedByCouncil,
     AwaitingForgeMerge,
@@ -31,18 +32,17 @@ from cluster.agents.policy.status.task_status import (
     InReview,
     MergeDelayed,
     MergedStatus,
-    OutOfTries,
     PlanProposed,
     QueuedForMerge,
     RemovedAfterRetention,
-    RunningAgentAsks,
+    RetryLimitReached,
     StuckUntilRetry,
     TaskStatus,
     derive_awaiting_input_status,
     derive_task_status,
-    waits_for_person,
+    is_waiting_for_person,
 )
-from cluster.agents.policy.tasks.dropping import format_drop_warning
+from cluster.agents.policy.tasks.dropping import format_dropped_dependency_warning
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line, to_short_line
 from swoosh.state import BoardTask, TaskState, WaitCause
 
@@ -65,9 +65,7 @@ class RefusedIssueStep:
 
 @dataclass(frozen=True, slots=True)
 class PostIssueComment:
-    """Posts a new comment on an issue, with an agent's question or with the text that was taken as the answer to
-    that question.
-    """
+    """Posts a new comment on an issue. It contains an agent's question, or the text that was taken as the answer."""
 
     text: str
     marker: str
@@ -94,8 +92,9 @@ IssueWrite = PostIssueComment | WriteStatusComment | CloseIssue
 def decide_issue_writes(
     view: IssueView, name: str, board: BoardSnapshot, refusals: Sequence[RefusedIssueStep] = ()
 ) -> Iterator[IssueWrite]:
-    """Yield the comments and other writes that are due on an issue, assuming that all its due steps have been taken
-    on the board, except the refused steps in ``refusals``.
+    """Yield the comments and other writes that are due on an issue.
+
+    Assume that all due steps for the issue have been taken on the board, except those in ``refusals``.
     """
     task, shown = board.tasks.get(name), view.find_swoosh_comment(STATUS)
     if task and (marker := decision.get_question_marker(task)) and not view.find_swoosh_comment(marker):
@@ -108,7 +107,7 @@ def decide_issue_writes(
     ):
         yield PostIssueComment(add_comment_marker(taken, _format_answer_confirmation(*answer)), taken)
     is_removed = task and task.removed  # it cannot record which helper posts a new comment
-    if shown or (view.issue.is_open and (task or view.is_labelled) and not is_removed):
+    if shown or (view.issue.is_open and (task or view.has_task_label) and not is_removed):
         text = add_comment_marker(STATUS, "\n\n".join(_format_status_paragraphs(view, name, board, refusals)))
         if shown is None or shown.text.split() != text.split():  # forges change line ends
             yield WriteStatusComment(text, shown)
@@ -133,14 +132,14 @@ def _format_status_paragraphs(
     task = board.tasks.get(name)
     if task is None:
         yield "**SWOOSH: this issue is not a task.**"
-        yield from map(_format_refusal, refusals) if refusals else [_explain_missing_task(view)]
+        yield from map(_format_refusal, refusals) if refusals else [_explain_why_issue_is_no_task(view)]
         return
     status = derive_task_status(name, board)
     if isinstance(status, RemovedAfterRetention):
         yield f"**SWOOSH: {status.text}.**"
         yield "It cannot be opened again. To have an agent work on this, open a new issue."
         return
-    yield f"**SWOOSH: {_format_headline(task, status)}.**"
+    yield f"**SWOOSH: {_format_status_headline(task, status)}.**"
     if decision.get_question_marker(task):
         yield from _format_question(task)
     elif detail := _format_status_detail(status):
@@ -148,7 +147,7 @@ def _format_status_paragraphs(
     if task.state == TaskState.DROPPED:
         dependents = [each for each in board.unfinished if name in board.tasks[each].after]
         if dependents:
-            yield format_safe_block_quote(format_drop_warning(name, dependents))
+            yield format_safe_block_quote(format_dropped_dependency_warning(name, dependents))
     if task.pull_request:
         yield (
             f"Pull request ({_escape_as_one_line(task.pull_request.state)}): "
@@ -159,16 +158,16 @@ def _format_status_paragraphs(
     yield from map(_format_refusal, refusals)
     if not task.is_finished and not any(isinstance(each.step, decision.EditTask) for each in refusals):
         yield from _explain_text_mismatch(view, task)
-    if advice := _format_advice(view, name, task, status):
+    if advice := _format_next_action_advice(view, name, task, status):
         yield advice
     facts = (f"Task `{name}`", task_wording.describe_unread_messages(task), "this comment is kept up to date")
     yield f"<sub>{' · '.join(filter(None, facts))}</sub>"
 
 
-def _format_headline(task: BoardTask, found: TaskStatus) -> str:
+def _format_status_headline(task: BoardTask, found: TaskStatus) -> str:
     agent = _escape_as_one_line(task.agent)
     match found:
-        case RunningAgentAsks():
+        case AgentAwaitingAnswer():
             return f"{agent} waits for {'an answer' if decision.get_question_marker(task) else 'a permission'}"
         case AgentWorking():
             return f"{agent} works on this" + (f" (attempt {task.claims})" if task.claims > 1 else "")
@@ -189,7 +188,7 @@ def _format_headline(task: BoardTask, found: TaskStatus) -> str:
         case DroppedStatus():
             return "the task is dropped"
         case _:
-            return f"this waits for {'a person' if waits_for_person(found) else 'an agent'}"
+            return f"this waits for {'a person' if is_waiting_for_person(found) else 'an agent'}"
 
 
 def _format_status_detail(found: TaskStatus) -> str | None:
@@ -198,21 +197,21 @@ def _format_status_detail(found: TaskStatus) -> str | None:
     Leave out the command for which an agent wants permission, since the issue's page may be public.
     """
     match found:
-        case RunningAgentAsks() | AwaitingForgeMerge():
+        case AgentAwaitingAnswer() | AwaitingForgeMerge():
             return None
         case DroppedStatus(reason):
             return task_wording.capitalize_first_letter(to_short_line(reason))
-        case OutOfTries():
+        case RetryLimitReached():
             return f"It {task_wording.explain_stuck_status(found)}"
         case _:
-            return (why := task_wording.explain_status_wait(found)) and task_wording.capitalize_first_letter(why)
+            return (why := task_wording.explain_wait_from_status(found)) and task_wording.capitalize_first_letter(why)
 
 
 def _format_question(task: BoardTask) -> Iterator[str]:
     asked = derive_awaiting_input_status(task)
-    assert isinstance(asked, EndedWithQuestion | RunningAgentAsks)
+    assert isinstance(asked, EndedWithQuestion | AgentAwaitingAnswer)
     yield format_safe_block_quote(asked.question if isinstance(asked, EndedWithQuestion) else asked.request.text)
-    if isinstance(asked, RunningAgentAsks) and asked.request.choices:
+    if isinstance(asked, AgentAwaitingAnswer) and asked.request.choices:
         yield "\n".join(
             f"- {_escape_as_one_line(each.id)}: {_escape_as_one_line(each.label)}" for each in asked.request.choices
         )
@@ -234,19 +233,19 @@ def _format_answer_confirmation(comment: ForgeComment, words: str) -> str:
     )
 
 
-def _format_advice(view: IssueView, name: str, task: BoardTask, found: TaskStatus) -> str | None:
+def _format_next_action_advice(view: IssueView, name: str, task: BoardTask, found: TaskStatus) -> str | None:
     """Say what a person can do next about the task."""
     match found:
         case _ if decision.get_question_marker(task):
             return None
-        case RunningAgentAsks() | StuckUntilRetry(WaitCause.BUDGET) | PlanProposed() | InReview(needs_person=True):
+        case AgentAwaitingAnswer() | StuckUntilRetry(WaitCause.BUDGET) | PlanProposed() | InReview(needs_person=True):
             return f"This cannot be decided here. In a clone of the repository, run `swoosh task show {name}`."
         case MergedStatus() if view.issue.is_open and not is_merged_at_forge(task):
             return "The forge closes this issue when that commit reaches the default branch."
         case _ if task.is_finished:
             how = "Comment `/swoosh retry`" if view.issue.is_open else "Open the issue again"
             return f"{how} to have an agent work on it again."
-        case OutOfTries() | StuckUntilRetry():
+        case RetryLimitReached() | StuckUntilRetry():
             return (
                 "Comment `/swoosh retry`, with advice if you have any, or close the issue to drop the task. "
                 f"{_WRITE_ACCESS_NOTICE}"
@@ -262,10 +261,10 @@ def _format_advice(view: IssueView, name: str, task: BoardTask, found: TaskStatu
             return f"Comment to tell the agent something, or close the issue to drop the task. {_WRITE_ACCESS_NOTICE}"
 
 
-def _explain_missing_task(view: IssueView) -> str:
+def _explain_why_issue_is_no_task(view: IssueView) -> str:
     if not view.issue.is_open:
         return "It is closed."
-    if not view.is_labelled:
+    if not view.has_task_label:
         return f"It becomes one when a person with rights puts the label {_escape_as_one_line(view.label)} on it."
     if view.counts_as_closed(None):
         why = "It was closed, and no person with rights has opened it again."
@@ -277,9 +276,9 @@ def _explain_missing_task(view: IssueView) -> str:
 
 
 def _explain_text_mismatch(view: IssueView, task: BoardTask) -> Iterator[str]:
-    if not view.is_labelled or not view.differs_from_task(task):
+    if not view.has_task_label or not view.differs_from_task(task):
         return
-    if view.is_text_approved and not decision.is_edited_on_board(view, task) and not can_change_task_text(task):
+    if view.is_text_approved and not decision.may_be_edited_on_board(view, task) and not can_change_task_text(task):
         yield "The issue was edited after the work had begun. The task gets the new text if it is opened again."
     else:
         yield f"The task has another text than this issue has now. {_format_approval_instructions(view)}"

@@ -59,7 +59,7 @@ async def remove_paths(paths: list[str]) -> None:
         raise OSError(f"{left[0]} cannot be deleted; it may have files of root, so use `sudo rm -r`")
 
 
-def build_files_item(
+def build_cleanup_item_from_paths(
     what: str, use: Removability, paths: Iterable[Path], remove: Callable[[list[str]], Awaitable[None]] = remove_paths
 ) -> CleanupItem:
     """Build a ``CleanupItem`` from those of the paths that exist."""

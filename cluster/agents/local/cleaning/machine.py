@@ -13,10 +13,10 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.home import Home, list_registered_folders, user_cache_folder
-from cluster.agents.local.cleaning.items import CleanupItem, Removability, build_files_item
+from cluster.agents.home import RepositoryHome, get_user_cache_folder, list_known_repository_folders
+from cluster.agents.local.cleaning.items import CleanupItem, Removability, build_cleanup_item_from_paths
 from cluster.agents.local.cleaning.refs import WORK_REF_PREFIXES
-from cluster.agents.names import is_locked
+from cluster.agents.names import is_file_locked_exclusively
 from cluster.agents.workspace.location import list_workspace_roots
 from cluster.agents.workspace.records import WorkspaceRecordStore
 from cluster.runtime.clock import Clock
@@ -28,38 +28,49 @@ be paused.
 _SECONDS_PER_DAY = 24 * 3600
 
 
-async def list_machine_items(home: Home | None, clock: Clock) -> list[CleanupItem]:
+async def list_machine_cleanup_items(home: RepositoryHome | None, clock: Clock) -> list[CleanupItem]:
     """List the items on this machine that do not belong to the repository ``home``."""
     clones: dict[Removability, list[Path]] = {use: [] for use in Removability}
-    for clone in user_cache_folder().glob("*/clone.git"):
-        clones[await _classify_clone(clone, clock)] += [clone, *find_external_folders(clone / "swoosh")]
+    for clone in get_user_cache_folder().glob("*/clone.git"):
+        clones[await _decide_clone_removability(clone, clock)] += [
+            clone,
+            *find_workspace_and_cache_folders(clone / "swoosh"),
+        ]
     return [
         *_list_other_repository_items(home),
-        build_files_item(
+        build_cleanup_item_from_paths(
             f"clones that no helper has used for {UNUSED_CLONE_RETENTION_DAYS} days",
             Removability.UNNEEDED,
             clones[Removability.UNNEEDED],
         ),
-        build_files_item("unused clones with work of agents", Removability.UNMERGED, clones[Removability.UNMERGED]),
-        build_files_item("clones in use", Removability.KEPT, clones[Removability.KEPT]),
+        build_cleanup_item_from_paths(
+            "unused clones with work of agents", Removability.UNMERGED, clones[Removability.UNMERGED]
+        ),
+        build_cleanup_item_from_paths("clones in use", Removability.KEPT, clones[Removability.KEPT]),
     ]
 
 
-def _list_other_repository_items(home: Home | None) -> Iterator[CleanupItem]:
+def _list_other_repository_items(home: RepositoryHome | None) -> Iterator[CleanupItem]:
     left: list[Path] = []
-    for folder in sorted({link.readlink() for link in list_registered_folders() if link.is_symlink()}):
+    for folder in sorted({link.readlink() for link in list_known_repository_folders() if link.is_symlink()}):
         if _is_folder_missing(folder):
-            left += find_external_folders(folder)
+            left += find_workspace_and_cache_folders(folder)
         elif home is None or folder != home.folder:
-            what = f"the repository {_infer_home(folder).top}; run `swoosh clean` there"
-            yield build_files_item(what, Removability.KEPT, [folder, *find_external_folders(folder)])
+            what = f"the repository {_infer_repository_home(folder).top}; run `swoosh clean` there"
+            yield build_cleanup_item_from_paths(
+                what, Removability.KEPT, [folder, *find_workspace_and_cache_folders(folder)]
+            )
     own = (
         [record.folder for record in WorkspaceRecordStore(home)] if home else []
     )  # a repository that has moved keeps its workspaces
     left = [folder for folder in left if not any(each.is_relative_to(folder) for each in own)]
     with_work = [folder for folder in left if any(folder.glob("agents/*/*"))]
-    yield build_files_item("folders of repositories that are gone", Removability.UNNEEDED, {*left} - {*with_work})
-    yield build_files_item("workspaces of repositories that are gone or have moved", Removability.UNMERGED, with_work)
+    yield build_cleanup_item_from_paths(
+        "folders of repositories that are gone", Removability.UNNEEDED, {*left} - {*with_work}
+    )
+    yield build_cleanup_item_from_paths(
+        "workspaces of repositories that are gone or have moved", Removability.UNMERGED, with_work
+    )
 
 
 def _is_folder_missing(folder: Path) -> bool:
@@ -71,24 +82,23 @@ def _is_folder_missing(folder: Path) -> bool:
     return False
 
 
-def _infer_home(folder: Path) -> Home:
-    """Infer the repository's ``Home`` from the path of its ``.git/swoosh`` folder."""
-    return Home(folder.parent.parent if folder.parent.name == ".git" else folder.parent, folder)
+def _infer_repository_home(folder: Path) -> RepositoryHome:
+    """Infer the ``RepositoryHome`` from the path of a repository's ``.git/swoosh`` folder."""
+    return RepositoryHome(folder.parent.parent if folder.parent.name == ".git" else folder.parent, folder)
 
 
-def find_external_folders(folder: Path) -> list[Path]:
-    """Find the workspace and cache folders outside a repository that belong to its ``.git/swoosh`` ``folder``.
+def find_workspace_and_cache_folders(folder: Path) -> list[Path]:
+    """Find a repository's workspace and cache folders, which lie outside it. ``folder`` is its ``.git/swoosh``.
 
-    Their names end with digits derived from the repository's path.
-
-    There are several such folders if `swoosh up` has run in several worktrees of the repository.
+    Their names end with digits derived from the repository's path. There are several such folders if `swoosh up` has
+    run in several worktrees of the repository.
     """
-    digits = _infer_home(folder).cache_folder.name.rpartition("-")[2]
+    digits = _infer_repository_home(folder).cache_folder.name.rpartition("-")[2]
     own_roots = {root for root in list_workspace_roots() if root.is_dir() and root.stat().st_uid == os.geteuid()}
     return [path for root in own_roots for path in root.glob(f"*-{digits}") if not (path / "clone.git").exists()]
 
 
-async def _classify_clone(clone: Path, clock: Clock) -> Removability:
+async def _decide_clone_removability(clone: Path, clock: Clock) -> Removability:
     """Decide whether a helper's clone may be removed.
 
     Keep it if it is in use, cannot be read, or has a council's content, which is stored nowhere else.
@@ -96,7 +106,9 @@ async def _classify_clone(clone: Path, clock: Clock) -> Removability:
     with suppress(GitError, OSError):
         changed = max(path.lstat().st_mtime for path in (clone, *clone.iterdir(), *clone.glob("objects/*")))
         is_recent = clock.wall_us() / 1e6 - changed < UNUSED_CLONE_RETENTION_DAYS * _SECONDS_PER_DAY
-        is_used = is_recent or is_locked(_infer_home(clone.resolve() / "swoosh").merge_lock)
+        is_used = is_recent or is_file_locked_exclusively(
+            _infer_repository_home(clone.resolve() / "swoosh").merge_lock_path
+        )
         if not is_used and not any(clone.glob("swoosh/content/*")):
             return (
                 Removability.UNMERGED

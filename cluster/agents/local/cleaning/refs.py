@@ -12,9 +12,9 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from cluster.agents.git.branches import Branches, task_branch
+from cluster.agents.git.branches import SharedBranches, format_task_branch_name
 from cluster.agents.git.command import Git
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.local.cleaning.items import CleanupItem, Removability
 
 _BRANCH_REF_PREFIX = "refs/heads/"
@@ -58,14 +58,14 @@ class WorkRefInventory:
         merges: maps each task to the date of its newest merge.
     """
 
-    home: Home
+    home: RepositoryHome
     refs: tuple[WorkRef, ...]
     branches: tuple[str, ...]
     merged: frozenset[str]
     merges: dict[str, int]
 
     @classmethod
-    async def read(cls, home: Home, remote_tips: Sequence[str]) -> WorkRefInventory:
+    async def read(cls, home: RepositoryHome, remote_tips: Sequence[str]) -> WorkRefInventory:
         """Read the refs and merges from the repository.
 
         ``remote_tips`` are commits of the remote's target, for which no local ref may exist.
@@ -92,10 +92,13 @@ class WorkRefInventory:
             ref.task
             for ref in self.refs
             if ref.task
-            and (ref.name == _BRANCH_REF_PREFIX + task_branch(ref.task) or ref.seconds > self.merges.get(ref.task, 0))
+            and (
+                ref.name == _BRANCH_REF_PREFIX + format_task_branch_name(ref.task)
+                or ref.seconds > self.merges.get(ref.task, 0)
+            )
         }
 
-    async def group_into_items(self, finished: Collection[str]) -> list[CleanupItem]:
+    async def group_into_cleanup_items(self, finished: Collection[str]) -> list[CleanupItem]:
         """Group the refs into cleanup items, by whether a ref's task is in ``finished`` and whether its work is
         merged.
         """
@@ -111,9 +114,11 @@ class WorkRefInventory:
             Removability.UNMERGED: "refs with other work on finished tasks",
             Removability.KEPT: "refs with work on unfinished tasks",
         }
-        return [await self._build_refs_item(titles[use], use, refs) for use, refs in groups.items() if refs]
+        return [
+            await self._build_cleanup_item_from_refs(titles[use], use, refs) for use, refs in groups.items() if refs
+        ]
 
-    async def _build_refs_item(self, what: str, use: Removability, refs: list[WorkRef]) -> CleanupItem:
+    async def _build_cleanup_item_from_refs(self, what: str, use: Removability, refs: list[WorkRef]) -> CleanupItem:
         commits = {ref.name: ref.commit for ref in refs}
         size = await Git(self.home.git_folder)(
             *("rev-list", "--objects", "--disk-usage", "--missing=allow-any", "--stdin", "--not", *self.branches, "--"),
@@ -131,13 +136,17 @@ class WorkRefInventory:
             f"delete {name} {commits[name]}\n" for name in names if not name.startswith(_BRANCH_REF_PREFIX)
         )
         await Git(self.home.git_folder)("update-ref", "--stdin", send=others)
-        local = Branches(self.home.git_folder)
+        local = SharedBranches(self.home.git_folder)
         branches = {
             name.removeprefix(_BRANCH_REF_PREFIX): commits[name]
             for name in names
             if name.startswith(_BRANCH_REF_PREFIX)
         }
-        if left := [branch for branch, commit in branches.items() if not await local.move(branch, "", commit)]:
+        if left := [
+            branch
+            for branch, commit in branches.items()
+            if not await local.move_branch_if_unchanged(branch, "", commit)
+        ]:
             raise OSError(f"the branch {left[0]} stays, because it is checked out or has just moved")
 
 

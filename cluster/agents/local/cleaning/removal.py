@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.cleaning.items import CleanupItem, Removability
-from cluster.agents.local.cleaning.machine import list_machine_items
-from cluster.agents.local.cleaning.repository import list_repository_items, remove_empty_folders
+from cluster.agents.local.cleaning.machine import list_machine_cleanup_items
+from cluster.agents.local.cleaning.repository import list_repository_cleanup_items, remove_empty_workspace_folders
 from cluster.runtime.clock import Clock
 
 
@@ -21,18 +21,25 @@ class CleanupResult:
     failures: list[str]
 
 
-async def list_cleanup_items(home: Home | None, clock: Clock, say: Callable[[str], None]) -> list[CleanupItem]:
+async def list_cleanup_items(
+    home: RepositoryHome | None, clock: Clock, say: Callable[[str], None]
+) -> list[CleanupItem]:
     """List the items of a repository and of this machine, with the removable ones first.
 
     Raises:
         GitError, OSError: the repository cannot be read.
     """
-    found = [*(await list_repository_items(home, clock, say) if home else ()), *await list_machine_items(home, clock)]
+    found = [
+        *(await list_repository_cleanup_items(home, clock, say) if home else ()),
+        *await list_machine_cleanup_items(home, clock),
+    ]
     return [item for use in Removability for item in found if item.use is use and item.parts]
 
 
-async def remove_agreed_items(home: Home | None, clock: Clock, agreed: Collection[CleanupItem]) -> CleanupResult:
-    """Remove those parts of the cleanup items that the user has ``agreed`` to and that are still removable.
+async def remove_confirmed_items(
+    home: RepositoryHome | None, clock: Clock, agreed: Collection[CleanupItem]
+) -> CleanupResult:
+    """Remove the cleanup items that the user has ``agreed`` to, as far as they are still removable.
 
     The items are listed again first, because agents may have continued while the user was deciding. Raise ``GitError``
     or ``OSError`` if the repository cannot be read.
@@ -47,5 +54,5 @@ async def remove_agreed_items(home: Home | None, clock: Clock, agreed: Collectio
             except (OSError, RepositoryError) as error:
                 failures.append(f"{item.what}: {error}")
     if home:
-        remove_empty_folders(home)
+        remove_empty_workspace_folders(home)
     return CleanupResult(size, failures)

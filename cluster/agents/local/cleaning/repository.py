@@ -16,18 +16,18 @@ from tempfile import mkdtemp
 
 from cluster.agents.checks import caches, output
 from cluster.agents.connecting import are_own_nodes_stopped, open_repository_client
-from cluster.agents.git.branches import Branches
+from cluster.agents.git.branches import SharedBranches
 from cluster.agents.git.command import GitError
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.local.cleaning.items import CleanupItem, Removability, build_files_item, remove_paths
-from cluster.agents.local.cleaning.machine import find_external_folders
+from cluster.agents.local.cleaning.items import CleanupItem, Removability, build_cleanup_item_from_paths, remove_paths
+from cluster.agents.local.cleaning.machine import find_workspace_and_cache_folders
 from cluster.agents.local.cleaning.refs import WorkRefInventory
-from cluster.agents.local.files import up_log_path
-from cluster.agents.names import is_locked, list_agent_names_in_use, try_lock, try_lock_agent_name
+from cluster.agents.local.files import get_up_log_path
+from cluster.agents.names import is_file_locked_exclusively, list_agent_names_in_use, try_lock_agent_name, try_lock_file
 from cluster.agents.workspace import prepared, tool_caches
 from cluster.agents.workspace.factory import WorkspaceFactory
-from cluster.agents.workspace.old_worktrees import find_old_worktrees
+from cluster.agents.workspace.old_worktrees import find_legacy_worktrees
 from cluster.agents.workspace.records import WorkspaceRecordStore
 from cluster.agents.workspace.repository import GitRepository
 from cluster.network.ports import is_closed_local_port
@@ -46,7 +46,9 @@ class _TaskCompletion:
     has_unfinished: bool
 
 
-async def list_repository_items(home: Home, clock: Clock, say: Callable[[str], None]) -> list[CleanupItem]:
+async def list_repository_cleanup_items(
+    home: RepositoryHome, clock: Clock, say: Callable[[str], None]
+) -> list[CleanupItem]:
     """List all cleanup items of a repository.
 
     Raises:
@@ -57,7 +59,7 @@ async def list_repository_items(home: Home, clock: Clock, say: Callable[[str], N
     if board is not None:
         finished = {name for name, task in board.tasks.items() if task.is_finished}
         progress = _TaskCompletion(finished, len(finished) < len(board.tasks))
-    elif home.is_up:
+    elif home.is_swoosh_up_running:
         say("The cluster does not answer, so everything that belongs to a task is kept; try again in a moment.")
         progress = _TaskCompletion(set(), has_unfinished=True)
     else:
@@ -74,50 +76,56 @@ async def list_repository_items(home: Home, clock: Clock, say: Callable[[str], N
         *_list_check_output_items(home, progress),
         *_list_cache_items(home),
     ]
-    found += await work.group_into_items(finished)
-    listed = {home.folder / "logs", output.get_check_output_folder(home), up_log_path(home)}
+    found += await work.group_into_cleanup_items(finished)
+    listed = {home.folder / "logs", output.get_check_output_folder(home), get_up_log_path(home)}
     return [
         *found,
-        build_files_item("the cluster's data, keys and settings", Removability.KEPT, {*home.folder.glob("*")} - listed),
+        build_cleanup_item_from_paths(
+            "the cluster's data, keys and settings", Removability.KEPT, {*home.folder.glob("*")} - listed
+        ),
     ]
 
 
-async def _try_read_board(home: Home) -> BoardSnapshot | None:
+async def _try_read_board(home: RepositoryHome) -> BoardSnapshot | None:
     """Read the board. Return None if the repository has no cluster, or the cluster does not respond."""
     with suppress(ClientError, OSError, ValueError):
-        member = home.membership()
+        member = home.read_membership()
         if not are_own_nodes_stopped(home) and not all(map(is_closed_local_port, member.endpoints)):
-            async with open_repository_client(home, home.key(), Policy(budget=BOARD_READ_TIMEOUT_SECONDS)) as client:
+            async with open_repository_client(
+                home, home.load_signing_key(), Policy(budget=BOARD_READ_TIMEOUT_SECONDS)
+            ) as client:
                 return await Board(client, member.project).read()
     return None
 
 
-async def _read_remote_tips(home: Home, board: BoardSnapshot | None) -> list[str]:
+async def _read_remote_tips(home: RepositoryHome, board: BoardSnapshot | None) -> list[str]:
     if home.remote and board is not None and board.rules.target:
         with suppress(GitError):  # less then counts as merged
-            return list((await Branches(home.git_folder, home.remote).tips(board.rules.target)).values())
+            return list(
+                (await SharedBranches(home.git_folder, home.remote).read_branch_tips(board.rules.target)).values()
+            )
     return []
 
 
-def _list_workspace_items(home: Home, clock: Clock) -> Iterator[CleanupItem]:
+def _list_workspace_items(home: RepositoryHome, clock: Clock) -> Iterator[CleanupItem]:
     records, agents = WorkspaceRecordStore(home), home.folder / "agents"
     folders: dict[bool, list[Path]] = {True: [], False: []}
     for record in records:
         lock = (
             try_lock_agent_name(agents, record.agent)
             if record.agent
-            else try_lock(records.lock_file_path(record.folder))
+            else try_lock_file(records.get_lock_file_path(record.folder))
         )
         folders[_release_if_acquired(lock)] += [record.folder, record.scratch]
-    for old in find_old_worktrees(home):
+    for old in find_legacy_worktrees(home):
         folders[_release_if_acquired(try_lock_agent_name(agents, old.agent))].append(old.folder)
-    yield build_files_item(
+    yield build_cleanup_item_from_paths(
         "abandoned workspaces, once their work is saved",
         Removability.UNNEEDED,
         folders[True],
         partial(_recover_workspaces, home, clock),
     )
-    yield build_files_item("workspaces in use", Removability.KEPT, folders[False])
+    yield build_cleanup_item_from_paths("workspaces in use", Removability.KEPT, folders[False])
 
 
 def _release_if_acquired(lock: int | None) -> bool:
@@ -130,16 +138,16 @@ def _release_if_acquired(lock: int | None) -> bool:
     return lock is not None
 
 
-async def _recover_workspaces(home: Home, clock: Clock, _: list[str]) -> None:
+async def _recover_workspaces(home: RepositoryHome, clock: Clock, _: list[str]) -> None:
     """Save and delete abandoned workspaces, as the next start of an agent would.
 
     Each workspace is saved inside the sandbox that it was created with.
     """
-    if left := await GitRepository(WorkspaceFactory(home, clock, SandboxMode.OFF)).recover([]):
+    if left := await GitRepository(WorkspaceFactory(home, clock, SandboxMode.OFF)).recover_abandoned_workspaces([]):
         raise OSError("; ".join(left))
 
 
-def _list_log_items(home: Home, finished: set[str]) -> Iterator[CleanupItem]:
+def _list_log_items(home: RepositoryHome, finished: set[str]) -> Iterator[CleanupItem]:
     def is_finished(log: Path) -> bool:
         task = log.name.partition(".")[0]
         is_setup_of_review = log.name.endswith(".setup.log") and task.removeprefix("review-") in finished
@@ -147,13 +155,13 @@ def _list_log_items(home: Home, finished: set[str]) -> Iterator[CleanupItem]:
 
     logs = {path for pattern in ("*.log", "*.jsonl") for path in (home.folder / "logs").glob(pattern)}
     old = set(filter(is_finished, logs))
-    yield build_files_item("transcripts of finished tasks", Removability.UNNEEDED, old)
-    yield build_files_item("other transcripts", Removability.KEPT, logs - old)
-    if up_log_path(home).exists() and up_log_path(home).stat().st_size:
-        yield build_files_item(
+    yield build_cleanup_item_from_paths("transcripts of finished tasks", Removability.UNNEEDED, old)
+    yield build_cleanup_item_from_paths("other transcripts", Removability.KEPT, logs - old)
+    if get_up_log_path(home).exists() and get_up_log_path(home).stat().st_size:
+        yield build_cleanup_item_from_paths(
             "the log of `swoosh up`",
-            Removability.KEPT if home.is_up else Removability.UNNEEDED,
-            [up_log_path(home)],
+            Removability.KEPT if home.is_swoosh_up_running else Removability.UNNEEDED,
+            [get_up_log_path(home)],
             _truncate_files,
         )
 
@@ -166,30 +174,34 @@ async def _truncate_files(paths: list[str]) -> None:
         os.truncate(path, 0)
 
 
-def _list_check_output_items(home: Home, progress: _TaskCompletion) -> Iterator[CleanupItem]:
-    passes, failures = output.list_output_files(home)
-    yield build_files_item("output of checks that passed", Removability.UNNEEDED, passes)
-    yield build_files_item(
+def _list_check_output_items(home: RepositoryHome, progress: _TaskCompletion) -> Iterator[CleanupItem]:
+    passes, failures = output.list_passed_and_failed_output_files(home)
+    yield build_cleanup_item_from_paths("output of checks that passed", Removability.UNNEEDED, passes)
+    yield build_cleanup_item_from_paths(
         "output of checks that failed",
         Removability.KEPT if progress.has_unfinished else Removability.UNNEEDED,
         failures,
     )
 
 
-def _is_repository_in_use(home: Home) -> bool:
+def _is_repository_in_use(home: RepositoryHome) -> bool:
     """Return whether agents or checks may be running."""
-    return home.is_up or bool(list_agent_names_in_use(home.folder / "agents")) or is_locked(home.merge_lock)
+    return (
+        home.is_swoosh_up_running
+        or bool(list_agent_names_in_use(home.folder / "agents"))
+        or is_file_locked_exclusively(home.merge_lock_path)
+    )
 
 
-def remove_empty_folders(home: Home) -> None:
+def remove_empty_workspace_folders(home: RepositoryHome) -> None:
     """Remove this repository's workspace folders that are empty. Never look inside a workspace."""
-    for top in () if _is_repository_in_use(home) else find_external_folders(home.folder):
+    for top in () if _is_repository_in_use(home) else find_workspace_and_cache_folders(home.folder):
         for folder in (*top.glob("agents/*"), *top.glob("*"), top):
             with suppress(OSError):
                 folder.rmdir()
 
 
-def _list_cache_items(home: Home) -> Iterator[CleanupItem]:
+def _list_cache_items(home: RepositoryHome) -> Iterator[CleanupItem]:
     """List the repository's caches as cleanup items.
 
     Keep the downloads of package managers while agents or checks may be running, because installed environments refer
@@ -205,8 +217,8 @@ def _list_cache_items(home: Home) -> Iterator[CleanupItem]:
         ),
     )
     for what, name, use in kinds:
-        found = [path for folder in find_external_folders(home.folder) for path in folder.glob(f"{name}*")]
-        yield build_files_item(what, use, found, _remove_caches)
+        found = [path for folder in find_workspace_and_cache_folders(home.folder) for path in folder.glob(f"{name}*")]
+        yield build_cleanup_item_from_paths(what, use, found, _remove_caches)
 
 
 async def _remove_caches(paths: list[str]) -> None:

@@ -23,11 +23,12 @@ from swoosh.state import Check, CheckPurpose
 
 BATCH_MAX = limits.MERGE_BATCH_MAX
 _ASSUMED_PASSED_SUBMISSIONS = 10
-"""Is the number of passed submissions that is added to the real count when the batch size is chosen, so that one
-early failure does not shrink batches to a single submission.
+"""Sets how many imaginary passed submissions are counted when the batch size is chosen.
+
+They keep one early failure from shrinking batches to a single submission.
 """
 _BATCH_FRACTION = 0.7
-"""Is the batch size as a fraction of the average number of good submissions between two bad submissions.
+"""Sets the batch size, as a fraction of the average number of good submissions between two bad ones.
 
 The value is about ln 2, so a batch passes about every second time. A check gives the most information when both results
 are equally likely.
@@ -48,20 +49,20 @@ class MergeCandidate:
 
 @dataclass(frozen=True, slots=True)
 class CheckBatch:
-    """Is the merge queue's decision to check the first ``size`` candidates together."""
+    """Tells the merge queue to check the first ``size`` candidates together."""
 
     size: int
 
 
 @dataclass(frozen=True, slots=True)
-class CheckTarget:
-    """Is the merge queue's decision to check the target branch by itself, without any submission."""
+class CheckTargetAlone:
+    """Tells the merge queue to check the target branch by itself, without any submission."""
 
 
 @dataclass(frozen=True, slots=True)
 class MergeBatch:
-    """Is the merge queue's decision to merge the first ``size`` candidates, which have passed ``check``, into the
-    target branch.
+    """Tells the merge queue to merge the first ``size`` candidates into the target branch. They have passed
+    ``check``.
     """
 
     size: int
@@ -70,7 +71,7 @@ class MergeBatch:
 
 @dataclass(frozen=True, slots=True)
 class BlameFirstCandidate:
-    """Is the merge queue's decision to send the first candidate back as failed.
+    """Tells the merge queue to send the first candidate back as failed.
 
     ``check`` is that candidate's last failed check.
     """
@@ -79,13 +80,11 @@ class BlameFirstCandidate:
 
 
 @dataclass(frozen=True, slots=True)
-class TargetBroken:
-    """Is the merge queue's decision to wait, because the target branch fails the check by itself and no submission
-    fixes it.
-    """
+class WaitForTargetFix:
+    """Tells the merge queue to wait, because the target branch fails the check by itself and no submission fixes it."""
 
 
-QueueDecision = CheckBatch | CheckTarget | MergeBatch | BlameFirstCandidate | TargetBroken
+QueueDecision = CheckBatch | CheckTargetAlone | MergeBatch | BlameFirstCandidate | WaitForTargetFix
 
 
 def choose_batch_size(results: RecordedCheckResults) -> int:
@@ -98,11 +97,10 @@ def choose_batch_size(results: RecordedCheckResults) -> int:
 
 
 def count_candidates_needed(results: RecordedCheckResults, next_checks: Sequence[Check]) -> int:
-    """Return how many merge candidates must be prepared for ``decide_queue_step``, given the recorded checks of the
-    next submission.
+    """Return how many merge candidates must be prepared for ``decide_queue_step``.
 
-    A submission that was checked before needs a full batch, because it may be part of a batch that has passed, or of a
-    batch that is being bisected.
+    ``next_checks`` are the recorded checks of the next submission. A submission that was checked before needs a full
+    batch, because its earlier batch may have passed or may be under bisection.
     """
     if results.is_target_broken:
         return 1
@@ -120,9 +118,11 @@ def decide_queue_step(
         return passed_batch
     if results.is_target_broken:
         if retest:
-            return CheckTarget()
-        return CheckBatch(1) if candidates else TargetBroken()
-    failing = next((size for size, each in enumerate(candidates, 1) if results.list_recent_failures(each.tree)), None)
+            return CheckTargetAlone()
+        return CheckBatch(1) if candidates else WaitForTargetFix()
+    failing = next(
+        (size for size, each in enumerate(candidates, 1) if results.list_failures_since_last_pass(each.tree)), None
+    )
     if failing is None:
         return CheckBatch(min(choose_batch_size(results), len(candidates)))
     if failing > 1:
@@ -143,12 +143,12 @@ def _find_passed_batch(candidates: Sequence[MergeCandidate], results: RecordedCh
 
 def _decide_after_failure(first: MergeCandidate, results: RecordedCheckResults) -> QueueDecision:
     """Decide whether to blame the first candidate, whose tree has failed, or to run another check first."""
-    failures = results.list_recent_failures(first.tree)
+    failures = results.list_failures_since_last_pass(first.tree)
     passes = [
-        each for each in results.list_tree_checks(results.target) if each.passed and each.number > failures[0].number
+        each for each in results.list_checks_of_tree(results.target) if each.passed and each.number > failures[0].number
     ]
     if not passes or not results.has_tree_passed(results.target):
-        return CheckTarget()
+        return CheckTargetAlone()
     # Otherwise the failure was that of an earlier submission with the same files, and its cause may be gone.
     is_own = failures[-1] in first.checks
     return BlameFirstCandidate(failures[-1]) if is_own and failures[-1].number > passes[0].number else CheckBatch(1)

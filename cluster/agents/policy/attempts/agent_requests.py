@@ -1,4 +1,7 @@
-"""Prepares a running agent's request for the board, and decides what the agent is told if no person can be asked."""
+"""Prepares a running agent's question or permission request for the task board.
+
+It also chooses the answer if no person can be asked.
+"""
 
 from __future__ import annotations
 
@@ -16,11 +19,10 @@ _UNATTENDED_ANSWER_TEXT = "Nobody can answer now. Decide by yourself."
 _QUESTION_DETAIL_CHARS_MAX = 1_000
 
 
-def iter_redacted_requests(request: AgentInputRequest) -> Iterator[AgentInputRequest]:
-    """Yield versions of an agent's request to try on the board, each with less of the agent's own text than the
-    previous version.
+def iter_redacted_request_versions(request: AgentInputRequest) -> Iterator[AgentInputRequest]:
+    """Yield versions of an agent's request, each with less of the agent's own text than the one before.
 
-    The later versions serve in case the nodes' policy refuses that text. The choices keep their order in every version.
+    If the nodes' policy refuses one version, the next can be tried. The choices keep their order in every version.
     """
     choices = tuple(
         Choice(
@@ -28,8 +30,8 @@ def iter_redacted_requests(request: AgentInputRequest) -> Iterator[AgentInputReq
         )
         for place, each in enumerate(request.choices[:CHOICES_MAX], 1)
     )
-    asked = text.sanitize_head(request.text, limits.TEXT_CHARS_MAX) or "The agent waits for you."
-    cleaned = replace(request, text=asked, detail=_truncate_detail(request.detail), choices=choices)
+    asked = text.sanitize_text_beginning(request.text, limits.TEXT_CHARS_MAX) or "The agent waits for you."
+    cleaned = replace(request, text=asked, detail=_truncate_request_detail(request.detail), choices=choices)
     yield cleaned
     if cleaned.detail:
         yield replace(cleaned, detail=_HIDDEN_BY_POLICY_TEXT)
@@ -41,10 +43,11 @@ def iter_redacted_requests(request: AgentInputRequest) -> Iterator[AgentInputReq
     yield replace(cleaned, text=_HIDDEN_BY_POLICY_TEXT, detail="", choices=numbered)
 
 
-def translate_answer_for_agent(request: AgentInputRequest, shown: AgentInputRequest, answer: str) -> str:
+def map_answer_to_original_choice(request: AgentInputRequest, shown: AgentInputRequest, answer: str) -> str:
     """Convert a person's ``answer`` to the choice id that the agent used in its original ``request``.
 
-    ``shown`` is the redacted request that the person saw. Return an answer that is not one of its choice ids unchanged.
+    ``shown`` is the redacted request that the person saw. If the answer is not a choice id of ``shown``, return it
+    unchanged.
     """
     ids = {each.id: own.id for each, own in zip(shown.choices, request.choices, strict=False)}
     return ids.get(answer, answer)
@@ -57,7 +60,10 @@ def choose_unattended_answer(request: AgentInputRequest) -> str:
 
 
 def format_unanswered_request(request: AgentInputRequest) -> str:
-    """Format the question with which an attempt ends if nobody has answered its request in time."""
+    """Format an agent's request as a question for a person.
+
+    The attempt ends with this question if nobody has answered the request in time.
+    """
     choices = f"Its choices were: {', '.join(each.label for each in request.choices)}." if request.choices else ""
     if request.kind == RequestKind.PERMISSION:
         choices = "Nobody answered in time. Say how to go on; if the next attempt needs this permission, it asks again."
@@ -70,7 +76,7 @@ def _clean_choice_text(words: str) -> str:
     return text.to_short_line(text.sanitize_text(words), limits.NAME_CHARS_MAX)
 
 
-def _truncate_detail(detail: str) -> str:
+def _truncate_request_detail(detail: str) -> str:
     """Sanitize the detail text of an agent's request, and truncate it to the board's limit.
 
     Append a note if text was cut off, because a person who allows a command must know that they have not seen the whole

@@ -34,8 +34,9 @@ LIMIT_RESET_WAIT_MS_MAX = 8 * 24 * 3_600_000
 The longest usage limits are weekly, so a later reset time must have been misread.
 """
 COOLDOWNS_BEFORE_FORCED_BACKOFF = 5
-"""After this many consecutive cooldowns, each further cooldown gets longer, even if the agent keeps reporting that
-its usage limit is about to reset.
+"""After this many consecutive cooldowns, each further cooldown gets longer.
+
+This holds even if the agent keeps reporting that its usage limit is about to reset.
 """
 ERRORS_BEFORE_BLAMING_TASK = 10
 """After this many unexplained errors with one task, the task is blamed for them, provided that the agent's command
@@ -43,8 +44,9 @@ has worked at least once.
 """
 FAILED_TASKS_BEFORE_BLAMING_COMMAND = 3
 COOLDOWNS_BEFORE_GIVING_UP = {AttemptCause.LOGIN: 3, AttemptCause.MACHINE: 8, AttemptCause.UNKNOWN: 8}
-"""Maps a cause of unavailability to the number of consecutive cooldowns after which waiting is futile and a person must
-help.
+"""Maps each cause of unavailability to a number of consecutive cooldowns.
+
+After that many, waiting is futile and a person must help.
 
 Usage limits and outages are not listed, since they end by themselves.
 """
@@ -53,7 +55,7 @@ UNEXPLAINED_CAUSES = (AttemptCause.UNKNOWN, AttemptCause.MACHINE)
 
 
 @dataclass(frozen=True, slots=True)
-class Cooldown:
+class AgentCooldown:
     """Describes a pause from ``since_ms`` to ``until_ms`` in which agents start nothing.
 
     ``number`` counts the consecutive cooldowns.
@@ -74,8 +76,8 @@ class Cooldown:
 class AgentRunCircumstances:
     """Records the circumstances of one run of a coding agent.
 
-    These are its start and end times, the number of ``agents`` with the same command and role, and whether the machine
-    is short of resources.
+    ``began_ms`` and ``ended_ms`` are its start and end times. ``agents`` counts the agents with the same command and
+    role. ``has_shortage`` says whether the machine is short of resources.
     """
 
     began_ms: int
@@ -84,11 +86,11 @@ class AgentRunCircumstances:
     has_shortage: bool
 
 
-class CommandAvailability:
+class AgentCommandAvailability:
     """Tracks the errors and cooldowns of one coding agent's command, either as a worker or as a reviewer."""
 
     def __init__(self) -> None:
-        self.cooldown: Cooldown | None = None
+        self.cooldown: AgentCooldown | None = None
         """The latest cooldown, unless the command has worked since. It may be over."""
         self._worked: dict[str, int | None] = {}
         """For each task, when its latest run began; None if the command did not get going. The newest run is last."""
@@ -103,37 +105,41 @@ class CommandAvailability:
         """The task of each run that has failed since the last success."""
         self._has_worked = self._has_succeeded = False
 
-    def record_run_result(self, task: str, result: Ending | AgentUnavailability, run: AgentRunCircumstances) -> Ending:
-        """Update the availability of the agent's command with the ``result`` of a run, and return how the attempt
-        at ``task`` ends.
+    def record_run_and_decide_ending(
+        self, task: str, result: Ending | AgentUnavailability, run: AgentRunCircumstances
+    ) -> Ending:
+        """Record the ``result`` of a run, which updates the availability of the agent's command.
+
+        Return the outcome of the attempt at ``task``.
         """
         if isinstance(result, Ending):
             failed, succeeded = result.outcome == AttemptOutcome.FAILED, result.outcome == AttemptOutcome.SUBMITTED
             if result.outcome != AttemptOutcome.INTERRUPTED:
-                self.record_started_run(task, run.began_ms, failed=failed, succeeded=succeeded)
+                self.record_available_run(task, run.began_ms, failed=failed, succeeded=succeeded)
             if failed:
-                self.back_off_after_failure(run.agents, run.ended_ms)
+                self.start_cooldown_if_failing_repeatedly(run.agents, run.ended_ms)
             return result
         if result.cause is AttemptCause.MACHINE and run.has_shortage:
             return outcomes.build_unavailable_ending(
                 result
             )  # nobody is to blame, and the pool waits until there is room again
-        if self.is_task_at_fault(task, result):
-            self.record_started_run(task, run.began_ms, failed=True, blamed=True)
+        if self.is_error_caused_by_task(task, result):
+            self.record_available_run(task, run.began_ms, failed=True, blamed=True)
             return outcomes.build_failed_ending(result.message)
         self.record_unavailable_run(task, result, run.began_ms, run.ended_ms)
         return outcomes.build_unavailable_ending(result)
 
-    def record_other_role_run(self, result: Ending | AgentUnavailability, run: AgentRunCircumstances) -> None:
-        """Start a cooldown if a run of the same agent command in the other role (worker or reviewer) was unavailable
-        for a known cause.
+    def start_cooldown_for_other_role_error(
+        self, result: Ending | AgentUnavailability, run: AgentRunCircumstances
+    ) -> None:
+        """Start a cooldown if the same agent command was unavailable in its other role, and the cause is known.
 
-        Workers and reviewers share one account, so a usage limit affects both roles.
+        The two roles are worker and reviewer. They share one account, so a usage limit affects both.
         """
         if isinstance(result, AgentUnavailability) and result.cause not in UNEXPLAINED_CAUSES:
             self.start_cooldown(result, run.began_ms, run.ended_ms)
 
-    def record_started_run(
+    def record_available_run(
         self, task: str, began_ms: int, *, failed: bool = False, succeeded: bool = False, blamed: bool = False
     ) -> None:
         """Record a run on ``task`` in which the agent's command itself worked, whether or not the attempt succeeded.
@@ -154,7 +160,7 @@ class CommandAvailability:
         if self.cooldown is not None and began_ms >= self.cooldown.since_ms:
             self.cooldown = None
 
-    def is_task_at_fault(self, task: str, why: AgentUnavailability) -> bool:
+    def is_error_caused_by_task(self, task: str, why: AgentUnavailability) -> bool:
         """Return whether the error ``why`` is caused by ``task`` rather than by the agent's command."""
         if why.cause not in UNEXPLAINED_CAUSES or not self._errors[task]:
             return False
@@ -189,24 +195,25 @@ class CommandAvailability:
             )
             until = max(why.until_ms + LIMIT_RESET_MARGIN_MS, now_ms + least)
         if last is None or number > last.number or until > last.until_ms:
-            self.cooldown = Cooldown(why, now_ms, until, number)
+            self.cooldown = AgentCooldown(why, now_ms, until, number)
 
     def order_problem_tasks_last(self, tasks: Iterable[str]) -> Iterator[str]:
-        """Yield ``tasks``, moving those on which the agent's command had errors to the end, so that they do not delay
-        the others.
+        """Yield ``tasks`` in order, but put those last on which the agent's command had errors.
 
-        Repeated usage limits or outages with one task also count, since the task may cause them. ``tasks`` is consumed
-        lazily.
+        They then do not delay the others.
+
+        Repeated usage limits or outages with one task also count as errors, since the task may cause them. ``tasks`` is
+        consumed lazily.
         """
         problem_tasks = []
         for task in tasks:
-            if any(self._rank_task_problems(task)):
+            if any(self._compute_problem_sort_key(task)):
                 problem_tasks.append(task)
             else:
                 yield task
-        yield from sorted(problem_tasks, key=self._rank_task_problems)
+        yield from sorted(problem_tasks, key=self._compute_problem_sort_key)
 
-    def _rank_task_problems(self, task: str) -> tuple[int, bool, bool]:
+    def _compute_problem_sort_key(self, task: str) -> tuple[int, bool, bool]:
         return self._errors[task], self._unavailable[task] > 1, task in self._failed
 
     def is_command_broken(self, agents: int) -> bool:
@@ -215,7 +222,7 @@ class CommandAvailability:
         """
         return not self._has_succeeded and len(self._failed) >= FAILED_TASKS_BEFORE_BLAMING_COMMAND + agents - 1
 
-    def back_off_after_failure(self, agents: int, now_ms: int) -> None:
+    def start_cooldown_if_failing_repeatedly(self, agents: int, now_ms: int) -> None:
         """Start a cooldown after a failed attempt if the agent's command has failed with many tasks since its last
         success.
         """
@@ -223,7 +230,7 @@ class CommandAvailability:
         if self._has_succeeded and self.cooldown is None and len(set(self._failures)) >= most:
             rounds = (len(self._failures) - most) // agents
             why = AgentUnavailability(AttemptCause.UNKNOWN, COMMAND_KEEPS_FAILING_REASON)
-            self.cooldown = Cooldown(why, now_ms, now_ms + _compute_cooldown_ms(rounds), 0)
+            self.cooldown = AgentCooldown(why, now_ms, now_ms + _compute_cooldown_ms(rounds), 0)
 
     def _record_latest_run(self, task: str, began_ms: int | None) -> None:
         self._worked.pop(task, None)

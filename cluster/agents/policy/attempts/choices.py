@@ -1,4 +1,4 @@
-"""Reads a person's answer to a request for which the agent offers choices."""
+"""Matches a person's answer to one of the choices that an agent has offered."""
 
 from __future__ import annotations
 

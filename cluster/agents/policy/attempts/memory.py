@@ -23,7 +23,7 @@ _BYTES_PER_UNIT = {"m": MB, "g": GB, "mi": 1 << 20, "gi": 1 << 30}
 
 
 @dataclass(frozen=True, slots=True)
-class AttemptMemory:
+class UsedAndExpectedMemory:
     """Holds a running attempt's current memory use and its expected peak."""
 
     used: int
@@ -31,17 +31,18 @@ class AttemptMemory:
 
 
 def estimate_attempt_memory(finished: Sequence[int], others: Iterable[int], assumed: int) -> int:
-    """Estimate the peak memory of a new attempt, in bytes, from the peaks of ``finished`` attempts.
+    """Estimate the peak memory of a new attempt, in bytes.
 
-    The peaks in ``others`` belong to attempts that are still running or may have failed early, so they can only raise
-    the estimate. While no attempt has finished, the estimate is at least ``assumed``.
+    ``finished`` holds the peaks of finished attempts. ``others`` holds the peaks of attempts that are still running or
+    may have failed early, so those can only raise the estimate. Until an attempt has finished, the estimate is at least
+    ``assumed``.
     """
     measured = max([0, *finished, *others]) * (100 + _SAFETY_MARGIN_PERCENT) // 100
     return measured if finished else max(measured, assumed)
 
 
 def explain_memory_shortage(
-    needed: int, running: Sequence[AttemptMemory], available: int, limit: int | None
+    needed: int, running: Sequence[UsedAndExpectedMemory], available: int, limit: int | None
 ) -> str | None:
     """Return why an attempt that needs ``needed`` bytes must wait, or None if it fits.
 

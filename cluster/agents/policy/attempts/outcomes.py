@@ -60,7 +60,7 @@ class AttemptCircumstances:
     is_follow_up: bool = False
 
 
-def decide_work_outcome(
+def decide_worker_run_outcome(
     run: FinishedAgentRun, about: AttemptCircumstances
 ) -> ReadyForSubmissionGate | Ending | AgentUnavailability:
     """Decide the outcome of a worker's run."""
@@ -80,7 +80,7 @@ def decide_work_outcome(
     return ReadyForSubmissionGate()
 
 
-def decide_review_outcome(
+def decide_reviewer_run_outcome(
     run: FinishedAgentRun, *, conversational: bool, slept: bool
 ) -> ReviewerApproval | ReviewerRejection | Ending | AgentUnavailability:
     """Decide the outcome of a reviewer's run.
@@ -96,7 +96,7 @@ def decide_review_outcome(
     if run.exit.stop is not CommandEndCause.EXITED or run.error or (slept and not run.succeeded):
         return _classify_run_error(run, slept=slept, is_early=True)
     if isinstance(verdict, ReviewerRejection):
-        return ReviewerRejection(text.sanitize_head(verdict.reason) or "the reviewer gave no reason")
+        return ReviewerRejection(text.sanitize_text_beginning(verdict.reason) or "the reviewer gave no reason")
     if isinstance(signal, QuestionSignal):
         return build_question_ending(signal.text)
     if isinstance(signal, GivingUpSignal):
@@ -108,9 +108,10 @@ def decide_review_outcome(
     return verdict or build_failed_ending(f"it gave no clear verdict, APPROVE or REJECT; {_describe_last_output(run)}")
 
 
-def is_conversational(run: FinishedAgentRun) -> bool:
-    """Return whether ``run`` shows that the agent's program replies in natural language, unlike a test suite, for
-    example.
+def replies_in_natural_language(run: FinishedAgentRun) -> bool:
+    """Return whether ``run`` shows that the agent's program replies in natural language.
+
+    A test suite, for example, does not.
     """
     return run.conversational or has_verdict_wording(run.reply)
 
@@ -122,7 +123,7 @@ def has_failed_immediately(run: FinishedAgentRun) -> bool:
     )
 
 
-def derive_unavailability(run: FinishedAgentRun) -> AgentUnavailability:
+def derive_agent_unavailability(run: FinishedAgentRun) -> AgentUnavailability:
     """Return why the agent was unavailable in a failed ``run``.
 
     The cause is unknown unless the run has reported a cause.
@@ -131,15 +132,16 @@ def derive_unavailability(run: FinishedAgentRun) -> AgentUnavailability:
 
 
 def build_give_up_ending(signal: GivingUpSignal, task: str, board: BoardSnapshot, began_at: int) -> Ending:
-    """Build the outcome of an attempt whose agent gave up: blocked if other tasks can still help, and otherwise failed.
+    """Build the outcome of an attempt whose agent gave up.
 
-    ``began_at`` is the number of tasks that were finished when the attempt began.
+    The attempt counts as blocked if other tasks can still help, and otherwise as failed. ``began_at`` is the number of
+    tasks that were finished when the attempt began.
     """
-    reason = text.sanitize_head(signal.reason) or "the agent gave up, and gave no reason"
+    reason = text.sanitize_text_beginning(signal.reason) or "the agent gave up, and gave no reason"
     if needs := scheduler.select_new_dependencies(board, task, signal.needs):
         return Ending(AttemptOutcome.BLOCKED, reason, needs=needs)
-    if scheduler.can_other_tasks_help(board, task, began_at):
-        until = began_at + scheduler.compute_merges_to_wait(board.tasks[task])
+    if scheduler.can_other_tasks_unblock_task(board, task, began_at):
+        until = began_at + scheduler.compute_backoff_merge_count(board.tasks[task])
         return Ending(AttemptOutcome.BLOCKED, reason, until_merges=until)
     return build_failed_ending(reason)
 
@@ -147,23 +149,24 @@ def build_give_up_ending(signal: GivingUpSignal, task: str, board: BoardSnapshot
 def build_question_ending(asked: str) -> Ending:
     """Build the outcome of an attempt whose agent has asked a question that a person must answer."""
     return Ending(
-        AttemptOutcome.QUESTION, text.sanitize_head(asked, 4 * text.CHARS) or "the agent asked, but wrote no question"
+        AttemptOutcome.QUESTION,
+        text.sanitize_text_beginning(asked, 4 * text.CHARS) or "the agent asked, but wrote no question",
     )
 
 
 def build_failed_ending(reason: str) -> Ending:
     """Build the outcome of a failed attempt, which counts against the task's retry limit."""
-    return Ending(AttemptOutcome.FAILED, text.sanitize_head(reason, 4 * text.CHARS) or "no reason was given")
+    return Ending(AttemptOutcome.FAILED, text.sanitize_text_beginning(reason, 4 * text.CHARS) or "no reason was given")
 
 
 def build_interrupted_ending(cause: AttemptCause, reason: str) -> Ending:
     """Build the outcome of an attempt that was interrupted from outside."""
-    return Ending(AttemptOutcome.INTERRUPTED, text.sanitize_head(reason) or "no reason was given", cause)
+    return Ending(AttemptOutcome.INTERRUPTED, text.sanitize_text_beginning(reason) or "no reason was given", cause)
 
 
 def build_unavailable_ending(why: AgentUnavailability) -> Ending:
     """Build the outcome of an attempt whose agent could not work."""
-    reason = text.sanitize_head(why.message) or "the agent could not work"
+    reason = text.sanitize_text_beginning(why.message) or "the agent could not work"
     return Ending(AttemptOutcome.UNAVAILABLE, reason, why.cause, until_ms=max(why.until_ms or 0, 0))
 
 
@@ -171,7 +174,7 @@ def _classify_run_error(run: FinishedAgentRun, *, slept: bool, is_early: bool) -
     if slept:
         return build_interrupted_ending(AttemptCause.SLEEP, "the machine slept during the attempt")
     return (
-        derive_unavailability(run)
+        derive_agent_unavailability(run)
         if is_early and has_failed_immediately(run)
         else build_failed_ending(_describe_run_error(run))
     )
@@ -182,14 +185,14 @@ def _describe_run_error(run: FinishedAgentRun) -> str:
     if run.exit.stop is not CommandEndCause.EXITED:
         return f"it {run.exit}; {_describe_last_output(run)}"
     return (
-        text.sanitize_head(run.error or "")
-        or text.sanitize_tail(run.reply)
+        text.sanitize_text_beginning(run.error or "")
+        or text.sanitize_last_lines(run.reply)
         or f"it {run.exit} and {_describe_missing_output(run)}"
     )
 
 
 def _describe_last_output(run: FinishedAgentRun) -> str:
-    last = text.sanitize_tail(run.reply, 3)
+    last = text.sanitize_last_lines(run.reply, 3)
     return f"the last output was: {last}" if last else f"it {_describe_missing_output(run)}"
 
 

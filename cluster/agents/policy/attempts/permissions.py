@@ -36,7 +36,7 @@ class CloudProvider(StrEnum):
 
 
 def is_untrusted_task(task: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
-    """Return whether an outsider to the project has written ``task``, or may have caused an agent to add it.
+    """Return whether ``task`` may come from somebody outside the project, directly or through an agent that added it.
 
     The board records which agent has added a task, but not during which attempt. So a task is untrusted if the agent
     that added it had earlier worked on or reviewed an untrusted task.
@@ -55,16 +55,17 @@ def is_untrusted_task(task: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
     return follows(task)
 
 
-def advise_on_denied_commands(untrusted: bool) -> str:
+def format_denied_command_advice(untrusted: bool) -> str:
     """Return advice on how the user can allow denied commands. It depends on whether the task is ``untrusted``."""
     if untrusted:
         return "A stranger's task and its follow-ups may run only the check. To allow more, add the task yourself."
     return f"Allow them in the agent's own settings, or allow every command with {ALLOW_COMMANDS_FLAG}."
 
 
-def format_denial_warnings(recent: Iterable[BoardTask], tasks: Mapping[str, BoardTask]) -> Iterator[str]:
-    """Yield warnings for the report that list the commands denied in the ``recent`` tasks, and say how to allow
-    them.
+def format_denied_command_warnings(recent: Iterable[BoardTask], tasks: Mapping[str, BoardTask]) -> Iterator[str]:
+    """Yield warnings about the commands that agents were not allowed to run in the ``recent`` tasks.
+
+    The warnings appear in the report, and say how to allow those commands.
     """
     by_trust: dict[bool, list[Finding]] = {}
     for task in recent:
@@ -78,5 +79,5 @@ def format_denial_warnings(recent: Iterable[BoardTask], tasks: Mapping[str, Boar
         )
         yield (
             f"Agents were denied {count} in {format_count_with_noun(len(found), 'task')}: {commands}. "
-            f"{advise_on_denied_commands(untrusted)}"
+            f"{format_denied_command_advice(untrusted)}"
         )

@@ -20,9 +20,13 @@ from itertools import islice
 from math import inf
 
 from cluster.agents.policy.attempts import supervision
-from cluster.agents.policy.attempts.availability import COMMAND_KEEPS_FAILING_REASON, CommandAvailability, Cooldown
+from cluster.agents.policy.attempts.availability import (
+    COMMAND_KEEPS_FAILING_REASON,
+    AgentCommandAvailability,
+    AgentCooldown,
+)
 from cluster.agents.policy.scheduling import scheduler
-from cluster.agents.policy.scheduling.routing import PresentWorkers
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools
 from swoosh.client.tasks import PROGRESS_ONLY_TRANSITIONS, FullBoardSnapshot
 from swoosh.state import AttemptCause, TaskRules
 
@@ -46,7 +50,7 @@ _USAGE_TRANSITIONS = ("TASK_RENEWED", "TASK_DONE", "TASK_ATTEMPT_RECORDED")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AgentSituation:
+class AgentDecisionInputs:
     """Holds the facts from which one agent of a pool decides its next action.
 
     Attributes:
@@ -59,9 +63,9 @@ class AgentSituation:
     """
 
     snapshot: FullBoardSnapshot
-    workers: PresentWorkers
+    workers: PresentWorkerPools
     now_ms: int
-    availability: CommandAvailability
+    availability: AgentCommandAvailability
     agents: int
     candidates: Sequence[str]
     wanted: Iterable[str]
@@ -69,7 +73,7 @@ class AgentSituation:
     once: bool
     until_done: bool
     no_room: str | None = None
-    run_hold: supervision.WorkHold | None = None
+    run_hold: supervision.PauseOrBudgetHold | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,13 +99,13 @@ class WaitForMemory:
 
 
 @dataclass(frozen=True, slots=True)
-class AgentWait:
+class WaitAndRetry:
     """Tells the agent to start nothing, and to decide again after ``seconds`` or when the board changes."""
 
     cause: AttemptCause
     reason: str
     seconds: float
-    cooldown: Cooldown | None = None
+    cooldown: AgentCooldown | None = None
 
     @property
     def is_pause_or_budget(self) -> bool:
@@ -111,7 +115,7 @@ class AgentWait:
         """
         return self.cause in (AttemptCause.PAUSE, AttemptCause.BUDGET)
 
-    def is_same_wait_as(self, other: AgentWait | None) -> bool:
+    def is_same_wait_as(self, other: WaitAndRetry | None) -> bool:
         """Return whether this wait continues the wait ``other``, ignoring differences in duration and in the text
         of the reason.
         """
@@ -132,25 +136,27 @@ class QuitEarly:
 
 @dataclass(frozen=True, slots=True)
 class FinishWorking:
-    """Tells an agent that runs until all work is done to exit, unless the board changes within ``grace_seconds``.
+    """Tells an agent to exit, unless the board changes within ``grace_seconds``.
 
-    ``hold`` is the pause or spent budget because of which work remains, if any.
+    It applies to an agent that runs until all work is done.
+
+    If work remains because of a pause or a spent budget, ``hold`` describes that cause.
     """
 
     grace_seconds: float = 0.0
-    hold: supervision.WorkHold | None = None
+    hold: supervision.PauseOrBudgetHold | None = None
 
 
 def decide_agent_action(
-    now: AgentSituation,
-) -> TakeTask | StayIdle | WaitForMemory | AgentWait | QuitEarly | FinishWorking:
+    now: AgentDecisionInputs,
+) -> TakeTask | StayIdle | WaitForMemory | WaitAndRetry | QuitEarly | FinishWorking:
     """Decide what the agent does next."""
     if now.availability.is_command_broken(now.agents):
         return QuitEarly(AttemptCause.UNKNOWN, COMMAND_KEEPS_FAILING_REASON)
-    board, hold = now.snapshot.board, now.run_hold or supervision.find_work_hold(now.snapshot, now.now_ms)
-    if now.until_done and _is_all_done(now, hold):
+    board, hold = now.snapshot.board, now.run_hold or supervision.find_pause_or_budget_hold(now.snapshot, now.now_ms)
+    if now.until_done and _is_no_agent_work_left(now, hold):
         grace = DELAYED_MERGE_WAIT_SECONDS if scheduler.has_delayed_merge(board) else 0.0
-        return FinishWorking(grace, None if scheduler.only_a_person_can_help(board, now.workers) else hold)
+        return FinishWorking(grace, None if scheduler.is_automatic_work_exhausted(board, now.workers) else hold)
     if not hold and not now.candidates:
         return StayIdle()
     if (wait := _find_reason_to_wait(now, hold)) is None:
@@ -159,25 +165,28 @@ def decide_agent_action(
     return QuitEarly(wait.cause, wait.reason) if now.once or is_hopeless else wait
 
 
-def _is_all_done(now: AgentSituation, hold: supervision.WorkHold | None) -> bool:
+def _is_no_agent_work_left(now: AgentDecisionInputs, hold: supervision.PauseOrBudgetHold | None) -> bool:
     """Return whether the agents have nothing more to do, so that they may finish.
 
-    That is so if all remaining tasks need a person, or if a budget for all agents is spent and all accepted work is
-    merged. New reviewers first look at the submissions that earlier reviewers have left to a person. The workers stay
-    during those reviews, because a rejection gives them work.
+    This is true in two cases:
+    - All remaining tasks need a person.
+    - A budget for all agents is spent, and all accepted work is merged.
+
+    New reviewers first look at the submissions that earlier reviewers have left to a person. The workers stay during
+    those reviews, because a rejection gives them work.
     """
     if hold and hold.cause is AttemptCause.BUDGET:
         return not scheduler.has_claim_or_pending_merge(now.snapshot.board)
-    return scheduler.only_a_person_can_help(now.snapshot.board, now.workers) and not any(now.wanted)
+    return scheduler.is_automatic_work_exhausted(now.snapshot.board, now.workers) and not any(now.wanted)
 
 
-def _find_reason_to_wait(now: AgentSituation, hold: supervision.WorkHold | None) -> AgentWait | None:
+def _find_reason_to_wait(now: AgentDecisionInputs, hold: supervision.PauseOrBudgetHold | None) -> WaitAndRetry | None:
     if hold:
-        return AgentWait(hold.cause, hold.reason, (hold.until_ms - now.now_ms) / 1000 if hold.until_ms else inf)
+        return WaitAndRetry(hold.cause, hold.reason, (hold.until_ms - now.now_ms) / 1000 if hold.until_ms else inf)
     if now.shortage:
-        return AgentWait(AttemptCause.MACHINE, now.shortage, SHORTAGE_RECHECK_SECONDS)
+        return WaitAndRetry(AttemptCause.MACHINE, now.shortage, SHORTAGE_RECHECK_SECONDS)
     if (cooldown := now.availability.cooldown) and cooldown.until_ms > now.now_ms:
-        return AgentWait(cooldown.why.cause, cooldown.why.message, (cooldown.until_ms - now.now_ms) / 1000, cooldown)
+        return WaitAndRetry(cooldown.why.cause, cooldown.why.message, (cooldown.until_ms - now.now_ms) / 1000, cooldown)
     return None
 
 
@@ -204,18 +213,18 @@ def compute_claim_backoff_seconds(beaten: int, draw: float) -> float:
 def can_change_available_tasks(transition: str, offers: scheduler.AvailableWork | None) -> bool:
     """Return whether ``transition`` can change which tasks the board offers to idle agents."""
     return transition not in PROGRESS_ONLY_TRANSITIONS or (
-        transition == "AGENTS_PRESENT" and bool(offers and offers.depends_on_pools)
+        transition == "AGENTS_PRESENT" and bool(offers and offers.is_affected_by_pool_changes)
     )
 
 
-def affects_running_agents(transition: str, rules: TaskRules) -> bool:
+def does_transition_affect_running_agents(transition: str, rules: TaskRules) -> bool:
     """Return whether running attempts and reviews must be notified of ``transition``."""
     return transition in _STEERING_TRANSITIONS or (
         transition in _USAGE_TRANSITIONS and bool(rules.task_budget or rules.day_budget)
     )
 
 
-class PoolPresence(Enum):
+class PoolPresenceStatus(Enum):
     """Lists the statuses that a pool of agents can report to the board for its workers or its reviewers."""
 
     AVAILABLE = auto()
@@ -224,14 +233,15 @@ class PoolPresence(Enum):
 
 
 def decide_pool_presence(
-    running: int, cooldown: Cooldown | None, shortage: str | None, now_ms: int, *, is_member: bool = False
-) -> PoolPresence:
-    """Decide the status that a pool reports.
+    running: int, cooldown: AgentCooldown | None, shortage: str | None, now_ms: int, *, is_member: bool = False
+) -> PoolPresenceStatus:
+    """Decide whether a pool of agents reports itself as available, paused or gone.
 
-    Agents that wait in vain, such as for a login, count as gone until their command works again. A council's member
-    is back after each cooldown, since only a task can show that, and no plan is locked for a member that is gone.
+    If waiting will not help, as with a missing login, the agents count as gone until their command works again. A
+    council member is an exception, and counts as back after each cooldown. Only a task can show that its command works,
+    and no plan is locked for a member that is gone.
     """
     is_cooling = cooldown is not None and cooldown.until_ms > now_ms
     if not running or (cooldown and cooldown.is_waiting_futile and (is_cooling or not is_member)):
-        return PoolPresence.GONE
-    return PoolPresence.PAUSED if shortage or is_cooling else PoolPresence.AVAILABLE
+        return PoolPresenceStatus.GONE
+    return PoolPresenceStatus.PAUSED if shortage or is_cooling else PoolPresenceStatus.AVAILABLE

@@ -32,9 +32,9 @@ _BLANK_LINE_PLACEHOLDER = "¶"
 empty lines.
 """
 UNCHANGED_EVIDENCE_PREFIX = "unchanged:"
-"""This prefix begins the ``evidence`` text that is submitted for a task that needed no change.
+"""For a task that needed no change, the submitted ``evidence`` text begins with this prefix.
 
-The id of the commit that the agent examined follows the prefix.
+The rest of the text is the id of the commit that the agent examined.
 """
 _KEYWORD_DECORATION_PATTERN = r"(?:#++ )?(?:[^\x00-\xff\u2000-\u21ff\u2500-\u25ff\w]++ ?)?[*_]*+"
 """Matches the decoration that may precede a keyword such as QUESTION in an agent's reply.
@@ -174,8 +174,9 @@ def parse_commit_subject(reply: str) -> str | None:
 
 
 def parse_unverified_items(reply: str) -> list[str]:
-    """Return the items that an agent says it could not verify, from the UNVERIFIED line itself or from a list below
-    it.
+    """Return the items that an agent says it could not verify.
+
+    They are on its UNVERIFIED line, or in a list below that line.
     """
     lines = "\n".join(_UNVERIFIED_PATTERN.findall(_mask_code_blocks(strip_terminal_effects(reply)))).split("\n")
     items = (line.strip("*- \t").removeprefix("UNVERIFIED: ") for line in lines)
@@ -214,8 +215,9 @@ def parse_review_verdict(reply: str) -> ReviewerApproval | ReviewerRejection | N
 
 
 def has_verdict_wording(reply: str) -> bool:
-    """Return whether ``reply`` uses words such as APPROVE or "verdict", which show that a reviewer judges in words
-    rather than by its exit code.
+    """Return whether ``reply`` uses words such as APPROVE or "verdict".
+
+    Such words show that the reviewer gives its verdict in text, and not by its exit code.
     """
     reply = strip_terminal_effects(reply)
     return bool(_VERDICT_WORD_PATTERN.search(reply) or re.search(r"(?i)\bverdict\b", _get_last_line(reply)))
@@ -239,8 +241,9 @@ def _mask_code_blocks(reply: str) -> str:
 
 
 def _mask_listed_constants(prose: str) -> str:
-    """Mask the lines APPROVED and REJECTED in a list of constants, such as next to PENDING, so that they are not
-    mistaken for a verdict.
+    """Mask the lines APPROVED and REJECTED if they are part of a list of constants, for example next to PENDING.
+
+    They would otherwise be mistaken for a verdict.
     """
     lines = prose.split("\n")
 

@@ -18,5 +18,5 @@ def choose_task_summary(run: FinishedAgentRun, earlier: str, rules: TaskRules, *
         return earlier
     summary = extract_work_summary(run.reply)
     return (
-        summary if run.conversational or run.structured or rules.delivery else text.sanitize_tail(summary)
+        summary if run.conversational or run.structured or rules.delivery else text.sanitize_last_lines(summary)
     ) or earlier

@@ -43,15 +43,18 @@ STOPPED_WORK_SAVE_WAIT_MS = 20_000
 attempt to save its work.
 """
 UNREPORTED_USAGE_DIVISOR = 10
-"""The unreported usage of all running attempts together is at most the remaining budget divided by this number."""
+"""Limits how much usage running attempts may leave unreported.
+
+Together, they may leave at most the remaining budget divided by this number.
+"""
 FOLLOW_UP_RUNS_MAX = 10
-"""One attempt may have this many further runs, for missed messages and for corrections of a plan."""
+"""An attempt may run its agent again this many times, to pass on missed messages or to correct a plan."""
 AGENTS_PAUSED_REASON = "the agents are paused"
 _ANSWERABLE_OUTCOMES = (AttemptOutcome.QUESTION, AttemptOutcome.BLOCKED, AttemptOutcome.FAILED)
 
 
 @dataclass(frozen=True, slots=True)
-class WorkHold:
+class PauseOrBudgetHold:
     """Says why no attempt or review may begin, and what a person can do.
 
     If ``until_ms`` is set, the hold ends by itself at that time.
@@ -62,14 +65,14 @@ class WorkHold:
     until_ms: int | None = None
 
 
-def find_work_hold(snapshot: FullBoardSnapshot, now_ms: int) -> WorkHold | None:
+def find_pause_or_budget_hold(snapshot: FullBoardSnapshot, now_ms: int) -> PauseOrBudgetHold | None:
     """Return the pause or spent daily budget that prevents new attempts and reviews, or None if agents may work."""
     rules = snapshot.board.rules
     if spent := budgets.describe_spent_day_budget(rules, snapshot.usage, now_ms):
         reason = f"{spent}; wait until 00:00 UTC, or raise it with `swoosh budget --day`"
-        return WorkHold(AttemptCause.BUDGET, reason, budgets.next_day_start_ms(now_ms))
+        return PauseOrBudgetHold(AttemptCause.BUDGET, reason, budgets.compute_next_day_start_ms(now_ms))
     return (
-        WorkHold(AttemptCause.PAUSE, f"{AGENTS_PAUSED_REASON}; `swoosh resume` lets them go on")
+        PauseOrBudgetHold(AttemptCause.PAUSE, f"{AGENTS_PAUSED_REASON}; `swoosh resume` lets them go on")
         if rules.paused
         else None
     )
@@ -80,12 +83,13 @@ def find_work_hold(snapshot: FullBoardSnapshot, now_ms: int) -> WorkHold | None:
 
 @dataclass(frozen=True, slots=True)
 class RunningAttempt:
-    """Describes a running attempt at a task, or a running review of the submission of attempt ``number``.
+    """Describes a running attempt or a running review.
 
-    Attributes:
-        usage: It is the total usage so far, whether reported or not.
-        messages: It is the number of the last message that the agent has received.
-        request: It is the board's number of the request that awaits an answer.
+    For a review, ``number`` identifies the attempt whose submission is reviewed.
+
+    - ``usage`` is the total usage so far, whether reported or not.
+    - ``messages`` is the number of the last message that the agent has received.
+    - ``request`` is the board's number of the request that awaits an answer.
     """
 
     task: str
@@ -157,7 +161,7 @@ def decide_attempt_action(
     return ForwardMessages(messages) if messages else None
 
 
-def decide_review_stop(
+def decide_whether_to_stop_review(
     snapshot: FullBoardSnapshot, running: RunningAttempt, reviewer: str, now_ms: int
 ) -> StopRunOrder | None:
     """Return an order to stop the running review by ``reviewer``, or None if the review may continue.
@@ -205,7 +209,7 @@ def is_usage_report_due(snapshot: FullBoardSnapshot, name: str, unreported: Usag
     board = snapshot.board
     task_budget, day_budget = board.rules.task_budget, board.rules.day_budget
     if task_budget and _is_unreported_usage_significant(
-        task_budget, budgets.get_usage_against_budget(board.tasks[name]), unreported, 1
+        task_budget, budgets.get_usage_since_budget_reset(board.tasks[name]), unreported, 1
     ):
         return True
     if not day_budget:
@@ -234,16 +238,17 @@ def list_unread_messages(task: BoardTask, read: int) -> tuple[TaskMessage, ...]:
 
 
 def can_message_change_outcome(ending: Ending) -> bool:
-    """Return whether a person's message that the agent has missed could change ``ending``, so that a follow-up run is
-    worth its cost.
+    """Return whether a message that the agent has missed could change the attempt's outcome, ``ending``.
 
-    A message may answer a question or help with a failure. A message cannot lift a usage limit, so after such an ending
-    the message waits for the next attempt.
+    If so, another run is worth its cost.
+
+    A person's message may answer a question or help with a failure. It cannot lift a usage limit, so in that case the
+    message waits for the next attempt.
     """
     return ending.outcome in _ANSWERABLE_OUTCOMES
 
 
-def check_follow_up_limit(runs: int) -> StopRunOrder | None:
+def decide_stop_for_run_limit(runs: int) -> StopRunOrder | None:
     """Return a stop order if an attempt has had more ``runs`` of its agent than are allowed, or else None.
 
     Unread messages are not lost, because the task's next attempt begins with all messages.
@@ -256,7 +261,7 @@ def check_follow_up_limit(runs: int) -> StopRunOrder | None:
 # --- after a stop -----------------------------------------------------------------------------------------------------
 
 
-def must_wait_for_stopped_work(task: BoardTask, principal: str, now_ms: int) -> bool:
+def must_wait_for_previous_agent_to_save(task: BoardTask, principal: str, now_ms: int) -> bool:
     """Return whether the agent ``principal`` should delay opening its workspace, because the task's previous agent is
     still saving its work.
 

@@ -15,8 +15,9 @@ from typing import NamedTuple
 from cluster.agents.policy.changelogs.lines import TEXT, ChangelogConflict, ChangelogLine, merge_changelog_versions
 
 _NodeKey = tuple[tuple[ChangelogLine, ...], int]
-"""Identifies a heading or an entry in a changelog's tree by its lines, and by the number of earlier siblings with
-the same lines.
+"""Identifies a heading or an entry in a changelog's tree.
+
+It holds the node's lines, and the number of earlier siblings with the same lines.
 """
 
 
@@ -39,9 +40,11 @@ _NodesByKey = dict[_NodeKey, _ChangelogNode]
 
 
 def apply_changelog_entries(base: bytes, ours: bytes, theirs: bytes) -> bytes | None:
-    """Return ``ours`` with the entries that ``theirs`` has added to ``base``, and without those that it has removed.
+    """Apply the changelog entries that ``theirs`` has added or removed since ``base`` to ``ours``, and return the
+    result.
 
-    Return None if the file is binary, or if ``theirs`` reorders entries, or edits or removes one that ``ours`` lacks.
+    Return None if the file is binary, or if ``theirs`` reorders entries. Also return None if ``theirs`` edits or
+    removes an entry that ``ours`` lacks.
     """
     return merge_changelog_versions(_apply_their_entries_to_our_lines, base, ours, theirs)
 
@@ -80,8 +83,8 @@ def _is_nested_under(first: ChangelogLine, line: ChangelogLine) -> bool:
     if first.level != TEXT or line.level != TEXT:
         return line.level > first.level
     if line.is_bullet:
-        return first.is_bullet and line.indent > first.indent
-    return line.indent > first.indent or (first.is_bullet and not line.gap)
+        return first.is_bullet and line.indent_width > first.indent_width
+    return line.indent_width > first.indent_width or (first.is_bullet and not line.gap)
 
 
 def _flatten_tree(nodes: _NodesByKey) -> Iterator[ChangelogLine]:
@@ -128,17 +131,18 @@ def _find_insert_position(key: _NodeKey, order: list[_NodeKey], ours: _NodesByKe
 
 
 def _adjust_blank_lines(nodes: _NodesByKey, ours: _NodesByKey, theirs: _NodesByKey) -> _NodesByKey:
-    """Fix the blank lines before each changelog node that follows a different kind of node than it did originally.
+    """Correct the blank lines before each changelog node that now follows a different kind of node.
 
-    Use the spacing that ``ours`` and ``theirs`` have between those two kinds of node, such as a heading and a bullet.
+    For example, a bullet may now follow a heading. Use the spacing that ``ours`` and ``theirs`` have between those two
+    kinds.
     """
     usual: dict[object, bytes] = {}
     followed: dict[_NodeKey, object] = {}
     for side in (theirs, ours):
-        for above, key, node in _pair_with_previous_kind(side):
+        for above, key, node in _iter_nodes_with_previous_kind(side):
             usual[above, node.level_and_bullet], followed[key] = node.lines[0].gap, above
     spaced = dict(nodes)
-    for above, key, node in _pair_with_previous_kind(nodes):
+    for above, key, node in _iter_nodes_with_previous_kind(nodes):
         if above != followed[key]:
             first, *rest = node.lines
             gap = usual.get(
@@ -148,7 +152,9 @@ def _adjust_blank_lines(nodes: _NodesByKey, ours: _NodesByKey, theirs: _NodesByK
     return spaced
 
 
-def _pair_with_previous_kind(nodes: _NodesByKey) -> Iterator[tuple[tuple[int, bool] | None, _NodeKey, _ChangelogNode]]:
+def _iter_nodes_with_previous_kind(
+    nodes: _NodesByKey,
+) -> Iterator[tuple[tuple[int, bool] | None, _NodeKey, _ChangelogNode]]:
     above = None
     for key, node in nodes.items():
         yield above, key, node

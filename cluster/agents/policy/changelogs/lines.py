@@ -43,7 +43,7 @@ class ChangelogLine:
     number: int = field(compare=False)
 
     @property
-    def indent(self) -> int:
+    def indent_width(self) -> int:
         """This is the length of the line's leading white space."""
         return len(self.text) - len(self.text.lstrip())
 
@@ -69,22 +69,22 @@ def merge_changelog_versions(
     texts = [each.removeprefix(BOM_UTF8) for each in versions]
     underlines: list[bytes] = []
     try:
-        lines = merge(*(_parse_lines(each, underlines) for each in texts))
+        lines = merge(*(_parse_changelog_lines(each, underlines) for each in texts))
     except ChangelogConflict:
         return None
     newline = next((each.end for each in lines if each.end), b"\n")
     merged = b"".join(each.gap + each.text + (each.end or newline) for each in lines[:-1]) + lines[-1].gap
-    if not pick_changed_value(*(not each or each.endswith(b"\n") for each in texts)):
+    if not merge_value_three_way(*(not each or each.endswith(b"\n") for each in texts)):
         merged = merged.removesuffix(b"\n").removesuffix(b"\r")
-    return BOM_UTF8 * pick_changed_value(*(each.startswith(BOM_UTF8) for each in versions)) + merged
+    return BOM_UTF8 * merge_value_three_way(*(each.startswith(BOM_UTF8) for each in versions)) + merged
 
 
-def pick_changed_value(base: _T, ours: _T, theirs: _T) -> _T:
+def merge_value_three_way(base: _T, ours: _T, theirs: _T) -> _T:
     """Merge a value three ways: return ``ours`` if it differs from ``base``, and otherwise ``theirs``."""
     return theirs if ours == base else ours
 
 
-def _parse_lines(content: bytes, underlines: list[bytes]) -> list[ChangelogLine]:
+def _parse_changelog_lines(content: bytes, underlines: list[bytes]) -> list[ChangelogLine]:
     """Parse one version of a changelog into lines, and append an empty line that marks the end of the file.
 
     ``underlines`` collects the underline styles of headings, ordered by heading level.
@@ -95,7 +95,7 @@ def _parse_lines(content: bytes, underlines: list[bytes]) -> list[ChangelogLine]
         if not raw[at].strip():
             gap, at = gap + raw[at], at + 1
             continue
-        size, level = _classify_line(raw, at, underlines)
+        size, level = _measure_line_span_and_level(raw, at, underlines)
         whole = b"".join(raw[at : at + size])
         text = whole.removesuffix(b"\n").removesuffix(b"\r")
         lines.append(ChangelogLine(text, whole[len(text) :], gap, level, len(lines)))
@@ -103,11 +103,10 @@ def _parse_lines(content: bytes, underlines: list[bytes]) -> list[ChangelogLine]
     return [*lines, ChangelogLine(b"", b"", gap, 0, len(lines))]
 
 
-def _classify_line(raw: Sequence[bytes], at: int, underlines: list[bytes]) -> tuple[int, int]:
-    """Return how many lines of ``raw`` form the changelog line that starts at index ``at``, and that line's heading
-    level.
+def _measure_line_span_and_level(raw: Sequence[bytes], at: int, underlines: list[bytes]) -> tuple[int, int]:
+    """Return the length and the heading level of the changelog line that starts at index ``at`` of ``raw``.
 
-    An underlined heading and a code block span several raw lines.
+    The length counts raw lines, because an underlined heading and a code block span several of them.
     """
     first, second, third = [*raw[at : at + 3], b"", b""][:3]
     if fence := _CODE_FENCE_PATTERN.match(first):

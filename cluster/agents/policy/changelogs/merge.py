@@ -20,7 +20,7 @@ from cluster.agents.policy.changelogs.lines import (
     ChangelogConflict,
     ChangelogLine,
     merge_changelog_versions,
-    pick_changed_value,
+    merge_value_three_way,
 )
 
 _CHANGELOG_FILE_NAME_PATTERN = re.compile(
@@ -35,8 +35,8 @@ comparison can take quadratic time.
 
 
 class _LineReplacement(NamedTuple):
-    """Says that one side of a merge has replaced the base version's lines from ``start`` up to ``stop`` with
-    ``lines``.
+    """Describes one change that a side of a merge has made: ``lines`` replace the base version's lines from
+    ``start`` up to ``stop``.
     """
 
     start: int
@@ -44,8 +44,8 @@ class _LineReplacement(NamedTuple):
     lines: list[ChangelogLine]
 
 
-def is_changelog(path: str) -> bool:
-    """Return whether the file name is that of a changelog."""
+def is_changelog_path(path: str) -> bool:
+    """Return whether ``path`` has the usual file name of a changelog."""
     return bool(_CHANGELOG_FILE_NAME_PATTERN.fullmatch(path.rpartition("/")[2]))
 
 
@@ -77,7 +77,9 @@ def _diff_against_base(base: list[ChangelogLine], side: list[ChangelogLine]) -> 
     for index, (start, stop, first, last) in enumerate(spans):
         above = changes[-1].stop + 1 if changes else 0
         below = spans[index + 1][0] - 1 if index + 1 < len(spans) else len(base) - 1
-        shift = _choose_insertion_shift(side, first, last, above - start, below - start) if start == stop else 0
+        shift = (
+            _choose_ambiguous_insertion_offset(side, first, last, above - start, below - start) if start == stop else 0
+        )
         changes.append(_LineReplacement(start + shift, stop + shift, side[first + shift : last + shift]))
     return changes
 
@@ -86,8 +88,8 @@ def _count_common_prefix_lines(one: Sequence[ChangelogLine], other: Sequence[Cha
     return sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(one, other, strict=False)))
 
 
-def _choose_insertion_shift(side: list[ChangelogLine], first: int, last: int, least: int, most: int) -> int:
-    """Return the offset by which to shift an insertion whose position is ambiguous because lines repeat.
+def _choose_ambiguous_insertion_offset(side: list[ChangelogLine], first: int, last: int, least: int, most: int) -> int:
+    """Choose how far to shift an insertion that could be at several positions, because lines repeat.
 
     Prefer the position whose first line looks most like the start of an entry.
     """
@@ -96,7 +98,7 @@ def _choose_insertion_shift(side: list[ChangelogLine], first: int, last: int, le
 
     def rank(shift: int) -> tuple[int, int, bool, bool, int]:
         line = side[first + shift]
-        return line.level, line.indent, not line.is_bullet, bool(line.number and not line.gap), -shift
+        return line.level, line.indent_width, not line.is_bullet, bool(line.number and not line.gap), -shift
 
     return min([0, *up, *down], key=rank)
 
@@ -104,7 +106,7 @@ def _choose_insertion_shift(side: list[ChangelogLine], first: int, last: int, le
 def _map_unchanged_lines(
     base: list[ChangelogLine], side: list[ChangelogLine], changes: Sequence[_LineReplacement]
 ) -> dict[int, ChangelogLine]:
-    """Map the number of each line of ``base`` that ``side`` has left unchanged to the copy of that line in ``side``."""
+    """Map the line numbers of ``base`` to the same lines in ``side``. Leave out the lines that ``side`` has changed."""
     gone = {number for each in changes for number in range(each.start, each.stop)}
     added = {line.number for each in changes for line in each.lines}
     numbers = (number for number in range(len(base)) if number not in gone)
@@ -133,7 +135,7 @@ def _merge_lines(
         _map_unchanged_lines(base, theirs, their_changes),
     )
     our_new, their_new = ({each.start: each.lines for each in some} for some in (our_changes, their_changes))
-    is_spaced = any(_has_spaced_list(side) for side in (ours, theirs))
+    is_spaced = any(_has_blank_line_between_items(side) for side in (ours, theirs))
     merged = list[ChangelogLine]()
     for number, line in enumerate(base):
         one_side, other_side = our_new.get(number, []), their_new.get(number, [])
@@ -145,7 +147,7 @@ def _merge_lines(
         merged += _adjust_blank_lines(added, theirs, is_spaced) if one_side and other_side else added
         if number in our_kept and number in their_kept:
             our, their = our_kept[number], their_kept[number]
-            gap = their.gap if is_theirs else our.gap if added else pick_changed_value(line.gap, our.gap, their.gap)
+            gap = their.gap if is_theirs else our.gap if added else merge_value_three_way(line.gap, our.gap, their.gap)
             merged.append(replace(line, gap=gap, end=our.end or their.end))
     return merged
 
@@ -156,7 +158,7 @@ def _combine_insertions(ours: list[ChangelogLine], theirs: list[ChangelogLine]) 
     if level == TEXT:
         return _combine_entries(ours, theirs)
     (our_top, *our_sections), (their_top, *their_sections) = (
-        _split_at_starts(side, [line.level == level for line in side]) for side in (ours, theirs)
+        _split_before_flagged_lines(side, [line.level == level for line in side]) for side in (ours, theirs)
     )
     combined, our_headings = (
         _combine_insertions(our_top, their_top),
@@ -181,12 +183,15 @@ def _combine_entries(ours: list[ChangelogLine], theirs: list[ChangelogLine]) -> 
     """
     if ours == theirs or not ours or not theirs:
         return ours or theirs
-    margin = min(line.indent for line in (*ours, *theirs))
-    our_more, their_more = (list(takewhile(lambda line: line.indent > margin, side)) for side in (ours, theirs))
+    margin = min(line.indent_width for line in (*ours, *theirs))
+    our_more, their_more = (list(takewhile(lambda line: line.indent_width > margin, side)) for side in (ours, theirs))
     if our_more or their_more:  # these lines continue the entry above
         rest = _combine_entries(ours[len(our_more) :], theirs[len(their_more) :])
         return [*_combine_entries(our_more, their_more), *rest]
-    (our_text, *our_items), (their_text, *their_items) = _split_list_items(ours), _split_list_items(theirs)
+    (our_text, *our_items), (their_text, *their_items) = (
+        _split_into_intro_and_list_items(ours),
+        _split_into_intro_and_list_items(theirs),
+    )
     if our_text != their_text:
         return [*ours, *theirs]
     for item in our_items:
@@ -195,19 +200,19 @@ def _combine_entries(ours: list[ChangelogLine], theirs: list[ChangelogLine]) -> 
     return [*ours, *(line for item in their_items for line in item)]
 
 
-def _split_list_items(lines: list[ChangelogLine]) -> list[list[ChangelogLine]]:
+def _split_into_intro_and_list_items(lines: list[ChangelogLine]) -> list[list[ChangelogLine]]:
     """Split the lines into the text before a list, followed by each list item.
 
     If anything follows the list, treat all lines as text.
     """
     listed = lines[next((index for index, line in enumerate(lines) if line.is_bullet), len(lines)) :]
-    margin = listed[0].indent if listed else 0
-    if any(line.indent < margin or (line.indent == margin and not line.is_bullet) for line in listed):
+    margin = listed[0].indent_width if listed else 0
+    if any(line.indent_width < margin or (line.indent_width == margin and not line.is_bullet) for line in listed):
         return [lines]
-    return _split_at_starts(lines, [line.is_bullet and line.indent == margin for line in lines])
+    return _split_before_flagged_lines(lines, [line.is_bullet and line.indent_width == margin for line in lines])
 
 
-def _split_at_starts(lines: list[ChangelogLine], begins: Sequence[bool]) -> list[list[ChangelogLine]]:
+def _split_before_flagged_lines(lines: list[ChangelogLine], begins: Sequence[bool]) -> list[list[ChangelogLine]]:
     """Split ``lines`` before each line whose flag in ``begins`` is true.
 
     The first part holds the lines before the first split.
@@ -217,10 +222,10 @@ def _split_at_starts(lines: list[ChangelogLine], begins: Sequence[bool]) -> list
 
 
 def _check_headings_preserved(line: ChangelogLine, added: list[ChangelogLine], *sides: list[ChangelogLine]) -> None:
-    """Raise ``ChangelogConflict`` if the merge would put the existing ``line`` below other headings than one of
-    ``sides`` has added above it.
+    """Raise ``ChangelogConflict`` if the merge would move the existing ``line`` under the wrong headings.
 
-    A side adds such a heading for a release, for example.
+    One of the ``sides`` may have added a heading above the line, for example for a release. The line must then stay
+    under that heading.
     """
     for side in sides:
         if (headings := _find_enclosing_headings(line, side)) and headings != _find_enclosing_headings(line, added):
@@ -235,22 +240,25 @@ def _find_enclosing_headings(line: ChangelogLine, before: list[ChangelogLine]) -
     return found[1:]
 
 
-def _has_spaced_list(lines: list[ChangelogLine]) -> bool:
+def _has_blank_line_between_items(lines: list[ChangelogLine]) -> bool:
     """Return whether the first two consecutive list items have a blank line between them."""
     pairs = (pair for pair in pairwise(lines) if pair[1].is_bullet and pair[0].level == TEXT)
-    return next((bool(line.gap) for above, line in pairs if above.is_bullet or above.indent > line.indent), False)
+    return next(
+        (bool(line.gap) for above, line in pairs if above.is_bullet or above.indent_width > line.indent_width), False
+    )
 
 
 def _adjust_blank_lines(
     added: list[ChangelogLine], theirs: list[ChangelogLine], is_spaced: bool
 ) -> Iterator[ChangelogLine]:
-    """Yield the ``added`` lines of a merged changelog, correcting the blank lines wherever a line of ``theirs``
-    follows a line of the other side.
+    """Yield the ``added`` lines of a merged changelog with corrected spacing.
+
+    The blank lines are corrected wherever a line of ``theirs`` follows a line of the other side.
     """
     yield added[0]
     for above, line in pairwise(added):
         is_seam = _is_line_from_side(line, theirs) and not _is_line_from_side(above, theirs)
-        follows_item = above.is_bullet or above.indent > line.indent
+        follows_item = above.is_bullet or above.indent_width > line.indent_width
         if is_seam and line.is_bullet and follows_item:
             yield replace(line, gap=(above.end or b"\n") * is_spaced)
         elif is_seam and not line.number:  # the top of a file has no gap, so take the one that follows their lines

@@ -1,8 +1,9 @@
-"""Reads and writes the ``Swoosh-Change`` trailer, with which a commit on the user's branch names the task whose change
-it contains.
+"""Reads and writes the ``Swoosh-Change`` trailer.
 
-Anybody can write the trailer, so it proves nothing. It says which task's receipt to verify, and that the user has taken
-the task's work, even if they have edited the work since.
+It names the task whose change a commit on the user's branch contains.
+
+Anybody can write the trailer, so it proves nothing. It says which task's receipt to verify. It also says that the user
+has taken the task's work, even if they have edited the work since.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ class SubmissionReference(NamedTuple):
         return cls(task, commit[:_COMMIT_PREFIX_DIGITS])
 
     @property
-    def trailer(self) -> str:
+    def change_trailer(self) -> str:
         """This is the ``Swoosh-Change`` trailer line that names this submission in a commit message."""
         return f"{CHANGE_TRAILER_KEY}: {self.task}@{self.submission}"
 

@@ -19,16 +19,19 @@ _TRAILER_BLOCK_AT_END_PATTERN = re.compile(r"\n\n(?:[\w-]+: .*\n?)+\Z")
 
 
 class DeliveryTrailer(NamedTuple):
-    """Says that a commit delivers the submission ``name``. ``change`` holds the first digits of the commit's change
-    id.
+    """Holds a parsed ``Swoosh-Delivery`` trailer.
+
+    ``name`` identifies the submission that the commit delivers. ``change`` holds the first digits of the commit's
+    change id.
     """
 
     name: SubmissionReference
     change: str
 
     def matches_change_id(self, change_id: str) -> bool:
-        """Return whether ``change_id`` matches the change id in this trailer, which means that the commit is still
-        as SWOOSH wrote it.
+        """Return whether ``change_id`` matches the change id in this trailer.
+
+        If so, the commit is still as SWOOSH wrote it.
         """
         return change_id.startswith(self.change)
 

@@ -1,6 +1,7 @@
 """Builds the body of a task's commit message from the agent's summary, or else from the task's text.
 
-Both texts come from others. So secrets are removed, and no line of them may mean anything to git, a forge or SWOOSH.
+Both texts are untrusted. So secrets are removed, and no line may act as a trailer or a command for git, a forge or
+SWOOSH.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ def format_commit_body(task: BoardTask, summary: str) -> str:
 
 def _sanitize_body_text(text: str) -> str:
     text = (
-        SecretScrubber().scrub(text.replace(ZERO_WIDTH_SPACE, "")).strip()
+        SecretScrubber().redact_secrets(text.replace(ZERO_WIDTH_SPACE, "")).strip()
     )  # first, since cutting or wrapping could split a secret
     if len(text) > BODY_TEXT_CHARS_MAX:
         text = f"{text[:BODY_TEXT_CHARS_MAX].rsplit(maxsplit=1)[0]} …"

@@ -67,16 +67,16 @@ class HistoryCommit:
         return found[1] if found else None
 
     @property
-    def submission(self) -> str:
+    def submitted_commit(self) -> str:
         """For a task's merge commit, this is the id of the commit that the agent submitted.
 
-        It can differ from the merge commit's last parent, which is only a copy if the submission was reapplied.
+        It can differ from the merge commit's last parent. If the submission was reapplied, that parent is only a copy.
         """
         found = _SUBMISSION_TRAILER_PATTERN.search(self.message)
         return found[1] if found else "".join(self.parents[-1:])
 
     @property
-    def receipts(self) -> list[str]:
+    def receipt_signatures(self) -> list[str]:
         """These are the signatures of all receipts in the commit message. They have not been verified.
 
         A message written by `git merge --squash` quotes several receipts.
@@ -84,21 +84,25 @@ class HistoryCommit:
         return _RECEIPT_TRAILER_PATTERN.findall(self.message)
 
     @property
-    def receipt(self) -> str | None:
+    def receipt_signature(self) -> str | None:
         """For a task's merge commit, this is the signature of the commit's receipt.
 
         A copy of the commit has the same signature.
         """
-        return next(reversed(self.receipts), None)
+        return next(reversed(self.receipt_signatures), None)
 
     @property
-    def change(self) -> CommitChange:
+    def first_parent_change(self) -> CommitChange:
         """This is the commit's change relative to its first parent."""
         return CommitChange(self.parents[0] if self.parents else None, self.id)
 
 
-class SigningSettings(NamedTuple):
-    """Holds the git settings ``swoosh.sign`` (``asked``, which is None if it is not set) and ``commit.gpgSign``."""
+class CommitSigningSettings(NamedTuple):
+    """Holds the git settings for signing commits.
+
+    ``asked`` is the value of ``swoosh.sign``, or None if that is not set. ``signs_own_commits`` is the value of
+    ``commit.gpgSign``.
+    """
 
     asked: bool | None = None
     signs_own_commits: bool = False

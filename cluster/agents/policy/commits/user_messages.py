@@ -37,12 +37,12 @@ _MERGE_SUBJECT_PREFIX = re.compile(r"^Merge task \S+: ")
 _PRESERVED_TRAILER_PATTERN = re.compile(r"^(?:Done-by|Done-as|Written-by|Closes): .+$", re.MULTILINE)
 
 
-def are_conventional_commits(subjects: Sequence[str]) -> bool:
+def are_mostly_conventional_commits(subjects: Sequence[str]) -> bool:
     """Return whether most of these subjects follow Conventional Commits."""
     return 2 * sum(bool(_CONVENTIONAL_SUBJECT_PATTERN.match(each)) for each in subjects) > len(subjects)
 
 
-def build_commit_messages(
+def build_candidate_commit_messages(
     name: SubmissionReference,
     task: BoardTask,
     submitted: str,
@@ -58,7 +58,7 @@ def build_commit_messages(
     """
     if task.removed:
         task = BoardTask(_MERGE_SUBJECT_PREFIX.sub("", merged.partition("\n")[0]))
-    trailers = [*_PRESERVED_TRAILER_PATTERN.findall(merged), name.trailer, *more]
+    trailers = [*_PRESERVED_TRAILER_PATTERN.findall(merged), name.change_trailer, *more]
     return build_messages_with_trailers(name.task, task, submitted, trailers, conventional=conventional)
 
 
@@ -85,15 +85,15 @@ def ensure_change_trailer(name: SubmissionReference, message: str) -> str:
 
     A git hook may have removed the trailer.
     """
-    return message if name in parse_change_trailers(message) else f"{message.rstrip()}\n\n{name.trailer}\n"
+    return message if name in parse_change_trailers(message) else f"{message.rstrip()}\n\n{name.change_trailer}\n"
 
 
 def _list_candidate_subjects(task: str, title: str, submitted: str, conventional: bool) -> list[str]:
     """List the candidate subjects for a task's commit, best first.
 
-    If the submission gate made the task's last commit, that commit's subject comes before the task's title, since the
-    agent proposed it for the whole task. If the agent made the commit itself, the title comes first, since the subject
-    may cover only one step.
+    The order depends on who made the task's last commit. If the submission gate made it, its subject comes first, since
+    the agent proposed that subject for the whole task. If the agent made it, the task's title comes first, since the
+    subject may cover only one step.
     """
     title, last = (
         build_gate_commit_message(each, task).partition("\n")[0]

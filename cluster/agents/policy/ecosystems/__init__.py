@@ -1,3 +1,4 @@
-"""Describes package managers and build tools in one table, from which it derives a project's setup command, test
-command and lock files.
+"""Describes package managers and build tools in one table.
+
+A project's setup command, test command and lock files are derived from that table.
 """

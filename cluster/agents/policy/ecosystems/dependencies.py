@@ -32,9 +32,9 @@ _PACKAGE_PATTERN_BY_SUFFIX = {
 
 
 def find_added_packages(path: str, before: str, after: str) -> list[str]:
-    """Return the packages that the manifest at ``path`` requires in its text ``after`` but not in its text ``before``.
+    """Return the packages that a change has added to the manifest at ``path``.
 
-    Return an empty list if either text cannot be parsed.
+    ``before`` and ``after`` are the manifest's old and new text. Return an empty list if either cannot be parsed.
     """
     try:
         return sorted(set(_parse_package_names(path, after)) - set(_parse_package_names(path, before)))
@@ -67,8 +67,9 @@ def _find_packages_in_document(value: object) -> Iterator[str]:
 
 
 def _find_packages_in_section(section: object) -> Iterator[str]:
-    """Yield the package names in a list of requirements, a table of such lists, or a table whose keys are the
-    packages.
+    """Yield the package names in a dependency section of a manifest.
+
+    The section is a list of requirements, a table of such lists, or a table whose keys are package names.
     """
     if isinstance(section, list):
         yield from _parse_requirement_names(*(each for each in section if isinstance(each, str)))

@@ -31,7 +31,7 @@ _DELEGATING_PROGRAM_PATTERN = re.compile(r"\b(?:make|just|docker|podman)\b")
 
 
 @dataclass(frozen=True, slots=True)
-class DetectedCheck:
+class DetectedCheckCommand:
     """Holds a detected test command, and the file that suggests it.
 
     Attributes:
@@ -56,21 +56,25 @@ def is_content_needed_for_detection(path: str) -> bool:
     )
 
 
-def detect_check_commands(files: ProjectFiles, is_installed: Callable[[str], bool]) -> list[DetectedCheck]:
+def detect_check_commands(files: ProjectFiles, is_installed: Callable[[str], bool]) -> list[DetectedCheckCommand]:
     """Return the most likely test command of a repository, followed by other ways to run the same tests.
 
     ``files`` also has the paths of folders. The list is empty if nothing suggests a command.
     """
-    used = _sort_by_preference([each for each in ECOSYSTEMS if _is_ecosystem_used(each, files)], files, is_installed)
-    suites = [(each, source) for each in used if (source := _find_suite_file(each, files))]
+    used = _sort_ecosystems_by_preference(
+        [each for each in ECOSYSTEMS if _is_ecosystem_used(each, files)], files, is_installed
+    )
+    suites = [(each, source) for each in used if (source := _find_file_indicating_tests(each, files))]
     suites.sort(
         key=lambda suite: matches_path_patterns(("test_*.py",), suite[1])
     )  # projects of all languages have such scripts
 
-    def found(command: str, source: str, needed: Sequence[Ecosystem]) -> DetectedCheck:
+    def found(command: str, source: str, needed: Sequence[Ecosystem]) -> DetectedCheckCommand:
         setup = " && ".join(build_setup_command(each.setup, files) for each in needed if each.setup)
         missing = tuple(each.program for each in needed if not is_installed(each.program))
-        return DetectedCheck(command, source, setup or None, missing, _find_ignored_lock_files(needed, files))
+        return DetectedCheckCommand(
+            command, source, setup or None, missing, _find_other_managers_lock_files(needed, files)
+        )
 
     for target in find_test_targets(files):
         if not suites or _may_run_test_suite(target, files, used):
@@ -92,11 +96,11 @@ def _is_ecosystem_used(ecosystem: Ecosystem, files: ProjectFiles) -> bool:
     )
 
 
-def _find_suite_file(ecosystem: Ecosystem, files: ProjectFiles) -> str | None:
+def _find_file_indicating_tests(ecosystem: Ecosystem, files: ProjectFiles) -> str | None:
     return ecosystem.suite(files) if ecosystem.suite else files.find_top_level_file(*ecosystem.markers)
 
 
-def _sort_by_preference(
+def _sort_ecosystems_by_preference(
     used: Sequence[Ecosystem], files: ProjectFiles, is_installed: Callable[[str], bool]
 ) -> list[Ecosystem]:
     """Sort the ecosystems in ``used`` so that the best source of the project's test command comes first.
@@ -115,7 +119,7 @@ def _sort_by_preference(
     return sorted(used, key=rank)
 
 
-def _find_ignored_lock_files(needed: Sequence[Ecosystem], files: ProjectFiles) -> tuple[str, ...]:
+def _find_other_managers_lock_files(needed: Sequence[Ecosystem], files: ProjectFiles) -> tuple[str, ...]:
     languages, own = {each.language for each in needed}, {name for each in needed for name in each.locks}
     names = {name for each in ECOSYSTEMS if each.language in languages for name in each.locks}
     return tuple(sorted(name for name in names - own if name in files.paths))
@@ -127,7 +131,9 @@ def _may_run_test_suite(target: TaskRunnerTarget, files: ProjectFiles, used: Seq
     It may if it starts a test runner, a script of the project, or a program such as make or docker that could start a
     test runner.
     """
-    if _DELEGATING_PROGRAM_PATTERN.search(target.script) or any(each.runs_tests(target.script) for each in used):
+    if _DELEGATING_PROGRAM_PATTERN.search(target.script) or any(
+        each.are_tests_run_by_script(target.script) for each in used
+    ):
         return True
     return any(word in files.paths for word in _INVOKED_SCRIPT_PATTERN.findall(target.script))
 
@@ -135,12 +141,15 @@ def _may_run_test_suite(target: TaskRunnerTarget, files: ProjectFiles, used: Seq
 def _find_required_ecosystems(
     target: TaskRunnerTarget, files: ProjectFiles, used: Sequence[Ecosystem]
 ) -> Iterator[Ecosystem]:
-    """Yield, for each language, the ecosystem whose setup installs the programs that the make or just ``target``
-    runs.
+    """Yield the ecosystems that must be set up before the make or just ``target`` can run, one for each language.
+
+    Their setup commands install the programs that the target runs.
     """
-    text = files.get_content(target.source)
+    text = files.get_file_content(target.source)
     for language in dict.fromkeys(each.language for each in used):
         rows = [each for each in used if each.language == language and each.setup and each.setup.serves_targets]
-        named = [each for each in rows if each.locks and each.is_used_by(target.script)]
-        if named or (language.is_used_by(target.script) and not (language.own_setup and language.own_setup in text)):
-            yield from (named or [each for each in rows if each.locks or _find_suite_file(each, files)])[:1]
+        named = [each for each in rows if each.locks and each.is_mentioned_in_script(target.script)]
+        if named or (
+            language.is_needed_by_script(target.script) and not (language.own_setup and language.own_setup in text)
+        ):
+            yield from (named or [each for each in rows if each.locks or _find_file_indicating_tests(each, files)])[:1]

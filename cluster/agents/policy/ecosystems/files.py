@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from fnmatch import filter as matching
 
-from cluster.agents.policy.ecosystems.model import Ecosystem, build_subcommands
+from cluster.agents.policy.ecosystems.model import Ecosystem, prefix_subcommands_with_program
 from cluster.agents.policy.ecosystems.table import ECOSYSTEMS, LANGUAGES, TASK_RUNNER_FILES
 
 TEST_FILE_PATTERNS = (
@@ -46,8 +46,7 @@ def detect_ecosystems(paths: Collection[str]) -> tuple[Ecosystem, ...]:
 
 
 def select_ecosystems_to_configure(paths: Collection[str]) -> tuple[Ecosystem, ...]:
-    """Return the ecosystems whose environment variables are set in the workspace of a repository with the files
-    ``paths``.
+    """Select the ecosystems whose environment variables are set in a workspace. ``paths`` lists the repository's files.
 
     Nearly all ecosystems are included, since an agent may begin to use any of them. An ecosystem whose variables
     disturb other tools is included only if the repository uses it.
@@ -57,13 +56,14 @@ def select_ecosystems_to_configure(paths: Collection[str]) -> tuple[Ecosystem, .
 
 
 def list_usual_command_prefixes(paths: Collection[str]) -> tuple[str, ...]:
-    """List the prefixes of the commands, other than git, that an agent usually needs in a repository with these
-    files.
+    """List the prefixes of the commands that an agent usually needs, apart from git.
+
+    They depend on the repository's files, which ``paths`` lists.
     """
     commands = [command for each in detect_ecosystems(paths) for command in (*each.commands, *each.language.tools)]
     for program, names in TASK_RUNNER_FILES.items():
         if any(name in paths for name in names):
-            commands += build_subcommands(program, _COMMON_TARGET_NAMES)
+            commands += prefix_subcommands_with_program(program, _COMMON_TARGET_NAMES)
     if ".pre-commit-config.yaml" in paths:
         commands.append("pre-commit run")
     return tuple(dict.fromkeys(commands))

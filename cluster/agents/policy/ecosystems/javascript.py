@@ -9,11 +9,11 @@ from dataclasses import replace
 from cluster.agents.policy.ecosystems.model import (
     Ecosystem,
     KnownTestRunner,
-    Language,
-    PackageSetup,
+    LanguageConventions,
+    PackageInstallRecipe,
     ProjectFiles,
     ToolCache,
-    build_subcommands,
+    prefix_subcommands_with_program,
 )
 
 PACKAGE_JSON = "package.json"
@@ -36,7 +36,7 @@ _DEV_TOOL_NAMES = (
 )
 _COMMON_SCRIPT_NAMES = "run test lint format fmt typecheck check build " + " ".join(_DEV_TOOL_NAMES)
 
-JAVASCRIPT = Language(
+JAVASCRIPT = LanguageConventions(
     "JavaScript",
     tests=("__tests__", "__mocks__", "test.[jt]s", "test.[cm][jt]s", "*-test.[jt]s", "*.test-d.ts"),
     check_settings=(
@@ -62,7 +62,7 @@ JAVASCRIPT = Language(
 )
 
 
-def _find_suite_file(files: ProjectFiles) -> str | None:
+def _find_manifest_with_test_script(files: ProjectFiles) -> str | None:
     script = files.read_config_value(PACKAGE_JSON, "scripts.test")
     is_real = isinstance(script, str) and script.strip() and "no test specified" not in script  # from `npm init`
     return PACKAGE_JSON if is_real else None
@@ -78,9 +78,9 @@ def _does_install_build_project(files: ProjectFiles) -> bool:
     return has_addon or copies_own_packages or not all(map(_NON_BUILDING_SCRIPT_PATTERN.fullmatch, scripts))
 
 
-def _build_node_setup(command: str, *inputs: str) -> PackageSetup:
+def _build_node_package_setup(command: str, *inputs: str) -> PackageInstallRecipe:
     shared = (".npmrc", ".nvmrc", ".node-version", "/patches", "*.prisma")
-    return PackageSetup(
+    return PackageInstallRecipe(
         command,
         folder="node_modules",
         inputs=(*shared, *inputs),
@@ -91,7 +91,7 @@ def _build_node_setup(command: str, *inputs: str) -> PackageSetup:
     )
 
 
-def _make_package_manager_predicate(program: str) -> Callable[[ProjectFiles], bool]:
+def _build_package_manager_field_matcher(program: str) -> Callable[[ProjectFiles], bool]:
     return lambda files: str(files.read_config_value(PACKAGE_JSON, "packageManager")).startswith(f"{program}@")
 
 
@@ -103,25 +103,25 @@ NPM = Ecosystem(
     program="npm",
     markers=("package-lock.json", "npm-shrinkwrap.json"),
     check="npm test",
-    suite=_find_suite_file,
-    setup=_build_node_setup("npm ci --no-fund --no-audit --no-progress"),
+    suite=_find_manifest_with_test_script,
+    setup=_build_node_package_setup("npm ci --no-fund --no-audit --no-progress"),
     manifests=(PACKAGE_JSON,),
     locks=("package-lock.json", "npm-shrinkwrap.json"),
-    is_named=_make_package_manager_predicate("npm"),
+    is_named=_build_package_manager_field_matcher("npm"),
     update_lock="npm install --package-lock-only --ignore-scripts --no-fund --no-audit",
     caches=(
         ToolCache("npm", "npm_config_cache", ".npm"),
         ToolCache("node-gyp", "npm_package_config_node_gyp_devdir", ".cache/node-gyp", only_strict=True),
     ),
     offline={"npm_config_offline": "true"},
-    commands=build_subcommands(
+    commands=prefix_subcommands_with_program(
         "npm", "install i add ci uninstall remove update dedupe run test exec ls view outdated pkg"
     ),
 )
 NPM_WITHOUT_LOCK = replace(
     NPM,
     markers=(PACKAGE_JSON,),
-    setup=_build_node_setup("npm install --no-package-lock --no-fund --no-audit --no-progress"),
+    setup=_build_node_package_setup("npm install --no-package-lock --no-fund --no-audit --no-progress"),
     locks=(),
     update_lock=None,
 )
@@ -131,11 +131,11 @@ PNPM = Ecosystem(
     program="pnpm",
     markers=("pnpm-lock.yaml",),
     check="pnpm test",
-    suite=_find_suite_file,
-    setup=_build_node_setup("pnpm install --frozen-lockfile --reporter=append-only", ".pnpmfile.*"),
+    suite=_find_manifest_with_test_script,
+    setup=_build_node_package_setup("pnpm install --frozen-lockfile --reporter=append-only", ".pnpmfile.*"),
     manifests=(PACKAGE_JSON, "pnpm-workspace.yaml"),
     locks=("pnpm-lock.yaml",),
-    is_named=_make_package_manager_predicate("pnpm"),
+    is_named=_build_package_manager_field_matcher("pnpm"),
     update_lock="pnpm install --lockfile-only --no-frozen-lockfile --ignore-scripts",
     caches=(
         # Up to version 10, pnpm reads npm's variables.
@@ -147,7 +147,7 @@ PNPM = Ecosystem(
     ),
     variables={f"{each}_config_package_import_method": "clone-or-copy" for each in ("npm", "pnpm")},
     offline={f"{each}_config_offline": "true" for each in ("npm", "pnpm")},
-    commands=build_subcommands(
+    commands=prefix_subcommands_with_program(
         "pnpm", f"install i add remove update dedupe exec dlx list why view --filter -r {_COMMON_SCRIPT_NAMES}"
     ),
     disturbs_others=True,
@@ -158,14 +158,14 @@ YARN_CLASSIC = Ecosystem(
     program="yarn",
     markers=("yarn.lock",),
     check="yarn test",
-    suite=_find_suite_file,
-    setup=_build_node_setup("yarn install --no-progress --frozen-lockfile", ".yarnrc"),
+    suite=_find_manifest_with_test_script,
+    setup=_build_node_package_setup("yarn install --no-progress --frozen-lockfile", ".yarnrc"),
     manifests=(PACKAGE_JSON,),
     locks=("yarn.lock",),
-    is_named=_make_package_manager_predicate("yarn"),
+    is_named=_build_package_manager_field_matcher("yarn"),
     update_lock="yarn install --ignore-scripts --non-interactive",
     caches=(ToolCache("yarn", "YARN_CACHE_FOLDER", ".cache/yarn"), _COREPACK_CACHE),
-    commands=build_subcommands(
+    commands=prefix_subcommands_with_program(
         "yarn", f"install add remove up upgrade exec dlx why info workspace {_COMMON_SCRIPT_NAMES}"
     ),
     disturbs_others=True,
@@ -173,7 +173,7 @@ YARN_CLASSIC = Ecosystem(
 YARN = replace(
     YARN_CLASSIC,
     markers=(".yarnrc.yml",),
-    setup=PackageSetup(
+    setup=PackageInstallRecipe(
         "yarn install --immutable"
     ),  # what it makes has relative paths to its cache, and so cannot be moved
     update_lock="YARN_ENABLE_IMMUTABLE_INSTALLS=false yarn install --mode=update-lockfile",
@@ -185,12 +185,12 @@ BUN = Ecosystem(
     program="bun",
     markers=("bun.lock", "bun.lockb"),
     check="bun run test",
-    suite=_find_suite_file,
-    setup=_build_node_setup("bun install --frozen-lockfile --backend=copyfile", "bunfig.toml"),
+    suite=_find_manifest_with_test_script,
+    setup=_build_node_package_setup("bun install --frozen-lockfile --backend=copyfile", "bunfig.toml"),
     manifests=(PACKAGE_JSON,),
     locks=("bun.lock", "bun.lockb"),
-    is_named=_make_package_manager_predicate("bun"),
+    is_named=_build_package_manager_field_matcher("bun"),
     update_lock="bun install --lockfile-only --ignore-scripts",
     caches=(ToolCache("bun", "BUN_INSTALL_CACHE_DIR", ".bun/install/cache"),),
-    commands=(*build_subcommands("bun", f"install add remove update x {_COMMON_SCRIPT_NAMES}"), "bunx"),
+    commands=(*prefix_subcommands_with_program("bun", f"install add remove update x {_COMMON_SCRIPT_NAMES}"), "bunx"),
 )

@@ -1,8 +1,7 @@
-"""Checks whether a lock file that a package manager has regenerated after a merge conflict keeps the changes of both
-sides.
+"""Detects upgrades that are lost when a lock file is regenerated after a merge conflict.
 
-The package manager starts from one side's lock file, and can repeat only those changes of the other side that are in
-the manifests. An upgrade that only the lock file records is lost. Lock files have many formats, so only their lines are
+The package manager starts from one side's lock file. It can repeat the other side's changes only if they are in the
+manifests. So an upgrade that only the lock file records is lost. Lock files have many formats, so only their lines are
 compared.
 """
 
@@ -15,7 +14,7 @@ from itertools import pairwise
 _DIGITS_PATTERN = re.compile(r"\d+")
 
 
-def is_upgrade_lost(base: str, start: str, other: str, result: str) -> bool:
+def is_package_upgrade_lost(base: str, start: str, other: str, result: str) -> bool:
     """Return whether a regenerated lock file lacks a package upgrade that the other side of a merge has made.
 
     All arguments are texts of the lock file. ``base`` is the merge base, ``start`` and ``other`` are the two sides, and
@@ -24,7 +23,7 @@ def is_upgrade_lost(base: str, start: str, other: str, result: str) -> bool:
     old, started, wanted, written = map(_split_stripped_lines, (base, start, other, result))
     if ({*old} - {*wanted}) & {*written}:
         return True
-    before, ours, theirs, after = map(_map_unique_lines_to_next, (old, started, wanted, written))
+    before, ours, theirs, after = map(_map_unique_lines_to_next_line, (old, started, wanted, written))
     for line in before.keys() & ours.keys() & theirs.keys() & after.keys():
         versions = {before[line], ours[line], theirs[line]}
         if (
@@ -44,7 +43,7 @@ def _split_stripped_lines(text: str) -> list[str]:
     return [stripped for line in text.splitlines() if (stripped := line.strip(" \t,"))]
 
 
-def _map_unique_lines_to_next(lines: list[str]) -> dict[str, str]:
+def _map_unique_lines_to_next_line(lines: list[str]) -> dict[str, str]:
     """Map each line of a lock file that occurs only once to the line after it.
 
     This pairs the name of a package with its version, which follows the name.

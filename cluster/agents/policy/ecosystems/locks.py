@@ -46,7 +46,7 @@ def identify_lock_file(path: str, paths: Collection[str]) -> LockFile | None:
     return None
 
 
-def changes_dependencies(path: str, before: str, after: str) -> bool:
+def does_edit_change_dependencies(path: str, before: str, after: str) -> bool:
     """Return whether changing the manifest at ``path`` from the text ``before`` to ``after`` may affect a lock file."""
     sections = DEPENDENCY_SECTIONS_BY_FILE.get(basename(path))
     if sections is None:
@@ -55,7 +55,7 @@ def changes_dependencies(path: str, before: str, after: str) -> bool:
     return any(old.read_config_value(path, keys) != new.read_config_value(path, keys) for keys in sections)
 
 
-def find_manifest_lock_files(manifests: Iterable[str], paths: Collection[str], commands: str) -> list[LockFile]:
+def find_nearest_lock_files(manifests: Iterable[str], paths: Collection[str], commands: str) -> list[LockFile]:
     """Find the nearest lock file of each of the ``manifests``.
 
     If a folder has several lock files, prefer those whose package manager appears in ``commands``.
@@ -73,11 +73,11 @@ def find_manifest_lock_files(manifests: Iterable[str], paths: Collection[str], c
             if locks and not matches_path_patterns(
                 (*TEST_FILE_PATTERNS, *TEST_DATA_PATTERNS), folder
             ):  # a fixture may be wrong on purpose
-                found += [each for each in locks if each.ecosystem.is_used_by(commands)] or locks
+                found += [each for each in locks if each.ecosystem.is_mentioned_in_script(commands)] or locks
                 break
     return list(dict.fromkeys(found))
 
 
-def reports_network_error(output: str) -> bool:
+def mentions_network_error(output: str) -> bool:
     """Return whether a package manager's output says that it could not reach its registry."""
     return _NETWORK_ERROR_PATTERN.search(output) is not None

@@ -18,7 +18,7 @@ class ProjectFiles:
     paths: Collection[str]
     contents: Mapping[str, str]
 
-    def get_content(self, name: str) -> str:
+    def get_file_content(self, name: str) -> str:
         """Return the content of a file, or an empty string if it is missing."""
         return self.contents.get(name, "")
 
@@ -34,7 +34,7 @@ class ProjectFiles:
         """
         try:
             value = (parse_json if name.endswith(".json") else parse_toml)(
-                self.get_content(name).removeprefix("\ufeff")
+                self.get_file_content(name).removeprefix("\ufeff")
             )
         except ValueError:
             return None
@@ -65,7 +65,7 @@ class KnownTestRunner(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Language:
+class LanguageConventions:
     """Describes the conventions that all ecosystems of one programming language share.
 
     Attributes:
@@ -94,7 +94,7 @@ class Language:
     programs: tuple[str, ...] = ()
     own_setup: str | None = None
 
-    def is_used_by(self, script: str) -> bool:
+    def is_needed_by_script(self, script: str) -> bool:
         """Return whether a shell script needs the project's packages for this language."""
         return any(_mentions_program(script, each) for each in (*self.test_programs, *self.programs))
 
@@ -120,7 +120,7 @@ class ToolCache:
 
 
 @dataclass(frozen=True, slots=True)
-class PackageSetup:
+class PackageInstallRecipe:
     """Describes how an ecosystem installs a project's packages.
 
     Attributes:
@@ -174,12 +174,12 @@ class Ecosystem:
     """
 
     name: str
-    language: Language
+    language: LanguageConventions
     program: str
     markers: tuple[str, ...]
     check: str
     suite: Callable[[ProjectFiles], str | None] | None = None
-    setup: PackageSetup | None = None
+    setup: PackageInstallRecipe | None = None
     manifests: tuple[str, ...] = ()
     locks: tuple[str, ...] = ()
     is_named: Callable[[ProjectFiles], bool] = lambda _: False
@@ -190,11 +190,11 @@ class Ecosystem:
     commands: tuple[str, ...] = ()
     disturbs_others: bool = False
 
-    def is_used_by(self, script: str) -> bool:
+    def is_mentioned_in_script(self, script: str) -> bool:
         """Return whether a shell script mentions this ecosystem's program."""
         return _mentions_program(script, self.program)
 
-    def runs_tests(self, script: str) -> bool:
+    def are_tests_run_by_script(self, script: str) -> bool:
         """Return whether a shell script starts one of this ecosystem's test runners."""
         programs = {self.program, self.check.split()[0].removeprefix("./")}
         lines = (line for line in script.splitlines() if any(_mentions_program(line, each) for each in programs))
@@ -206,7 +206,7 @@ def _mentions_program(script: str, program: str) -> bool:
     return re.search(rf"(?<![\w.-]){re.escape(program)}(?![\w.-])", script) is not None
 
 
-def build_subcommands(program: str, names: str) -> tuple[str, ...]:
+def prefix_subcommands_with_program(program: str, names: str) -> tuple[str, ...]:
     """Return the command ``PROGRAM NAME`` for each word of ``names``.
 
     An agent's allowed subcommands are listed individually, so that subcommands such as `publish` and `login` are not

@@ -9,11 +9,11 @@ from dataclasses import replace
 from cluster.agents.policy.ecosystems.model import (
     Ecosystem,
     KnownTestRunner,
-    Language,
-    PackageSetup,
+    LanguageConventions,
+    PackageInstallRecipe,
     ProjectFiles,
     ToolCache,
-    build_subcommands,
+    prefix_subcommands_with_program,
 )
 
 _PYPROJECT_TOML = "pyproject.toml"
@@ -33,7 +33,7 @@ _LOCAL_PACKAGE_PATTERN = re.compile(r"^(?:\.|file:)|@ *file:", re.MULTILINE)
 _DEV_TOOL_NAMES = "pytest unittest coverage tox nox ruff black isort flake8 pylint mypy pyright basedpyright ty pyrefly"
 _PYTHON_COMMANDS = ("python", "python3", ".venv/bin/python")
 
-PYTHON = Language(
+PYTHON = LanguageConventions(
     "Python",
     tests=("tests.py",),
     check_settings=(
@@ -48,7 +48,11 @@ PYTHON = Language(
     generated=(".venv", ".tox", "__pycache__", "*.egg-info", ".pytest_cache", ".mypy_cache", ".ruff_cache"),
     tools=(
         *(f"{folder}{tool}" for folder in ("", ".venv/bin/") for tool in _DEV_TOOL_NAMES.split() if tool != "unittest"),
-        *(command for python in _PYTHON_COMMANDS for command in build_subcommands(f"{python} -m", _DEV_TOOL_NAMES)),
+        *(
+            command
+            for python in _PYTHON_COMMANDS
+            for command in prefix_subcommands_with_program(f"{python} -m", _DEV_TOOL_NAMES)
+        ),
     ),
     runners=(KnownTestRunner.PYTEST,),
     test_programs=("pytest", "py.test", "unittest", "tox", "nox", "hatch", "manage.py"),
@@ -59,22 +63,26 @@ PYTHON = Language(
 
 def find_pytest_config_file(files: ProjectFiles) -> str | None:
     """Return the name of the file that configures pytest, or None."""
-    found = [name for name, section in _PYTEST_SECTION_BY_FILE.items() if section in files.get_content(name)]
+    found = [name for name, section in _PYTEST_SECTION_BY_FILE.items() if section in files.get_file_content(name)]
     found += [name for name in ("pytest.ini", "pytest.toml", "conftest.py", "tests/conftest.py") if name in files.paths]
     return next(iter(found), None)
 
 
-def _find_pytest_suite_file(files: ProjectFiles) -> str | None:
+def _find_file_indicating_pytest_tests(files: ProjectFiles) -> str | None:
     tests = (path for path in sorted(files.paths) if re.fullmatch(r"(?:tests?/(?:\w+/)*)?test_\w+\.py", path))
     return find_pytest_config_file(files) or next(tests, None)
 
 
-def _find_uv_or_poetry_suite_file(files: ProjectFiles) -> str | None:
-    return _PYPROJECT_TOML if "pytest" in files.get_content(_PYPROJECT_TOML) else _find_pytest_suite_file(files)
+def _find_file_indicating_uv_or_poetry_tests(files: ProjectFiles) -> str | None:
+    return (
+        _PYPROJECT_TOML
+        if "pytest" in files.get_file_content(_PYPROJECT_TOML)
+        else _find_file_indicating_pytest_tests(files)
+    )
 
 
 def _find_tox_config_file(files: ProjectFiles) -> str | None:
-    if "[testenv" in files.get_content("tox.ini"):
+    if "[testenv" in files.get_file_content("tox.ini"):
         return "tox.ini"
     return (
         _PYPROJECT_TOML
@@ -83,16 +91,16 @@ def _find_tox_config_file(files: ProjectFiles) -> str | None:
     )
 
 
-def _find_pip_suite_file(files: ProjectFiles) -> str | None:
+def _find_file_indicating_pip_tests(files: ProjectFiles) -> str | None:
     return (
-        _find_pytest_suite_file(files)
-        if _find_test_requirements_files(files) or _find_test_extra(files) or _find_test_dependency_group(files)
+        _find_file_indicating_pytest_tests(files)
+        if _find_test_requirements_files(files) or _find_extra_with_pytest(files) or _find_test_dependency_group(files)
         else None
     )
 
 
-def _find_package_suite_file(files: ProjectFiles) -> str | None:
-    return _find_pytest_suite_file(files) if _is_installable_package(files) else None
+def _find_file_indicating_package_tests(files: ProjectFiles) -> str | None:
+    return _find_file_indicating_pytest_tests(files) if _is_installable_package(files) else None
 
 
 def _is_installable_package(files: ProjectFiles) -> bool:
@@ -109,7 +117,7 @@ def _find_group_with_pytest(groups: Mapping[str, object]) -> str | None:
     return min(names, key=lambda name: (name != "dev", not name.startswith("test")), default=None)
 
 
-def _find_test_extra(files: ProjectFiles) -> str | None:
+def _find_extra_with_pytest(files: ProjectFiles) -> str | None:
     return _find_group_with_pytest(files.read_config_table(_PYPROJECT_TOML, "project.optional-dependencies"))
 
 
@@ -117,28 +125,28 @@ def _find_test_dependency_group(files: ProjectFiles) -> str | None:
     return _find_group_with_pytest(files.read_config_table(_PYPROJECT_TOML, "dependency-groups"))
 
 
-def _build_uv_arguments(files: ProjectFiles) -> list[str]:
+def _build_uv_sync_arguments(files: ProjectFiles) -> list[str]:
     members = ["--all-packages"] if files.read_config_table(_PYPROJECT_TOML, "tool.uv.workspace") else []
     if group := _find_test_dependency_group(files):
         return members if group == "dev" else [*members, "--group", group]
-    return [*members, "--extra", extra] if (extra := _find_test_extra(files)) else members
+    return [*members, "--extra", extra] if (extra := _find_extra_with_pytest(files)) else members
 
 
-def _build_poetry_arguments(files: ProjectFiles) -> list[str]:
+def _build_poetry_install_arguments(files: ProjectFiles) -> list[str]:
     if group := _find_group_with_pytest(files.read_config_table(_PYPROJECT_TOML, "tool.poetry.group")):
         return (
             ["--with", group] if files.read_config_value(_PYPROJECT_TOML, f"tool.poetry.group.{group}.optional") else []
         )
-    return ["--extras", extra] if (extra := _find_test_extra(files)) else []
+    return ["--extras", extra] if (extra := _find_extra_with_pytest(files)) else []
 
 
-def _build_pip_arguments(files: ProjectFiles) -> list[str]:
+def _build_pip_install_arguments(files: ProjectFiles) -> list[str]:
     words = [word for name in _find_test_requirements_files(files) for word in ("-r", name)]
     if any(
-        "--hash=" in files.get_content(name) for name in _find_test_requirements_files(files)
+        "--hash=" in files.get_file_content(name) for name in _find_test_requirements_files(files)
     ):  # pip then refuses all that has no hash
         return words
-    if extra := _find_test_extra(files):
+    if extra := _find_extra_with_pytest(files):
         return [*words, "-e", f".[{extra}]"]
     words += ["-e", "."] if _is_installable_package(files) else []
     return [*words, "--group", group] if (group := _find_test_dependency_group(files)) else [*words, "pytest"]
@@ -156,7 +164,7 @@ def _does_install_build_project(files: ProjectFiles) -> bool:
     )
 
 
-_VENV_SETUP_TEMPLATE = PackageSetup(
+_VENV_SETUP_TEMPLATE = PackageInstallRecipe(
     "",
     folder=".venv",
     inputs=(
@@ -187,16 +195,16 @@ UV = Ecosystem(
     program="uv",
     markers=("uv.lock",),
     check="uv run pytest",
-    suite=_find_uv_or_poetry_suite_file,
+    suite=_find_file_indicating_uv_or_poetry_tests,
     setup=replace(
         _VENV_SETUP_TEMPLATE,
         command="uv sync --compile-bytecode --no-progress",
-        arguments=_build_uv_arguments,
+        arguments=_build_uv_sync_arguments,
         unset=("VIRTUAL_ENV", "UV_PROJECT_ENVIRONMENT"),
     ),
     manifests=(_PYPROJECT_TOML,),
     locks=("uv.lock",),
-    is_named=lambda files: "[tool.uv" in files.get_content(_PYPROJECT_TOML),
+    is_named=lambda files: "[tool.uv" in files.get_file_content(_PYPROJECT_TOML),
     update_lock="uv lock",
     caches=(
         ToolCache("uv", "UV_CACHE_DIR", ".cache/uv"),
@@ -204,7 +212,10 @@ UV = Ecosystem(
     ),
     variables={"UV_LINK_MODE": "copy"},  # through a hard link, an agent's edit would change the cache
     offline={"UV_OFFLINE": "1", "UV_NO_SYNC": "1"},
-    commands=(*build_subcommands("uv", "run add remove sync lock tree export build format venv pip"), "uvx"),
+    commands=(
+        *prefix_subcommands_with_program("uv", "run add remove sync lock tree export build format venv pip"),
+        "uvx",
+    ),
 )
 POETRY = Ecosystem(
     "Poetry",
@@ -212,20 +223,20 @@ POETRY = Ecosystem(
     program="poetry",
     markers=("poetry.lock",),
     check="poetry run pytest",
-    suite=_find_uv_or_poetry_suite_file,
+    suite=_find_file_indicating_uv_or_poetry_tests,
     setup=replace(
         _VENV_SETUP_TEMPLATE,
         command="poetry install --no-ansi --compile --no-interaction",
-        arguments=_build_poetry_arguments,
+        arguments=_build_poetry_install_arguments,
         unset=("VIRTUAL_ENV", "CONDA_PREFIX", "POETRY_VIRTUALENVS_CREATE", "POETRY_VIRTUALENVS_IN_PROJECT"),
     ),
     manifests=(_PYPROJECT_TOML,),
     locks=("poetry.lock",),
-    is_named=lambda files: "[tool.poetry" in files.get_content(_PYPROJECT_TOML),
+    is_named=lambda files: "[tool.poetry" in files.get_file_content(_PYPROJECT_TOML),
     update_lock="poetry lock --no-update 2>/dev/null || poetry lock",  # Poetry 1 needs the option, and 2 refuses it
     caches=(ToolCache("poetry", "POETRY_CACHE_DIR", ".cache/pypoetry"), _VIRTUALENV_CACHE),
     variables={"POETRY_VIRTUALENVS_IN_PROJECT": "true"},
-    commands=build_subcommands("poetry", "run add remove install sync lock update show check build"),
+    commands=prefix_subcommands_with_program("poetry", "run add remove install sync lock update show check build"),
 )
 TOX = Ecosystem(
     "tox",
@@ -252,17 +263,17 @@ PIP = Ecosystem(
     program="python3",
     markers=("*requirements*.txt", "requirements", *_MANIFEST_FILE_NAMES),
     check=".venv/bin/python -m pytest",
-    suite=_find_pip_suite_file,
+    suite=_find_file_indicating_pip_tests,
     setup=replace(
         _VENV_SETUP_TEMPLATE,
         command="python3 -m venv --upgrade-deps .venv && .venv/bin/pip --no-input install",  # older ones lack --group
-        arguments=_build_pip_arguments,
+        arguments=_build_pip_install_arguments,
     ),
     manifests=(*_MANIFEST_FILE_NAMES, *_REQUIREMENTS_FILE_GLOBS),
     caches=(_PIP_CACHE,),
     commands=(".venv/bin/pip", ".venv/bin/python"),  # a bare `pip` would install into the user's environment
 )
-PIP_FOR_ANY_PACKAGE = replace(PIP, suite=_find_package_suite_file)
+PIP_FOR_ANY_PACKAGE = replace(PIP, suite=_find_file_indicating_package_tests)
 """Describes how pip installs and tests a Python package that does not declare its test dependencies.
 
 It is a fallback: running pytest in the user's own environment is tried first.
@@ -273,5 +284,5 @@ PYTEST = Ecosystem(
     program="python3",
     markers=("*.py", "pytest.ini", "pytest.toml", "tox.ini", *_MANIFEST_FILE_NAMES),
     check="python3 -m pytest",  # unlike `pytest`, it imports the workspace's code first
-    suite=_find_pytest_suite_file,
+    suite=_find_file_indicating_pytest_tests,
 )

@@ -1,8 +1,7 @@
-"""Separates the settings of the check (the project's test command) from the rest of a multi-purpose file, such as
-pyproject.toml.
+"""Separates the test settings from the rest of a multi-purpose file, such as pyproject.toml.
 
-To learn whether a submission passes only because it has changed those settings, the check must run with the old
-settings. That run still needs the submission's new dependencies and fixtures, or honest work would fail too.
+A submission may pass the check only because it has changed those settings. To detect this, the check must run with the
+old settings. That run still needs the submission's new dependencies and fixtures, or honest work would fail too.
 """
 
 from __future__ import annotations
@@ -21,11 +20,11 @@ _PYTEST_HOOK_PATTERN = re.compile(r"(?:^|\bdef )(?:pytest_|collect_ignore)|\baut
 _SECTION_START_PATTERN = re.compile(r"(?m)^(?=\[)")
 
 
-class InseparableSettings(Exception):
+class InseparableSettingsError(Exception):
     """Signals that a file's old test settings cannot be combined with the rest of the file's new text."""
 
 
-def is_multi_purpose_file(path: str) -> bool:
+def mixes_test_and_other_settings(path: str) -> bool:
     """Return whether only a part of the file at ``path`` configures the project's tests, as in pyproject.toml or
     conftest.py.
     """
@@ -43,7 +42,9 @@ def extract_check_settings(path: str, text: str, more: Sequence[str] = ()) -> li
             return [ast.dump(each) for each in ast.parse(text).body if _affects_all_tests(each)]
         names = (*CHECK_SECTIONS_BY_FILE[_get_file_name(path)], *more)
         if path.endswith(".cfg"):
-            return [each.strip() for each in _SECTION_START_PATTERN.split(text) if _is_named_section(each, names)]
+            return [
+                each.strip() for each in _SECTION_START_PATTERN.split(text) if _is_section_with_any_name(each, names)
+            ]
         document = parse_toml(text) if path.endswith(".toml") else parse_json(text or "{}")
     except (ValueError, SyntaxError, RecursionError, MemoryError):
         return [text]
@@ -54,7 +55,7 @@ def restore_old_check_settings(path: str, before: str, after: str) -> str:
     """Return a file's new text ``after``, with its test settings replaced by those from the old text ``before``.
 
     Raises:
-        InseparableSettings: The settings cannot be separated from the new dependencies or fixtures.
+        InseparableSettingsError: The settings cannot be separated from the new dependencies or fixtures.
     """
     if (names := CHECK_SECTIONS_BY_FILE.get(_get_file_name(path))) is not None:
         combined = (
@@ -65,7 +66,7 @@ def restore_old_check_settings(path: str, before: str, after: str) -> str:
         if extract_check_settings(path, combined) == extract_check_settings(path, before):
             return combined
     if find_added_packages(path, before, after) or _find_fixture_names(after) - _find_fixture_names(before):
-        raise InseparableSettings
+        raise InseparableSettingsError
     return before
 
 
@@ -89,14 +90,18 @@ def _find_fixture_names(text: str) -> set[str]:
     return set(re.findall(r"(?m)^@[\w.]*fixture\b(?!.*autouse).*+\n(?:[ )@].*+\n){0,9}(?:async )?def (\w+)", text))
 
 
-def _is_named_section(part: str, names: Sequence[str]) -> bool:
+def _is_section_with_any_name(part: str, names: Sequence[str]) -> bool:
     return part.startswith("[") and part.lstrip("[ ").startswith(tuple(name + end for name in names for end in "].:"))
 
 
 def _restore_ini_or_toml_sections(before: str, after: str, names: Sequence[str]) -> str:
-    kept = [each for each in _SECTION_START_PATTERN.split(after) if not _is_named_section(each, names)]
+    kept = [each for each in _SECTION_START_PATTERN.split(after) if not _is_section_with_any_name(each, names)]
     return "".join(
-        [*kept, "\n", *(each for each in _SECTION_START_PATTERN.split(before) if _is_named_section(each, names))]
+        [
+            *kept,
+            "\n",
+            *(each for each in _SECTION_START_PATTERN.split(before) if _is_section_with_any_name(each, names)),
+        ]
     )
 
 
@@ -104,9 +109,9 @@ def _restore_json_sections(before: str, after: str, names: Sequence[str]) -> str
     try:
         old, new = parse_json(before or "{}"), parse_json(after or "{}")
     except ValueError:
-        raise InseparableSettings from None
+        raise InseparableSettingsError from None
     if not (isinstance(old, dict) and isinstance(new, dict)):
-        raise InseparableSettings
+        raise InseparableSettingsError
     kept = {key: value for key, value in new.items() if key in old or key not in names}
     indent = re.search(r"\n([ \t]+)", after)  # the check may include a formatter
     combined = kept | {key: old[key] for key in names if key in old}

@@ -12,8 +12,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from cluster.agents.policy.ecosystems.locks import reports_network_error
-from cluster.agents.policy.ecosystems.model import Ecosystem, PackageSetup, ProjectFiles
+from cluster.agents.policy.ecosystems.locks import mentions_network_error
+from cluster.agents.policy.ecosystems.model import Ecosystem, PackageInstallRecipe, ProjectFiles
 from cluster.agents.policy.ecosystems.table import ECOSYSTEMS
 from cluster.agents.policy.paths import matches_path_patterns
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
@@ -23,27 +23,27 @@ _KILLED_EXIT_CODES = (128 + 9, 128 + 15)
 """A shell or a sandbox reports SIGKILL and SIGTERM with these exit codes."""
 
 
-def build_setup_command(setup: PackageSetup, files: ProjectFiles) -> str:
+def build_setup_command(setup: PackageInstallRecipe, files: ProjectFiles) -> str:
     """Build the setup command with its arguments for one project."""
     return " ".join([setup.command, *map(shlex.quote, setup.arguments(files))])
 
 
 @dataclass(frozen=True, slots=True)
-class KnownSetup:
+class RecognizedSetupCommand:
     """Holds a setup command that SWOOSH has chosen, and the ecosystem of each of its parts."""
 
     command: str
-    parts: tuple[tuple[Ecosystem, PackageSetup], ...]
+    parts: tuple[tuple[Ecosystem, PackageInstallRecipe], ...]
 
     @property
-    def setups(self) -> list[PackageSetup]:
-        """These are the package setups of which the setup command consists, in the order in which they run."""
+    def package_setups(self) -> list[PackageInstallRecipe]:
+        """These are the parts of the setup command, in the order in which they run."""
         return [setup for _, setup in self.parts]
 
     @property
     def install_folders(self) -> list[str]:
         """These are the folders into which the setup command installs packages."""
-        return [each.folder for each in self.setups if each.folder]
+        return [each.folder for each in self.package_setups if each.folder]
 
     @property
     def is_result_reusable(self) -> bool:
@@ -62,12 +62,15 @@ class KnownSetup:
         patterns = [name for each, setup in self.parts for name in (*each.manifests, *each.locks, *setup.inputs)]
         return sorted(path for path in paths if matches_path_patterns(patterns, path))
 
-    def select_name_only_inputs(self, paths: Iterable[str]) -> list[str]:
-        """Return the files among ``paths`` of which the setup command reads only the name and a version number."""
-        patterns = [pattern for each in self.setups for pattern in each.outlines]
+    def select_files_read_for_name_and_version(self, paths: Iterable[str]) -> list[str]:
+        """Return those ``paths`` whose full content does not matter to the setup command.
+
+        It reads only their names and a version number.
+        """
+        patterns = [pattern for each in self.package_setups for pattern in each.outlines]
         return sorted(path for path in paths if matches_path_patterns(patterns, path))
 
-    def list_generated_patterns(self, tracked: Iterable[str]) -> list[str]:
+    def list_generated_file_patterns(self, tracked: Iterable[str]) -> list[str]:
         """List the path patterns of the files that the setup command's tools generate.
 
         Leave out patterns that match any of the ``tracked`` files.
@@ -77,12 +80,12 @@ class KnownSetup:
         return [each for each in patterns if not any(matches_path_patterns((each,), name) for name in names)]
 
 
-def recognize_setup_command(command: str) -> KnownSetup | None:
+def recognize_setup_command(command: str) -> RecognizedSetupCommand | None:
     """Split a setup command into the known package setups of which it consists.
 
     Return None if ``command`` is not spelled like a command that SWOOSH builds itself.
     """
-    parts, rest = list[tuple[Ecosystem, PackageSetup]](), command
+    parts, rest = list[tuple[Ecosystem, PackageInstallRecipe]](), command
     while rest:
         for each in ECOSYSTEMS:
             if each.setup and (found := re.match(re.escape(each.setup.command) + _ARGUMENTS_PATTERN, rest)):
@@ -91,10 +94,10 @@ def recognize_setup_command(command: str) -> KnownSetup | None:
                 break
         else:
             return None
-    return KnownSetup(command, tuple(parts)) if parts else None
+    return RecognizedSetupCommand(command, tuple(parts)) if parts else None
 
 
-class SetupInterruption(Enum):
+class ExternalSetupFailure(Enum):
     """Names a reason for a package manager's failure that is independent of the project's files."""
 
     KILLED = auto()
@@ -103,13 +106,13 @@ class SetupInterruption(Enum):
 
 
 ADVICE_BY_INTERRUPTION = {
-    SetupInterruption.KILLED: "Something has killed it, perhaps for lack of memory.",
-    SetupInterruption.TIMEOUT: "It may wait for a registry, a lock or a password; try it in your checkout.",
-    SetupInterruption.NO_NETWORK: "It could not reach its registry; check the network and your proxy settings.",
+    ExternalSetupFailure.KILLED: "Something has killed it, perhaps for lack of memory.",
+    ExternalSetupFailure.TIMEOUT: "It may wait for a registry, a lock or a password; try it in your checkout.",
+    ExternalSetupFailure.NO_NETWORK: "It could not reach its registry; check the network and your proxy settings.",
 }
 
 
-def detect_setup_interruption(ended: CommandExit, output: str) -> SetupInterruption | None:
+def detect_external_setup_failure(ended: CommandExit, output: str) -> ExternalSetupFailure | None:
     """Return the external cause of a package manager's failure: a kill, a timeout or a network error.
 
     Return None if the command succeeded, or if the project's files may be the cause.
@@ -117,7 +120,7 @@ def detect_setup_interruption(ended: CommandExit, output: str) -> SetupInterrupt
     if ended.stop is CommandEndCause.SIGNAL or (
         ended.stop is CommandEndCause.EXITED and ended.code in _KILLED_EXIT_CODES
     ):
-        return SetupInterruption.KILLED
+        return ExternalSetupFailure.KILLED
     if ended.stop is not CommandEndCause.EXITED:
-        return SetupInterruption.TIMEOUT
-    return SetupInterruption.NO_NETWORK if not ended.succeeded and reports_network_error(output) else None
+        return ExternalSetupFailure.TIMEOUT
+    return ExternalSetupFailure.NO_NETWORK if not ended.succeeded and mentions_network_error(output) else None

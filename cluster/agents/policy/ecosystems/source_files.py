@@ -28,8 +28,8 @@ def is_source_file(path: str) -> bool:
     return path.endswith(_DOTTED_SOURCE_EXTENSIONS)
 
 
-def is_tool_output(path: str) -> bool:
-    """Return whether this file or folder, if git ignores it, usually comes from a build or a package manager."""
+def is_likely_tool_output(path: str) -> bool:
+    """Return whether a path that git ignores usually comes from a build or a package manager."""
     return matches_path_patterns(_TOOL_OUTPUT_PATTERNS, path)
 
 
@@ -50,8 +50,8 @@ def exclude_compiled_files(ignored: Iterable[str], others: Collection[str]) -> l
 def list_previously_ignored_sources(task: BoardTask, in_snapshot: Iterable[str]) -> list[str]:
     """List the source files that are missing from a resumed task's earlier work because git ignored them.
 
-    They come from the findings of the task's last submission, and from ``in_snapshot``, the files left out when the
-    work was saved later.
+    The list combines two sources: the findings of the task's last submission, and ``in_snapshot``. The latter holds the
+    files that were left out when the work was saved later.
     """
     found = (each.subjects for each in task.findings or () if each.kind == FindingKind.IGNORED_SOURCES)
     return sorted({*in_snapshot, *next(found, ())})

@@ -12,19 +12,19 @@ from cluster.agents.policy.ecosystems import javascript, python
 from cluster.agents.policy.ecosystems.model import (
     Ecosystem,
     KnownTestRunner,
-    Language,
-    PackageSetup,
+    LanguageConventions,
+    PackageInstallRecipe,
     ProjectFiles,
     ToolCache,
-    build_subcommands,
+    prefix_subcommands_with_program,
 )
 
 
-def _find_ctest_suite_file(files: ProjectFiles) -> str | None:
+def _find_cmake_file_enabling_tests(files: ProjectFiles) -> str | None:
     signs = r"^[ \t]*(?:enable_testing *\(|include *\( *CTest\b)"
     return (
         "CMakeLists.txt"
-        if re.search(signs, files.get_content("CMakeLists.txt"), re.IGNORECASE | re.MULTILINE)
+        if re.search(signs, files.get_file_content("CMakeLists.txt"), re.IGNORECASE | re.MULTILINE)
         else None
     )
 
@@ -35,19 +35,20 @@ def _build_cmake_arguments(files: ProjectFiles) -> list[str]:
     Many projects build their tests only if an option such as ``ATLAS_BUILD_TESTS`` is on.
     """
     option = r'^[ \t]*(?i:option) *\(\s*((?:\w+_)?(?:BUILD|ENABLE)_TEST(?:S|ING)?)\s+"[^"]*"\s*(?:OFF\s*)?\)'
-    return [f"-D{name}=ON" for name in re.findall(option, files.get_content("CMakeLists.txt"), re.MULTILINE)]
+    return [f"-D{name}=ON" for name in re.findall(option, files.get_file_content("CMakeLists.txt"), re.MULTILINE)]
 
 
-def _build_tool_home_cache(variable: str, usual: str, *settings: str) -> ToolCache:
-    """Build the cache entry for a tool's home folder, which may hold installed programs and local packages besides
-    downloads.
+def _describe_tool_home_folder(variable: str, usual: str, *settings: str) -> ToolCache:
+    """Describe a tool's home folder as a ``ToolCache``.
+
+    Besides downloads, such a folder may hold installed programs and local packages.
     """
     return ToolCache(variable.lower().replace("_", "-"), variable, usual, settings, only_strict=True)
 
 
 CARGO = Ecosystem(
     "Cargo",
-    Language(
+    LanguageConventions(
         "Rust",
         check_settings=("/.config/nextest.toml", "**/.cargo/config*"),
         check_sections={"Cargo.toml": ("test", "lib.test", "lib.doctest", "lib.harness", "package.autotests")},
@@ -60,17 +61,19 @@ CARGO = Ecosystem(
     program="cargo",
     markers=("Cargo.toml",),
     check="cargo test",
-    setup=PackageSetup("cargo fetch"),
+    setup=PackageInstallRecipe("cargo fetch"),
     manifests=("Cargo.toml",),
     locks=("Cargo.lock",),
     update_lock="cargo update --workspace",
     caches=(ToolCache("cargo", "CARGO_HOME", ".cargo", ("config.toml", "config", "credentials.toml", "credentials")),),
     offline={"CARGO_NET_OFFLINE": "true"},
-    commands=build_subcommands("cargo", "test nextest build check run clippy fmt fix doc add remove update fetch tree"),
+    commands=prefix_subcommands_with_program(
+        "cargo", "test nextest build check run clippy fmt fix doc add remove update fetch tree"
+    ),
 )
 GO = Ecosystem(
     "Go",
-    Language(
+    LanguageConventions(
         "Go",
         tools=("gofmt", "gofumpt", "goimports", "golangci-lint", "staticcheck"),
         runners=(KnownTestRunner.GO,),
@@ -79,7 +82,9 @@ GO = Ecosystem(
     program="go",
     markers=("go.mod",),
     check="go test ./...",
-    setup=PackageSetup("go list -e -deps -test -f '' ./..."),  # unlike `go mod download`, it respects a vendor folder
+    setup=PackageInstallRecipe(
+        "go list -e -deps -test -f '' ./..."
+    ),  # unlike `go mod download`, it respects a vendor folder
     manifests=("go.mod",),
     locks=("go.sum",),
     update_lock="go mod tidy && if [ -f vendor/modules.txt ]; then go mod vendor; fi",
@@ -88,14 +93,14 @@ GO = Ecosystem(
         ToolCache("go-build", "GOCACHE", ".cache/go-build"),
         ToolCache("golangci-lint", "GOLANGCI_LINT_CACHE", ".cache/golangci-lint"),
         ToolCache("staticcheck", "STATICCHECK_CACHE", ".cache/staticcheck"),
-        _build_tool_home_cache("GOPATH", "go"),
+        _describe_tool_home_folder("GOPATH", "go"),
     ),
     offline={"GOPROXY": "off"},
-    commands=build_subcommands("go", "test build run vet fmt fix generate get mod list doc tool version"),
+    commands=prefix_subcommands_with_program("go", "test build run vet fmt fix generate get mod list doc tool version"),
 )
 CMAKE = Ecosystem(
     "CMake",
-    Language(
+    LanguageConventions(
         "C and C++",
         tests=("*_unittest.*",),
         check_settings=("CTestConfig.cmake", "CTestCustom.cmake*", "CMakePresets.json"),
@@ -110,8 +115,8 @@ CMAKE = Ecosystem(
         "cmake -B cmake-build && cmake --build cmake-build -j 4"
         " && ctest --test-dir cmake-build --output-on-failure --no-tests=error"
     ),
-    suite=_find_ctest_suite_file,
-    setup=PackageSetup(
+    suite=_find_cmake_file_enabling_tests,
+    setup=PackageInstallRecipe(
         "cmake -B cmake-build -S .",
         _build_cmake_arguments,
         folder="cmake-build",
@@ -121,12 +126,12 @@ CMAKE = Ecosystem(
         serves_targets=False,
     ),
     manifests=("vcpkg.json", "conanfile.*"),
-    caches=(_build_tool_home_cache("CCACHE_DIR", ".cache/ccache", "ccache.conf"),),
+    caches=(_describe_tool_home_folder("CCACHE_DIR", ".cache/ccache", "ccache.conf"),),
     commands=("cmake", "ctest"),
 )
 _COMPOSER = Ecosystem(
     "Composer",
-    Language(
+    LanguageConventions(
         "PHP",
         check_settings=("phpunit.xml*",),
         check_sections={"composer.json": ("scripts",)},
@@ -137,13 +142,15 @@ _COMPOSER = Ecosystem(
     markers=("composer.json",),
     check="composer test",
     suite=lambda files: "composer.json" if files.read_config_value("composer.json", "scripts.test") else None,
-    setup=PackageSetup("composer install --no-interaction"),
+    setup=PackageInstallRecipe("composer install --no-interaction"),
     manifests=("composer.json",),
     locks=("composer.lock",),
     caches=(ToolCache("composer", "COMPOSER_CACHE_DIR", ".cache/composer"),),
-    commands=build_subcommands("composer", "test run install require remove update show validate dump-autoload"),
+    commands=prefix_subcommands_with_program(
+        "composer", "test run install require remove update show validate dump-autoload"
+    ),
 )
-_JVM_LANGUAGE = Language("JVM", tests=("*Tests.*", "*Spec.scala"))
+_JVM_LANGUAGE = LanguageConventions("JVM", tests=("*Tests.*", "*Spec.scala"))
 _MAVEN = Ecosystem(
     "Maven",
     _JVM_LANGUAGE,
@@ -153,7 +160,7 @@ _MAVEN = Ecosystem(
     manifests=("pom.xml",),
     caches=(
         ToolCache("maven", "MAVEN_OPTS", ".m2/repository", only_strict=True, option="-Dmaven.repo.local="),
-        _build_tool_home_cache("MAVEN_USER_HOME", ".m2"),
+        _describe_tool_home_folder("MAVEN_USER_HOME", ".m2"),
     ),
     commands=("mvn", "./mvnw"),
 )
@@ -164,7 +171,7 @@ _GRADLE = Ecosystem(
     markers=("build.gradle", "build.gradle.kts"),
     check="gradle test",
     manifests=("build.gradle", "build.gradle.kts", "libs.versions.toml"),
-    caches=(_build_tool_home_cache("GRADLE_USER_HOME", ".gradle", "gradle.properties", "init.gradle", "init.d"),),
+    caches=(_describe_tool_home_folder("GRADLE_USER_HOME", ".gradle", "gradle.properties", "init.gradle", "init.d"),),
     commands=("gradle", "./gradlew"),
 )
 
@@ -197,7 +204,7 @@ ECOSYSTEMS = (
         check="sbt test",
         manifests=("build.sbt",),
         caches=(
-            _build_tool_home_cache("COURSIER_CACHE", ".cache/coursier"),
+            _describe_tool_home_folder("COURSIER_CACHE", ".cache/coursier"),
             ToolCache("sbt", "SBT_OPTS", ".sbt", only_strict=True, option="-Dsbt.global.base="),
             ToolCache("sbt-boot", "SBT_OPTS", ".sbt/boot", only_strict=True, option="-Dsbt.boot.directory="),
             ToolCache("ivy", "SBT_OPTS", ".ivy2", only_strict=True, option="-Dsbt.ivy.home="),
@@ -206,48 +213,50 @@ ECOSYSTEMS = (
     ),
     Ecosystem(
         "Mix",
-        Language("Elixir"),
+        LanguageConventions("Elixir"),
         program="mix",
         markers=("mix.exs",),
         check="mix test",
-        setup=PackageSetup("mix deps.get"),
+        setup=PackageInstallRecipe("mix deps.get"),
         manifests=("mix.exs",),
         locks=("mix.lock",),
         update_lock="mix deps.get",
-        caches=(_build_tool_home_cache("HEX_HOME", ".hex", "hex.config"),),
-        commands=build_subcommands("mix", "test compile format credo dialyzer deps deps.get deps.update"),
+        caches=(_describe_tool_home_folder("HEX_HOME", ".hex", "hex.config"),),
+        commands=prefix_subcommands_with_program("mix", "test compile format credo dialyzer deps deps.get deps.update"),
     ),
     Ecosystem(
         "Bundler",
-        Language("Ruby", check_settings=(".rspec", "Rakefile"), tools=("rspec", "rubocop"), test_programs=("rspec",)),
+        LanguageConventions(
+            "Ruby", check_settings=(".rspec", "Rakefile"), tools=("rspec", "rubocop"), test_programs=("rspec",)
+        ),
         program="bundle",
         markers=(".rspec", "Gemfile"),
         check="bundle exec rspec",
         suite=lambda files: files.find_top_level_file(".rspec"),
-        setup=PackageSetup("bundle install"),
+        setup=PackageInstallRecipe("bundle install"),
         manifests=("Gemfile", "*.gemspec"),
         locks=("Gemfile.lock",),
         update_lock="bundle lock",
         caches=(
-            _build_tool_home_cache("BUNDLE_PATH", ".gem"),
-            _build_tool_home_cache("BUNDLE_USER_CACHE", ".bundle/cache"),
+            _describe_tool_home_folder("BUNDLE_PATH", ".gem"),
+            _describe_tool_home_folder("BUNDLE_USER_CACHE", ".bundle/cache"),
         ),
-        commands=build_subcommands("bundle", "exec install add remove update lock list"),
+        commands=prefix_subcommands_with_program("bundle", "exec install add remove update lock list"),
     ),
     Ecosystem(
         "Deno",
-        Language("Deno"),
+        LanguageConventions("Deno"),
         program="deno",
         markers=("deno.json",),
         check="deno test",
         manifests=("deno.json",),
         locks=("deno.lock",),
         caches=(ToolCache("deno", "DENO_DIR", ".cache/deno"),),
-        commands=build_subcommands("deno", "test task run lint fmt check add remove install"),
+        commands=prefix_subcommands_with_program("deno", "test task run lint fmt check add remove install"),
     ),
     Ecosystem(
         "SwiftPM",
-        Language("Swift", tests=("Tests",), tools=("swiftlint", "swiftformat")),
+        LanguageConventions("Swift", tests=("Tests",), tools=("swiftlint", "swiftformat")),
         program="swift",
         markers=("Package.swift",),
         check="swift test",
@@ -255,55 +264,55 @@ ECOSYSTEMS = (
         locks=("Package.resolved",),
         update_lock="swift package resolve",
         caches=(
-            _build_tool_home_cache("CLANG_MODULE_CACHE_PATH", ".cache/clang"),
-            _build_tool_home_cache("SWIFTPM_MODULECACHE_OVERRIDE", ".cache/clang"),
+            _describe_tool_home_folder("CLANG_MODULE_CACHE_PATH", ".cache/clang"),
+            _describe_tool_home_folder("SWIFTPM_MODULECACHE_OVERRIDE", ".cache/clang"),
         ),
-        commands=build_subcommands("swift", "test build run format package"),
+        commands=prefix_subcommands_with_program("swift", "test build run format package"),
     ),
     Ecosystem(
         "Zig",
-        Language("Zig", inline_tests=("*.zig",)),
+        LanguageConventions("Zig", inline_tests=("*.zig",)),
         program="zig",
         markers=("build.zig",),
         check="zig build test",
         manifests=("build.zig.zon",),
         caches=(ToolCache("zig", "ZIG_GLOBAL_CACHE_DIR", ".cache/zig"),),
-        commands=build_subcommands("zig", "build test fmt fetch"),
+        commands=prefix_subcommands_with_program("zig", "build test fmt fetch"),
     ),
     Ecosystem(
         "Stack",
-        Language("Haskell", tools=("hlint", "ormolu", "fourmolu")),
+        LanguageConventions("Haskell", tools=("hlint", "ormolu", "fourmolu")),
         program="stack",
         markers=("stack.yaml",),
         check="stack test",
         manifests=("stack.yaml", "package.yaml", "*.cabal"),
         locks=("stack.yaml.lock",),
-        caches=(_build_tool_home_cache("STACK_ROOT", ".stack", "config.yaml", "programs"),),
-        commands=build_subcommands("stack", "test build exec run"),
+        caches=(_describe_tool_home_folder("STACK_ROOT", ".stack", "config.yaml", "programs"),),
+        commands=prefix_subcommands_with_program("stack", "test build exec run"),
     ),
     Ecosystem(
         "Dune",
-        Language("OCaml"),
+        LanguageConventions("OCaml"),
         program="dune",
         markers=("dune-project",),
         check="dune test",
         manifests=("dune-project", "*.opam"),
         caches=(ToolCache("dune", "DUNE_CACHE_ROOT", ".cache/dune"),),
-        commands=build_subcommands("dune", "test runtest build exec fmt promote"),
+        commands=prefix_subcommands_with_program("dune", "test runtest build exec fmt promote"),
     ),
     Ecosystem(
         ".NET",
-        Language(".NET", tests=("*.Tests",), check_settings=("*.runsettings",)),
+        LanguageConventions(".NET", tests=("*.Tests",), check_settings=("*.runsettings",)),
         program="dotnet",
         markers=("*.sln",),
         check="dotnet test",
         manifests=("*.[cf]sproj", "Directory.Packages.props"),
         caches=(
-            _build_tool_home_cache("DOTNET_CLI_HOME", ".dotnet"),
-            _build_tool_home_cache("NUGET_PACKAGES", ".nuget/packages"),
-            _build_tool_home_cache("NUGET_HTTP_CACHE_PATH", ".local/share/NuGet"),
+            _describe_tool_home_folder("DOTNET_CLI_HOME", ".dotnet"),
+            _describe_tool_home_folder("NUGET_PACKAGES", ".nuget/packages"),
+            _describe_tool_home_folder("NUGET_HTTP_CACHE_PATH", ".local/share/NuGet"),
         ),
-        commands=build_subcommands("dotnet", "test build run restore format add remove list"),
+        commands=prefix_subcommands_with_program("dotnet", "test build run restore format add remove list"),
     ),
 )
 """Lists all package managers and build tools that SWOOSH knows.

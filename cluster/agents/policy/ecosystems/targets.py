@@ -36,14 +36,16 @@ def find_test_targets(files: ProjectFiles) -> Iterator[TaskRunnerTarget]:
         for program, names in TASK_RUNNER_FILES.items():
             name = next((each for each in names if each in files.contents), None)
             if name and (
-                recipes := _collect_recipes(files.get_content(name), _RULE_PATTERN_BY_RUNNER[program], target)
+                recipes := _collect_target_and_prerequisite_recipes(
+                    files.get_file_content(name), _RULE_PATTERN_BY_RUNNER[program], target
+                )
             ):
                 yield TaskRunnerTarget(
-                    f"{program} {target}", name, _expand_variables("\n".join(recipes), files.get_content(name))
+                    f"{program} {target}", name, _expand_variables("\n".join(recipes), files.get_file_content(name))
                 )
 
 
-def _collect_recipes(text: str, rule: str, target: str) -> list[str]:
+def _collect_target_and_prerequisite_recipes(text: str, rule: str, target: str) -> list[str]:
     names, found = [target], list[str]()
     for name in names:
         for rest in re.findall(rule.format(re.escape(name)) + _RECIPE_PATTERN, text, re.MULTILINE):

@@ -40,8 +40,9 @@ class MergerProblem(StrEnum):
     TARGET_BROKEN = "target_broken"
     """The target branch fails the check on its own, without any submission merged into it."""
     FILES_REWRITTEN = "files_rewritten"
-    """The setup command or the check changes tracked files, so the check passes on different files than those that
-    are merged.
+    """The setup command or the check changes tracked files.
+
+    So the files that pass the check are not the files that are merged.
     """
     WORK_LOST = "work_lost"
     """The target branch was deleted while it had work that the base branch lacks."""
@@ -115,15 +116,12 @@ HEADINGS_BY_PROBLEM: dict[str, NoticeHeading] = {
         "Forge", "A pull request is not followed", after_ms=NOTICE_GRACE_PERIOD_MS
     ),
 }
-"""Maps each merger problem that needs a person to its heading under "Needs you", where it stays until a merger clears
-it.
+"""Maps each merger problem that needs a person to its heading under "Needs you".
 
-The run's report lists all other problems as warnings.
+The problem stays there until a merger clears it. The run's report lists all other problems as warnings.
 """
 PROBLEMS_HIDING_MERGE_PROMPT = frozenset({MergerProblem.REBUILD_REFUSED})
-"""A pull request with one of these merger problems is left out of the list of pull requests that the user should
-review and merge.
-"""
+"""If a pull request has one of these merger problems, the user is not asked to review and merge it."""
 ONE_TIME_PROBLEMS = frozenset(
     {
         MergerProblem.OLD_HISTORY,
@@ -158,8 +156,9 @@ def format_full_warning(warning: MergeWarning) -> str:
 
 
 def build_rewritten_files_warning(paths: Sequence[str]) -> MergeWarning:
-    """Build the warning that the setup command or the check has modified the tracked files ``paths``, so that the
-    check passed on content that is not merged.
+    """Build the warning that the setup command or the check has modified the tracked files ``paths``.
+
+    The content that passed the check then differs from the content that is merged.
     """
     text = f"The setup or the check rewrites {format_path_list(paths)}, so it has passed on files that are not merged"
     return MergeWarning(
@@ -167,7 +166,7 @@ def build_rewritten_files_warning(paths: Sequence[str]) -> MergeWarning:
     )
 
 
-def build_submission_warning(task: str, why: str) -> MergeWarning:
+def build_submission_error_warning(task: str, why: str) -> MergeWarning:
     """Build the warning that delays a task whose submission cannot be fetched, merged, checked or delivered."""
     return MergeWarning(MergerProblem.SUBMISSION_ERROR, f"{task} cannot be merged yet: {why}", task=task)
 
@@ -178,7 +177,9 @@ def build_push_refused_warning(task: str, branch: str, words: str, *, is_rebuild
     ``words`` is the remote's error message. ``is_rebuild`` says that the push was to update an outdated pull request.
     """
     if not is_rebuild:  # a delay is shown as one short line
-        return build_submission_warning(task, f"correct the token or the rule. The remote says: {to_one_line(words)}")
+        return build_submission_error_warning(
+            task, f"correct the token or the rule. The remote says: {to_one_line(words)}"
+        )
     advice = f"Correct the token, or let the rule allow force pushes to {branch}. SWOOSH tries again each minute."
     text = f"the pull request of {task} is outdated, because the remote refuses the push"
     return MergeWarning(MergerProblem.REBUILD_REFUSED, text, advice, words, task)

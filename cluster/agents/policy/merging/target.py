@@ -1,8 +1,7 @@
-"""Determines how the target branch has changed since the log recorded its commit, and what a merger must do about the
-change.
+"""Detects that the target branch has moved away from its recorded commit, and decides how a merger responds.
 
-A merger moves the branch first, and records the new commit afterwards. So a branch that is ahead of the log is normal,
-while a branch that lacks the recorded commit was moved by somebody else.
+A merger moves the branch first, and records the new commit afterwards. So it is normal for the branch to be ahead of
+the log. If the branch lacks the recorded commit, somebody else has moved it.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ DEFAULT_TARGET_BRANCH = "swoosh/merged"
 _LISTED_COMMITS_MAX = 3
 
 
-def list_start_branches(rules: TaskRules) -> list[str]:
+def list_attempt_start_branches(rules: TaskRules) -> list[str]:
     """List the branches from which an attempt may start, in order of preference. The first branch that exists is used.
 
     If the project delivers its work as pull requests, only the base branch is listed.
@@ -28,7 +27,7 @@ def list_start_branches(rules: TaskRules) -> list[str]:
     return [name for name in ((rules.base,) if rules.delivery else (rules.target, rules.base)) if name]
 
 
-def find_latest_attempt_base(task: BoardTask) -> str | None:
+def find_latest_attempt_base_commit(task: BoardTask) -> str | None:
     """Return the commit on which the task's latest attempt began, or None if the log does not have it."""
     bases = [each.base for each in task.attempts or () if each.role == AttemptRole.WORK]
     return "".join(bases[-1:]) or None
@@ -57,8 +56,8 @@ def format_missing_merge_question(rules: TaskRules, task: str, merge: str) -> st
 class TargetBranchState(NamedTuple):
     """Holds the target branch as it was last read, with the rules for merging into it.
 
-    ``tip`` is the newest commit of ``branch``, and ``base_tip`` that of the user's branch ``rules.base``. Each is empty
-    if its branch does not exist.
+    ``tip`` is the newest commit of ``branch``. ``base_tip`` is the newest commit of the user's branch, ``rules.base``.
+    Each is empty if its branch does not exist.
     """
 
     branch: str
@@ -78,7 +77,7 @@ class BranchDrift(Enum):
     """Neither the branch nor the recorded commit contains the other."""
 
 
-class DriftRemedy(Enum):
+class BranchDriftRemedy(Enum):
     """Says how a merger handles a target branch that is not at the commit that the log records for it."""
 
     RECORD = auto()
@@ -88,17 +87,17 @@ class DriftRemedy(Enum):
     """The recorded commit is merged into the branch, which keeps both its new commits and the merged work."""
 
 
-def choose_drift_remedy(drift: BranchDrift, lost_tasks: Collection[str]) -> DriftRemedy:
+def choose_drift_remedy(drift: BranchDrift, lost_tasks: Collection[str]) -> BranchDriftRemedy:
     """Choose how to handle a target branch that has moved away from its recorded commit.
 
     ``lost_tasks`` are the tasks whose merge commits the branch no longer contains.
     """
     if drift is BranchDrift.AHEAD or not lost_tasks:
-        return DriftRemedy.RECORD
-    return DriftRemedy.FAST_FORWARD if drift is BranchDrift.REWOUND else DriftRemedy.MERGE
+        return BranchDriftRemedy.RECORD
+    return BranchDriftRemedy.FAST_FORWARD if drift is BranchDrift.REWOUND else BranchDriftRemedy.MERGE
 
 
-def list_tasks_merged_by(commits: Sequence[HistoryCommit]) -> list[str]:
+def list_tasks_merged_by_commits(commits: Sequence[HistoryCommit]) -> list[str]:
     """List the tasks that these commits merge, without duplicates."""
     return list(dict.fromkeys(each.task for each in commits if each.task))
 
@@ -111,7 +110,9 @@ def format_newest_commits(commits: Sequence[HistoryCommit]) -> str:
     )
 
 
-def find_foreign_commits(new: Sequence[HistoryCommit], checked_trees: Collection[str]) -> list[HistoryCommit]:
+def find_commits_bypassing_merge_queue(
+    new: Sequence[HistoryCommit], checked_trees: Collection[str]
+) -> list[HistoryCommit]:
     """Return the commits in ``new`` that reached the target branch without a merger's check, oldest first."""
     last_checked = max((index for index, each in enumerate(new) if each.tree in checked_trees), default=-1)
     return [
@@ -128,13 +129,16 @@ class CheckedTargetMerge(NamedTuple):
     check: Check
 
 
-def find_checked_merge(name: str, task: BoardTask, latest: Sequence[HistoryCommit]) -> CheckedTargetMerge | None:
-    """Find the commit with which a merger has merged the task ``name`` into the target branch after a passed check, or
-    return None.
+def find_verified_merge_commit(
+    name: str, task: BoardTask, latest: Sequence[HistoryCommit]
+) -> CheckedTargetMerge | None:
+    """Find the commit that merged the task ``name`` into the target branch after a passed check.
 
-    ``latest`` holds the target branch's newest commits, oldest first. The merge commit or a later commit must have a
-    tree that passed a check which included the submission. Being on the target branch is not enough, since anybody can
-    put a commit there.
+    Return None if there is none.
+
+    ``latest`` holds the target branch's newest commits, oldest first. The tree of the merge commit, or of a later
+    commit, must have passed a check that included the submission. Being on the target branch is not enough, since
+    anybody can put a commit there.
     """
     passed = {each.tree: each for each in task.checks or () if each.passed}
     for index, commit in reversed(list(enumerate(latest))):
@@ -149,4 +153,4 @@ def is_merge_of_submission(commit: HistoryCommit, name: str, task: BoardTask) ->
     """Return whether ``commit`` is the merge commit that a merger has made for the current submission of the task
     ``name``.
     """
-    return commit.task == name and commit.submission == task.commit
+    return commit.task == name and commit.submitted_commit == task.commit

@@ -75,9 +75,7 @@ class NewGoal:
 
 
 def is_title_repeated_in_text(task: BoardTask) -> bool:
-    """Return whether ``task`` is a goal whose title was truncated, so that the task's text begins with the full
-    title.
-    """
+    """Return whether ``task`` is a goal with a truncated title. The text of such a goal begins with the full title."""
     return bool(task.goal) and task.title.endswith("…") and task.title[:-1] in to_one_line(task.text.partition("\n")[0])
 
 
@@ -89,7 +87,7 @@ def normalize_board_text(text: str) -> str:
     return unicodedata.normalize("NFC", replace_unprintable(text.replace("\r\n", "\n"))).strip()
 
 
-def has_secret(text: str) -> bool:
+def contains_secret(text: str) -> bool:
     """Return whether ``text`` contains a secret. Proposing a transition with such a text would quarantine the
     project.
     """
@@ -101,20 +99,21 @@ def get_pending_proposal(task: BoardTask) -> tuple[ProposedTask, ...]:
     return task.goal.proposal if task.goal and task.state == TaskState.DONE else ()
 
 
-def is_planned_goal(task: BoardTask) -> bool:
+def is_goal_with_accepted_plan(task: BoardTask) -> bool:
     """Return whether the task is a goal whose plan was accepted."""
     return bool(task.goal and task.goal.added) and task.state == TaskState.ACCEPTED
 
 
-def find_planned_goals(board: BoardSnapshot) -> dict[str, tuple[str, ...]]:
+def map_goals_to_added_tasks(board: BoardSnapshot) -> dict[str, tuple[str, ...]]:
     """Map each goal with an accepted plan to the tasks that its plan has added."""
     accepted = {name: board.tasks[name] for name in board.list_in_states(TaskState.ACCEPTED)}
-    return {name: task.goal.added for name, task in accepted.items() if task.goal and is_planned_goal(task)}
+    return {name: task.goal.added for name, task in accepted.items() if task.goal and is_goal_with_accepted_plan(task)}
 
 
-def format_plan_command(name: str) -> str:
-    """Return the command line that shows the proposed tasks of the goal ``name`` and asks the user what to do with
-    them.
+def format_plan_review_command(name: str) -> str:
+    """Format the command with which the user reviews the proposed tasks of the goal ``name``.
+
+    The command shows the tasks, and asks what to do with them.
     """
     return f"swoosh plan {name}"
 
@@ -124,7 +123,7 @@ def describe_goal_status(name: str, task: BoardTask) -> str:
     assert task.goal
     if task.removed:
         return f"The goal {name} has ended, and was removed after the retention period; reword it to plan it again."
-    if is_planned_goal(task):
+    if is_goal_with_accepted_plan(task):
         return f"The plan for {name} is accepted, and has added {format_count_with_noun(len(task.goal.added), 'task')}."
     if task.is_finished:
         return f"The goal {name} is {task.state.lower()}; `swoosh task retry {name}` plans it again."
@@ -132,7 +131,7 @@ def describe_goal_status(name: str, task: BoardTask) -> str:
         return f"The goal is {name}. Its tasks begin as soon as an agent has planned them."
     return (
         f"The goal is {name}. No task begins before you accept its plan, "
-        f"on the page or with `{format_plan_command(name)}`."
+        f"on the page or with `{format_plan_review_command(name)}`."
     )
 
 
@@ -142,10 +141,10 @@ def format_priority(priority: int) -> str:
 
 
 def describe_task_origin(task: BoardTask, names: Mapping[str, str]) -> Iterator[str]:
-    """Yield lines that say which goal, plan or agent has added ``task``, followed by its priority, labels, files and
-    acceptance command.
+    """Yield lines that describe where ``task`` comes from: a goal, a plan or an agent.
 
-    ``names`` maps principals to their display names.
+    Further lines give its priority, labels, files and acceptance command. ``names`` maps principals to their display
+    names.
     """
     if task.part_of:
         yield f"Goal: {task.part_of}"

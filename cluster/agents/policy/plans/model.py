@@ -1,4 +1,4 @@
-"""Defines the common model into which the readers in ``plans/`` parse all formats of plans."""
+"""Defines the common model of a plan. The readers in ``plans/`` convert every plan format to it."""
 
 from __future__ import annotations
 
@@ -9,9 +9,7 @@ from msgspec import Struct
 from swoosh.state import PRIORITY_NORMAL
 
 PHASE_INTRODUCTION_PREFIX = "About its phase:\n\n"
-"""This prefix introduces the description of a plan's phase, which is appended to the text of every item in that
-phase.
-"""
+"""The description of a plan's phase is appended to the text of every item in that phase. It begins with this prefix."""
 
 
 class PlanFormat(StrEnum):
@@ -26,7 +24,7 @@ class PlanFormat(StrEnum):
     TASK_FILES = "task files"
 
 
-class ItemState(StrEnum):
+class PlanItemState(StrEnum):
     """Lists the states that an item can have in a plan file. Only open items become tasks."""
 
     OPEN = "open"
@@ -35,7 +33,7 @@ class ItemState(StrEnum):
     DEFERRED = "deferred"
     """The plan item is postponed, or depends on a postponed item."""
     JOINED = "joined"
-    """The item's work is done by the single task of its ``ItemGroup``."""
+    """The item belongs to a ``JointlyMergedItems`` group, whose work is done in one task."""
 
 
 class PlanItem(Struct, frozen=True):
@@ -56,7 +54,7 @@ class PlanItem(Struct, frozen=True):
     labels: tuple[str, ...] = ()
     files: tuple[str, ...] = ()
     phase: str = ""
-    state: ItemState = ItemState.OPEN
+    state: PlanItemState = PlanItemState.OPEN
     file: str = ""
     line: int | None = None
     former_id: str | None = None
@@ -64,10 +62,10 @@ class PlanItem(Struct, frozen=True):
 
     @property
     def is_open(self) -> bool:
-        return self.state is ItemState.OPEN
+        return self.state is PlanItemState.OPEN
 
 
-class PlanNote(Struct, frozen=True):
+class PlanParserNote(Struct, frozen=True):
     """Reports something in a plan file that the parser did not understand, or had to decide by itself."""
 
     file: str
@@ -78,9 +76,10 @@ class PlanNote(Struct, frozen=True):
         return _prefix_with_location(self.file, self.line, self.text)
 
 
-class ItemGroup(Struct, frozen=True):
-    """Holds the ids of plan ``items`` that can only be merged together, because the items that write ``tests`` fail
-    the check without the other items.
+class JointlyMergedItems(Struct, frozen=True):
+    """Holds the ids of plan ``items`` that can only be merged together.
+
+    The items in ``tests`` write tests, which fail the check until the other items are done.
     """
 
     items: tuple[str, ...]
@@ -98,8 +97,8 @@ class Plan(Struct, frozen=True):
     name: str
     format: PlanFormat
     items: tuple[PlanItem, ...]
-    notes: tuple[PlanNote, ...] = ()
-    groups: tuple[ItemGroup, ...] = ()
+    notes: tuple[PlanParserNote, ...] = ()
+    groups: tuple[JointlyMergedItems, ...] = ()
 
 
 class PlanError(ValueError):

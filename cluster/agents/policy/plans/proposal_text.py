@@ -1,4 +1,7 @@
-"""Formats the tasks proposed for a goal for a terminal, as a list followed by a layered graph of their dependencies."""
+"""Formats a goal's proposed tasks for a terminal.
+
+A list of the tasks is followed by a layered graph of their dependencies.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from swoosh.state import PRIORITY_NORMAL, ProposedTask
 from swoosh.text import replace_unprintable
 
 
-def format_proposal(tasks: Sequence[ProposedTask]) -> str:
+def format_proposed_tasks(tasks: Sequence[ProposedTask]) -> str:
     """Format the list of proposed tasks, followed by their dependency graph. The dependencies must not form a cycle."""
     listed = ("\n".join(_format_task_entry(number, task)) for number, task in enumerate(tasks, 1))
     return replace_unprintable("\n\n".join([*listed, "\n".join(_format_dependency_graph(tasks))]))

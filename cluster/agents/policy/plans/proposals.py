@@ -14,9 +14,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from cluster.agents.policy.plans.goals import has_secret, normalize_board_text
+from cluster.agents.policy.plans.goals import contains_secret, normalize_board_text
 from cluster.agents.policy.rules import is_inside_repository
-from cluster.agents.policy.scheduling.routing import PresentWorkers
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools
 from cluster.agents.policy.text import format_name_list, to_one_line, to_short_line
 from swoosh import limits, text
 from swoosh.board_council import ROLE_LABEL_PREFIX, BoardCouncil, build_role_label
@@ -95,7 +95,9 @@ def parse_agent_proposal(
             (), [*misshapen, f"a task has only these members: {', '.join(_AgentTaskJson.__struct_fields__)}"]
         )
     tasks = tuple(map(_convert_to_proposed_task, written))
-    own_faults = (fault for each in written for fault in _find_agent_only_errors(each, label_sets, board.council))
+    own_faults = (
+        fault for each in written for fault in _find_errors_under_agent_rules(each, label_sets, board.council)
+    )
     return ParsedProposal(tasks, [*find_proposal_errors(tasks, board), *own_faults])
 
 
@@ -127,13 +129,12 @@ def _convert_to_proposed_task(task: _AgentTaskJson) -> ProposedTask:
     )
 
 
-def _find_agent_only_errors(
+def _find_errors_under_agent_rules(
     task: _AgentTaskJson, label_sets: Sequence[Collection[str]], council: BoardCouncil | None
 ) -> Iterator[str]:
-    """Yield the errors in a proposed ``task`` that count only if an agent has written it, such as missing acceptance
-    criteria.
+    """Yield the errors in a proposed ``task`` under the stricter rules for agents, such as missing acceptance criteria.
 
-    A person who edits the proposed tasks is trusted to know what they want.
+    These rules do not apply to a person who edits the proposed tasks, who is trusted to know what they want.
     """
     name = to_short_line(task.id, 80)
     if not any(map(str.strip, task.acceptance)):
@@ -169,7 +170,7 @@ def list_pool_label_sets(snapshot: FullBoardSnapshot, now_ms: int) -> list[tuple
 
     Leave out labels that name council roles, and pools without labels.
     """
-    pools = PresentWorkers.from_announced_pools(snapshot.pools, now_ms).pools
+    pools = PresentWorkerPools.from_announced_pools(snapshot.pools, now_ms).pools
     return sorted(
         {tuple(each for each in pool.labels if not each.startswith(ROLE_LABEL_PREFIX)) for pool in pools} - {()}
     )
@@ -223,14 +224,14 @@ def _find_task_errors(task: ProposedTask) -> Iterator[str]:
         yield "its acceptance command must be one line of printable characters; join commands with &&"
     if outside := [path for path in task.files if path.startswith(("/", "~")) or not is_inside_repository(path)]:
         yield f"name files by their path from the top of the repository, and not {format_name_list(outside, 3)}"
-    if has_secret("\n".join((task.title, task.text, task.acceptance or "", *task.labels, *task.files))):
+    if contains_secret("\n".join((task.title, task.text, task.acceptance or "", *task.labels, *task.files))):
         yield "it seems to contain a secret, and the log would keep it for good; say where to find it instead"
 
 
 def _find_size_errors(tasks: Sequence[ProposedTask]) -> Iterator[str]:
-    """Yield an error for each size limit of a request that the proposed ``tasks`` exceed.
+    """Yield an error for each request size limit that the proposed ``tasks`` exceed.
 
-    Count JSON values as a node does: each task, its fields except empty lists, and the items of its lists.
+    Count JSON values as a node does. Each task, each field and each list item counts, but an empty list does not.
     """
     lists = [each for task in tasks for each in (task.after, task.labels, task.files) if each]
     commands = sum(bool(task.acceptance) for task in tasks)

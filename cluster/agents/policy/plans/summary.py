@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from cluster.agents.policy.plans.model import ItemState, Plan, PlanItem
+from cluster.agents.policy.plans.model import Plan, PlanItem, PlanItemState
 from cluster.agents.policy.plans.sync import PlanSyncDecision, SyncChangeKind, format_plan_notice
 from cluster.agents.policy.plans.tests_first import join_test_first_groups
 from cluster.agents.policy.text import format_count_with_noun, format_name_list, to_one_line, to_short_line
@@ -26,7 +26,7 @@ def describe_parsed_plan(plan: Plan, *, all_notes: bool = False) -> Iterator[str
         tasks = "all its items are ticked off, so it adds no task"
     else:
         tasks += f", {sum(names.isdisjoint(item.after) for item in still_open):,} of which can begin first"
-        if closed := sum(item.state not in (ItemState.OPEN, ItemState.JOINED) for item in plan.items):
+        if closed := sum(item.state not in (PlanItemState.OPEN, PlanItemState.JOINED) for item in plan.items):
             tasks += f"; {format_count_with_noun(closed, 'item')} not open"
     yield f"{plan.name} was read as {plan.format}: {tasks}."
     shown = plan.notes if all_notes else plan.notes[:SHOWN_NOTES_MAX]

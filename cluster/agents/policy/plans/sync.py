@@ -20,31 +20,31 @@ from enum import StrEnum
 from msgspec.structs import astuple
 
 from cluster.agents.policy.notices import NoticeKind, UserNotice
-from cluster.agents.policy.plans.model import ItemState, Plan, PlanError, PlanItem
+from cluster.agents.policy.plans.model import Plan, PlanError, PlanItem, PlanItemState
 from cluster.agents.policy.plans.sync_matching import (
     SYNCED_FIELDS,
-    OriginRecord,
+    PlanItemOriginRecord,
     assign_task_ids,
     compute_short_hash,
-    find_recorded_task_ids,
-    has_title,
     hash_item_fields,
+    map_items_to_recorded_task_ids,
     map_tasks_to_item_ids,
     match_reworded_items,
     parse_origin_record,
     replace_item_ids,
+    task_has_title,
     upgrade_stored_hashes,
 )
 from cluster.agents.policy.plans.sync_steps import (
     PlanSyncStep,
     TaskInputs,
-    assign_order_values,
     build_sync_steps,
+    compute_changed_order_values,
     find_cycle_closing_edges,
 )
 from cluster.agents.policy.plans.tests_first import join_test_first_groups
 from cluster.agents.policy.plans.validation import validate_plans
-from cluster.agents.policy.tasks.dropping import format_drop_warning
+from cluster.agents.policy.tasks.dropping import format_dropped_dependency_warning
 from cluster.agents.policy.text import format_name_list, get_secret_scanner
 from cluster.shhh.report import select_quarantining_findings
 from swoosh import limits
@@ -59,10 +59,10 @@ _FIELDS_FROZEN_ONCE_STARTED = ("title", "text", "acceptance")
 _FIELD_DEFAULTS = {"text": "", "after": (), "priority": PRIORITY_NORMAL, "labels": (), "files": (), "acceptance": ""}
 _CLOSED_PHRASE_BY_STATE = {
     None: "removed from",
-    ItemState.DONE: "ticked off in",
-    ItemState.CANCELLED: "cancelled in",
-    ItemState.DEFERRED: "put off in",
-    ItemState.JOINED: "joined with other items of",
+    PlanItemState.DONE: "ticked off in",
+    PlanItemState.CANCELLED: "cancelled in",
+    PlanItemState.DEFERRED: "put off in",
+    PlanItemState.JOINED: "joined with other items of",
 }
 _STARTED_PHRASE_BY_STATE = {
     TaskState.CLAIMED: "an agent works on it",
@@ -98,7 +98,7 @@ def format_plan_notice(notice: UserNotice) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class SyncedPlanCheckout:
+class PlanSourceCheckout:
     """Describes the git checkout whose copy of the plan files is synced to the board.
 
     Attributes:
@@ -137,14 +137,14 @@ class PlanSyncDecision:
 
 
 def decide_plan_sync(
-    plans: Sequence[Plan], board: Mapping[str, BoardTask], checkout: SyncedPlanCheckout
+    plans: Sequence[Plan], board: Mapping[str, BoardTask], checkout: PlanSourceCheckout
 ) -> PlanSyncDecision:
     """Decide which tasks to add, revise or drop so that ``board`` matches ``plans``.
 
     Raises:
         PlanError: The plans are not valid for this board.
     """
-    return _SyncPlanner(join_test_first_groups(plans, board), board, checkout).build_sync_decision()
+    return _PlanSyncDecisionBuilder(join_test_first_groups(plans, board), board, checkout).build_sync_decision()
 
 
 def decide_add_only_sync(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> PlanSyncDecision:
@@ -156,9 +156,11 @@ def decide_add_only_sync(plans: Sequence[Plan], board: Mapping[str, BoardTask]) 
         PlanError: The plans are not valid for this board.
     """
     plans = join_test_first_groups(plans, board)
-    sync = PlanSyncDecision(_validate_for_board(replace_item_ids(plans, find_recorded_task_ids(plans, board)), board))
+    sync = PlanSyncDecision(
+        _validate_plans_for_board(replace_item_ids(plans, map_items_to_recorded_task_ids(plans, board)), board)
+    )
     new = [item for item in sync.items if item.is_open and item.id not in board]
-    _refuse_secrets(new)
+    _raise_if_items_contain_secret(new)
     tasks = [_build_new_task_inputs(item, item.after) for item in new]
     sync.steps, sync.changes[SyncChangeKind.ADDED] = build_sync_steps(tasks), [item.id for item in new]
     existing = [item for item in sync.items if item.is_open and item.id in board]
@@ -173,24 +175,24 @@ def decide_add_only_sync(plans: Sequence[Plan], board: Mapping[str, BoardTask]) 
     return sync
 
 
-class _SyncPlanner:
+class _PlanSyncDecisionBuilder:
     """Computes the changes that make a board match its plan files, for ``decide_plan_sync``.
 
     Within this class, the id of each plan item is replaced with the id of the item's task.
     """
 
-    def __init__(self, plans: Sequence[Plan], board: Mapping[str, BoardTask], checkout: SyncedPlanCheckout) -> None:
+    def __init__(self, plans: Sequence[Plan], board: Mapping[str, BoardTask], checkout: PlanSourceCheckout) -> None:
         self.board, self.checkout = board, checkout
         self.before = {item: upgrade_stored_hashes(stored) for item, stored in (checkout.before or {}).items()}
         ids, own = assign_task_ids(plans, board, self.before), map_tasks_to_item_ids(plans, board)
         self.plans = replace_item_ids(plans, ids, board)
-        self.sync = PlanSyncDecision(_validate_for_board(self.plans, board))
+        self.sync = PlanSyncDecision(_validate_plans_for_board(self.plans, board))
         self.items = {item.id: item for item in self.sync.items}
         self.item_ids = own | {name: item for item, name in ids.items()}
         self.plan_of = {item.id: plan.name for plan in self.plans for item in plan.items if item.is_open}
         self.closed = [name for name in own if name not in self.plan_of and not board[name].removed]
         """The tasks from these plans whose items are gone, or not open."""
-        self.records: dict[str, OriginRecord] = {}
+        self.records: dict[str, PlanItemOriginRecord] = {}
         """For each open item whose task exists and follows this checkout, what the file said before."""
         self.elsewhere: list[str] = []
         """The tasks that differ from this checkout's copy, because they follow another."""
@@ -201,13 +203,13 @@ class _SyncPlanner:
         still_open = [item for item in sync.items if item.is_open]
         for item in still_open:
             sync.versions[self.item_ids[item.id]] = (*hash_item_fields(item), compute_short_hash(item.after))
-            if item.id in board and not board[item.id].removed and (record := self._find_previous_record(item)):
+            if item.id in board and not board[item.id].removed and (record := self._find_previous_origin_record(item)):
                 self.records[item.id] = record
         new = [item for item in still_open if item.id not in board]
         graph, from_file = self._compute_dependencies(new)
         for name, record in self.records.items():
-            self._revise_task(self.items[name], record, graph[name], from_file.get(name))
-        self._withdraw_closed_tasks()
+            self._prepare_task_revision(self.items[name], record, graph[name], from_file.get(name))
+        self._drop_tasks_of_closed_items()
         orders = self._reorder_tasks(still_open)
         self._check_secrets_and_task_limit(new)
         additions = [
@@ -230,15 +232,17 @@ class _SyncPlanner:
     def _get_field_hashes(self, item: PlanItem) -> tuple[str, ...]:
         return self.sync.versions[self.item_ids[item.id]][: len(SYNCED_FIELDS)]
 
-    def _find_previous_record(self, item: PlanItem) -> OriginRecord | None:
-        """Return what the task of ``item`` has recorded about the item at the previous sync.
+    def _find_previous_origin_record(self, item: PlanItem) -> PlanItemOriginRecord | None:
+        """Return the details of ``item`` that its task recorded at the previous sync.
 
         Return None if the task follows the plan file of another checkout.
         """
         task, hashes = self.board[item.id], self._get_field_hashes(item)
         record = parse_origin_record(task)
         if record is None:  # it is adopted: the words are the file's, and the hints are if the file has some
-            return OriginRecord(self.checkout.id, 0, "", hash_item_fields(PlanItem(item.id, task.title, task.text)))
+            return PlanItemOriginRecord(
+                self.checkout.id, 0, "", hash_item_fields(PlanItem(item.id, task.title, task.text))
+            )
         if record.checkout == self.checkout.id:
             return record
         is_withdrawn, after = bool(task.origin and task.origin.withdrawn), task.after[: record.dependencies]
@@ -255,21 +259,23 @@ class _SyncPlanner:
             self.elsewhere.append(item.id)
         return None
 
-    def _will_reopen(self, name: str) -> bool:
+    def _will_reopen_task(self, name: str) -> bool:
         task = self.board[name]
         return name in self.records and task.state == TaskState.DROPPED and bool(task.origin and task.origin.withdrawn)
 
     def _compute_dependencies(self, new: Sequence[PlanItem]) -> tuple[dict[str, Sequence[str]], dict[str, int]]:
-        """Return each task's dependencies after the sync, and for each changeable task, how many of its dependencies
-        come from the plan file.
+        """Compute the dependencies that tasks will have after the sync.
 
-        A dependency in the plan that would form a cycle with a task that cannot be changed is postponed. If a
-        dependency that an agent has added causes the cycle, the agent's dependency is removed instead.
+        Return two mappings. The first gives each task's dependencies. The second gives, for each task that can be
+        changed, how many of them come from the plan file.
+
+        A dependency from the plan is postponed if it would form a cycle with a task that cannot be changed. If a
+        dependency that an agent has added causes the cycle, that dependency is removed instead.
         """
         graph: dict[str, Sequence[str]] = {name: task.after for name, task in self.board.items()}
         graph |= {item.id: item.after for item in new}
         changeable = [
-            name for name in self.records if self.board[name].state in _UNSTARTED_STATES or self._will_reopen(name)
+            name for name in self.records if self.board[name].state in _UNSTARTED_STATES or self._will_reopen_task(name)
         ]
         optional = [(item.id, other) for item in new for other in item.after]
         of_agents: list[tuple[str, str]] = []
@@ -297,7 +303,9 @@ class _SyncPlanner:
                 self.sync.remarks.append(f"{name} no longer waits for {other}, since the plan has the opposite order.")
         return graph, from_file
 
-    def _revise_task(self, item: PlanItem, record: OriginRecord, after: Sequence[str], from_file: int | None) -> None:
+    def _prepare_task_revision(
+        self, item: PlanItem, record: PlanItemOriginRecord, after: Sequence[str], from_file: int | None
+    ) -> None:
         """Prepare the revision that makes a task match its open plan ``item``.
 
         ``from_file`` counts the dependencies in ``after`` that come from the plan file. It is None if the task's text
@@ -315,7 +323,7 @@ class _SyncPlanner:
                 revision[member] = _convert_tuple_to_list(getattr(item, member))
         if tuple(after) != task.after:
             revision["after"] = list(after)
-        if self._will_reopen(name):
+        if self._will_reopen_task(name):
             revision["reopen"] = f"it is open again in {self.plan_of[name]}"
         if revision:
             self.sync.changes[SyncChangeKind.REOPENED if "reopen" in revision else SyncChangeKind.CHANGED].append(name)
@@ -325,9 +333,9 @@ class _SyncPlanner:
         if revision:
             self.revisions[name] = revision
         if not is_changeable and (pending or task.after[: record.dependencies] != item.after):
-            self._postpone_change(item, pending)
+            self._postpone_task_change(item, pending)
 
-    def _postpone_change(self, item: PlanItem, pending: Sequence[str]) -> None:
+    def _postpone_task_change(self, item: PlanItem, pending: Sequence[str]) -> None:
         name, task, plan = item.id, self.board[item.id], self.plan_of[item.id]
         self.sync.waiting.append(name)
         if task.is_finished:
@@ -341,16 +349,18 @@ class _SyncPlanner:
                     build_plan_notice(text, f"finished:{task.since_ms}", name, f"swoosh task retry {name}")
                 )
             return
-        unmet = [each for each in item.after if each not in task.after and self._will_be_unfinished(each)]
+        unmet = [each for each in item.after if each not in task.after and self._will_task_be_unfinished(each)]
         differences = [*pending, *[f"dependency on {format_name_list(unmet, 5)}"] * bool(unmet)]
         if differences:
             command = "release" if task.state == TaskState.CLAIMED else "retry"
-            self._report_started_task(name, f"has changed in {plan} (its {' and '.join(differences)})", command)
+            self._report_outdated_started_task(
+                name, f"has changed in {plan} (its {' and '.join(differences)})", command
+            )
 
-    def _will_be_unfinished(self, name: str) -> bool:
-        return name not in self.board or not self.board[name].is_finished or self._will_reopen(name)
+    def _will_task_be_unfinished(self, name: str) -> bool:
+        return name not in self.board or not self.board[name].is_finished or self._will_reopen_task(name)
 
-    def _report_started_task(self, name: str, what: str, command: str) -> None:
+    def _report_outdated_started_task(self, name: str, what: str, command: str) -> None:
         why = _STARTED_PHRASE_BY_STATE[TaskState(self.board[name].state)]
         self.sync.outdated.append(name)
         text = f"{name} {what}, but {why}. The board follows when the task is open again."
@@ -360,10 +370,12 @@ class _SyncPlanner:
 
     def _build_item_origin(self, item: PlanItem, dependencies: int, hashes: Sequence[str]) -> TaskInputs:
         item_id = self.item_ids[item.id]
-        record = OriginRecord(self.checkout.id, dependencies, "" if item_id == item.id else item_id, tuple(hashes))
+        record = PlanItemOriginRecord(
+            self.checkout.id, dependencies, "" if item_id == item.id else item_id, tuple(hashes)
+        )
         return _build_origin_inputs(self.plan_of[item.id], record.digest, item.phase[: limits.NAME_CHARS_MAX])
 
-    def _withdraw_closed_tasks(self) -> None:
+    def _drop_tasks_of_closed_items(self) -> None:
         """Drop the tasks whose plan items were removed or are no longer open."""
         due = []
         for name in self.closed:
@@ -374,7 +386,7 @@ class _SyncPlanner:
                 due.append((name, task, task.origin, record._replace(checkout=self.checkout.id)))
             elif not task.is_finished:
                 self.elsewhere.append(name)
-        spared = self._find_possibly_truncated_items(
+        spared = self._find_items_possibly_cut_off(
             [name for name, task, *_ in due if name not in self.items and not task.is_finished]
         )
         for name, task, origin, record in due:
@@ -390,14 +402,15 @@ class _SyncPlanner:
                     self.revisions[name] = {"origin": _build_origin_inputs(origin.file, record.digest, origin.phase)}
                 if name not in spared:
                     self.sync.waiting.append(name)
-                    self._report_started_task(name, why, "drop")
+                    self._report_outdated_started_task(name, why, "drop")
 
     def _warn_of_dropped_dependencies(self) -> None:
-        """Add a remark about tasks that can now begin because the sync drops an unfinished dependency, unless a new
-        task replaces that dependency.
+        """Add a remark about tasks that can now begin because the sync drops one of their unfinished dependencies.
+
+        Add no remark if a new task replaces that dependency.
         """
         dropped = set(self.sync.changes[SyncChangeKind.DROPPED])
-        covered = (ItemState.DONE, ItemState.JOINED)
+        covered = (PlanItemState.DONE, PlanItemState.JOINED)
         undone = {name for name in dropped if name not in self.items or self.items[name].state not in covered}
         freed = [
             name
@@ -408,10 +421,11 @@ class _SyncPlanner:
         if freed:
             lost = undone.intersection(each for name in freed for each in self.board[name].after)
             self.sync.remarks.append(
-                f"{format_drop_warning(format_name_list(sorted(lost)), freed)} `swoosh task stop` holds one back."
+                f"{format_dropped_dependency_warning(format_name_list(sorted(lost)), freed)} "
+                "`swoosh task stop` holds one back."
             )
 
-    def _find_possibly_truncated_items(self, removed: Sequence[str]) -> set[str]:
+    def _find_items_possibly_cut_off(self, removed: Sequence[str]) -> set[str]:
         """Return the items in ``removed`` that may be missing only because an uncommitted plan file was cut off.
 
         That is suspected if several items at the very end of the file are missing. Add a notice for each such file.
@@ -445,14 +459,14 @@ class _SyncPlanner:
 
         Return the order values of the moved tasks and of the new tasks.
         """
-        names = [item.id for item in still_open if self._will_be_unfinished(item.id)]
+        names = [item.id for item in still_open if self._will_task_be_unfinished(item.id)]
         orders = {name: self.board[name].effective_order for name in names if name in self.board}
         common = [item for item in self.before if item in self.sync.versions]
         is_reordered = common != [item for item in self.sync.versions if item in self.before]
         if not is_reordered and any(name not in self.records for name in orders):  # another checkout has its say, too
             ranked = iter(sorted(orders, key=orders.__getitem__))
             names = [next(ranked) if name in orders else name for name in names]
-        found = assign_order_values(names, orders, len(self.board) * TASK_ORDER_SPACING)
+        found = compute_changed_order_values(names, orders, len(self.board) * TASK_ORDER_SPACING)
         for name in (name for name in found if name in orders):
             self.revisions.setdefault(name, {})["order"] = found[name]
             self.sync.changes[SyncChangeKind.MOVED].append(name)
@@ -465,7 +479,7 @@ class _SyncPlanner:
         The board itself would refuse these changes only after some steps of the sync had been applied.
         """
         changes = self.sync.changes
-        _refuse_secrets([*new, *(self.items[name] for name in self.revisions if name in self.plan_of)])
+        _raise_if_items_contain_secret([*new, *(self.items[name] for name in self.revisions if name in self.plan_of)])
         more = [*new, *(self.items[name] for name in changes[SyncChangeKind.REOPENED])]
         if changes[SyncChangeKind.REOPENED] and _count_tasks_against_limit(self.board) + len(more) > limits.TASKS_MAX:
             cause = f"a board may have {limits.TASKS_MAX:,} unfinished tasks; open {more[-1].id} when tasks are merged"
@@ -473,11 +487,11 @@ class _SyncPlanner:
 
     def _add_sync_remarks(self, new: Sequence[PlanItem]) -> None:
         sync, board = self.sync, self.board
-        existing = [name for name in self.plan_of if name in board and not self._will_reopen(name)]
+        existing = [name for name in self.plan_of if name in board and not self._will_reopen_task(name)]
         removed = (name for name in existing if board[name].removed and board[name].origin)
-        retitled = dict.fromkeys(name for name in removed if not has_title(board[name], self.items[name].title))
+        retitled = dict.fromkeys(name for name in removed if not task_has_title(board[name], self.items[name].title))
         existing = [name for name in existing if name not in retitled]
-        if self.checkout.before is not None and any(map(self._will_be_unfinished, self.plan_of)):
+        if self.checkout.before is not None and any(map(self._will_task_be_unfinished, self.plan_of)):
             unseen = [name for name in existing if self.item_ids[name] not in self.before and name not in sync.waiting]
             sync.remarks += _describe_finished_items(unseen, board, all_of_them=True)
         else:
@@ -504,7 +518,7 @@ class _SyncPlanner:
             )
 
 
-def _validate_for_board(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> list[PlanItem]:
+def _validate_plans_for_board(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> list[PlanItem]:
     return validate_plans(plans, board, _count_tasks_against_limit(board))
 
 
@@ -512,7 +526,7 @@ def _count_tasks_against_limit(board: Mapping[str, BoardTask]) -> int:
     return sum(task.counts_against_limit for task in board.values())
 
 
-def _refuse_secrets(items: Sequence[PlanItem]) -> None:
+def _raise_if_items_contain_secret(items: Sequence[PlanItem]) -> None:
     """Raise ``PlanError`` if one of the plan ``items`` contains a secret.
 
     Sending a secret to the cluster would quarantine the project, and so stop all agents.
@@ -555,10 +569,10 @@ def _build_origin_inputs(file: str, digest: str, phase: str, withdrawn: bool = F
 def _describe_finished_items(
     names: Sequence[str], board: Mapping[str, BoardTask], *, all_of_them: bool
 ) -> Iterator[str]:
-    """Yield remarks about the open plan items in ``names`` whose tasks are already finished.
+    """Yield remarks about open plan items whose tasks are already finished. ``names`` holds the ids to examine.
 
-    Every plan in use has such items, so unless ``all_of_them`` is set, they are mentioned only if all tasks in
-    ``names`` are finished.
+    Every plan in use has such items. So the remarks appear only if ``all_of_them`` is set, or if all tasks in ``names``
+    are finished.
     """
     over = [name for name in names if board[name].is_finished]
     if not all_of_them and len(over) < len(names):
@@ -573,8 +587,9 @@ def _describe_finished_items(
 def _describe_possible_duplicates(
     new: Sequence[PlanItem], board: Mapping[str, BoardTask], planned: Collection[str]
 ) -> Iterator[str]:
-    """Yield remarks about ``new`` plan items that look like rewordings of unfinished tasks which do not belong to
-    the synced plans.
+    """Yield a remark for ``new`` plan items that may duplicate existing tasks.
+
+    An item may be a duplicate if it looks like a rewording of an unfinished task from outside the synced plans.
     """
     others = {name: task for name, task in board.items() if name not in planned and not task.is_finished}
     for item, name in match_reworded_items(new, others).items():

@@ -42,7 +42,7 @@ With more pairs, the plan counts as replaced rather than reworded.
 _ID_STEM_CHARS_MAX = 56
 
 
-class OriginRecord(NamedTuple):
+class PlanItemOriginRecord(NamedTuple):
     """Holds what a task records about its plan item, parsed from ``PlanOrigin.digest``.
 
     Attributes:
@@ -65,8 +65,8 @@ class OriginRecord(NamedTuple):
         return ":".join((self.checkout, str(self.dependencies), self.item, *filter(None, self.hashes)))
 
 
-def parse_origin_record(task: BoardTask) -> OriginRecord | None:
-    """Parse what ``task`` records about the plan item that it comes from.
+def parse_origin_record(task: BoardTask) -> PlanItemOriginRecord | None:
+    """Parse the details that ``task`` has recorded about its plan item.
 
     Return None if the task comes from no plan file, or if another program wrote the task's origin.
     """
@@ -75,7 +75,7 @@ def parse_origin_record(task: BoardTask) -> OriginRecord | None:
         parts.append("")
     if len(parts) != 3 + len(SYNCED_FIELDS) or not parts[1].isdecimal():
         return None
-    return OriginRecord(parts[0], int(parts[1]), parts[2], tuple(parts[3:]))
+    return PlanItemOriginRecord(parts[0], int(parts[1]), parts[2], tuple(parts[3:]))
 
 
 def compute_short_hash(value: object) -> str:
@@ -98,7 +98,9 @@ def upgrade_stored_hashes(stored: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def map_tasks_to_item_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> dict[str, str]:
-    """Map each task that records one of these plans as its origin to the id of its item."""
+    """Map the ids of the tasks that come from ``plans`` to the ids of their plan items, as recorded in each task's
+    origin.
+    """
     names = {plan.name for plan in plans}
     from_plans = (
         (name, parse_origin_record(task)) for name, task in board.items() if task.origin and task.origin.file in names
@@ -106,8 +108,10 @@ def map_tasks_to_item_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask])
     return {name: record.item or name for name, record in from_plans if record}
 
 
-def find_recorded_task_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> dict[str, str]:
-    """Map the id of each plan item to the id of the task whose origin records that item, if such a task exists.
+def map_items_to_recorded_task_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> dict[str, str]:
+    """Map the id of each plan item to the id of the task that records the item as its origin.
+
+    Leave out items without such a task.
 
     Some tools renumber their lists. So if an item now has the former id or title of another item, its task is found by
     title.
@@ -126,7 +130,7 @@ def find_recorded_task_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask]
         with_title.setdefault(titles[name], []).append(name)
     others = [item for item in items.values() if item.id not in found] if with_title else []
     pairs = [(item.id, name) for item in others for name in with_title.get(compute_short_hash(item.title), ())[:2]]
-    found |= _keep_unambiguous_pairs([(item, name) for item, name in pairs if item in by_id or own[name] in items])
+    found |= _keep_one_to_one_pairs([(item, name) for item, name in pairs if item in by_id or own[name] in items])
     taken = set(found.values())
     return {item: name for item, name in by_id.items() if name not in taken} | found
 
@@ -140,23 +144,29 @@ def _index_items_by_id(plans: Sequence[Plan]) -> dict[str, PlanItem]:
 def assign_task_ids(
     plans: Sequence[Plan], board: Mapping[str, BoardTask], before: Mapping[str, object]
 ) -> dict[str, str]:
-    """Map the id of each plan item to the id of its task on the board, which need not exist yet.
+    """Map the id of each plan item to the id of its task, which need not exist on the board yet.
 
-    ``before`` holds the items that were open at the last sync.
+    An item gets the first of these tasks that exists:
+    - The task that records the item as its origin.
+    - A task that merely has the item's id.
+    - The task of a similar item that has left the plan.
 
-    An item gets the task whose origin records the item, or else a task that merely has the item's id, or else the task
-    of a similar item that has left the plan. If an unrelated task already has the item's id, a number is appended to
-    the id of the new task.
+    If an unrelated task already has the item's id, a number is appended to the id of the new task. ``before`` holds the
+    items that were open at the last sync.
     """
     items, found, own = (
         _index_items_by_id(plans),
-        find_recorded_task_ids(plans, board),
+        map_items_to_recorded_task_ids(plans, board),
         map_tasks_to_item_ids(plans, board),
     )
     taken, ours = set(found.values()), {*own, *_find_tasks_of_moved_plans(items, board)}
     for item in items.values():
         for name in () if item.id in found else filter(None, (item.id, item.former_id)):
-            if name in board and name not in taken and _is_task_of_item(item, board[name], is_own=name in ours):
+            if (
+                name in board
+                and name not in taken
+                and _does_task_belong_to_item(item, board[name], is_own=name in ours)
+            ):
                 found[item.id] = name
                 taken.add(name)
                 break
@@ -184,21 +194,22 @@ def _find_tasks_of_moved_plans(items: Mapping[str, PlanItem], board: Mapping[str
         if task.origin and not task.origin.withdrawn:
             of_plan.setdefault(task.origin.file, []).append(name)
     for names in of_plan.values():
-        if 2 * sum(name in items and has_title(board[name], items[name].title) for name in names) > len(names):
+        if 2 * sum(name in items and task_has_title(board[name], items[name].title) for name in names) > len(names):
             yield from names
 
 
-def _is_task_of_item(item: PlanItem, task: BoardTask, *, is_own: bool) -> bool:
-    """Return whether ``task``, which has the same id as the plan ``item``, belongs to that item although the task's
-    origin does not record the item.
+def _does_task_belong_to_item(item: PlanItem, task: BoardTask, *, is_own: bool) -> bool:
+    """Return whether ``task`` belongs to the plan ``item``.
+
+    Call this for a task that has the same id as the item, but does not record the item as its origin.
     """
     if task.goal:
         return False
     is_from_elsewhere = (task.origin and not is_own) or task.source or task.added_by or task.part_of
-    return has_title(task, item.title) or not is_from_elsewhere
+    return task_has_title(task, item.title) or not is_from_elsewhere
 
 
-def has_title(task: BoardTask, title: str) -> bool:
+def task_has_title(task: BoardTask, title: str) -> bool:
     """Return whether ``task`` has the given ``title``.
 
     A task that was removed after the retention period keeps only a hash of its plan item's title, so that hash is
@@ -224,17 +235,19 @@ def match_reworded_items(items: Sequence[PlanItem], tasks: Mapping[str, BoardTas
     for name, task in tasks.items():
         if not task.is_finished:  # giving an item another id is the way to have it done again
             with_title.setdefault(task.title, []).append(name)
-    found = _keep_unambiguous_pairs([(item.id, name) for item in items for name in with_title.get(item.title, ())[:2]])
+    found = _keep_one_to_one_pairs([(item.id, name) for item in items for name in with_title.get(item.title, ())[:2]])
     others = [item for item in items if item.id not in found and item.id == derive_task_id(item.title)]
     left = tasks.keys() - found.values()
     if len(others) * len(left) > _TITLE_COMPARISONS_MAX:
         return found
-    return found | _keep_unambiguous_pairs(
-        list(_find_similar_pairs(others, {name: tasks[name] for name in sorted(left)}))
+    return found | _keep_one_to_one_pairs(
+        list(_pair_items_and_tasks_by_similar_title(others, {name: tasks[name] for name in sorted(left)}))
     )
 
 
-def _find_similar_pairs(items: Sequence[PlanItem], tasks: Mapping[str, BoardTask]) -> Iterator[tuple[str, str]]:
+def _pair_items_and_tasks_by_similar_title(
+    items: Sequence[PlanItem], tasks: Mapping[str, BoardTask]
+) -> Iterator[tuple[str, str]]:
     """Yield pairs of an item and a task with similar titles.
 
     A finished task must match almost exactly, since a wrongly matched item would never be done.
@@ -255,7 +268,7 @@ def _split_title_words(title: str) -> set[str]:
     return set(re.findall(r"\w+", title.casefold()))
 
 
-def _keep_unambiguous_pairs(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
+def _keep_one_to_one_pairs(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
     items, tasks = Counter(item for item, _ in pairs), Counter(task for _, task in pairs)
     return {item: task for item, task in pairs if items[item] == tasks[task] == 1}
 

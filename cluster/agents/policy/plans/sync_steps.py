@@ -90,8 +90,9 @@ def _split_into_requests(tasks: Iterable[TaskInputs]) -> Iterator[list[TaskInput
 
 
 def sort_dependencies_first(graph: DependencyGraph) -> list[str]:
-    """Return the tasks of ``graph`` in their given order, except that each task comes after its dependencies, as
-    far as cycles allow.
+    """Sort the tasks of ``graph`` so that each comes after its dependencies, as far as cycles allow.
+
+    Otherwise keep their given order.
     """
     seen, order = set[str](), list[str]()
     for first in graph:
@@ -141,7 +142,7 @@ def _is_reachable(graph: Mapping[str, set[str]], start: str, end: str) -> bool:
     return end in found
 
 
-def assign_order_values(names: Sequence[str], orders: Mapping[str, int], end: int) -> dict[str, int]:
+def compute_changed_order_values(names: Sequence[str], orders: Mapping[str, int], end: int) -> dict[str, int]:
     """Return new ``order`` values that put the tasks into the sequence of ``names``.
 
     ``orders`` holds the current values. As many tasks as possible keep their value, and are left out of the result.

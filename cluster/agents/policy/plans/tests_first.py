@@ -1,6 +1,8 @@
-"""Joins the plan items that write tests first and the items that make those tests pass into one task.
+"""Joins plan items that write failing tests with the items that make those tests pass.
 
-On their own, such tests fail the check, so they could never be merged, and the code would wait for them forever. The
+Each such group becomes one task.
+
+On their own, such tests fail the check. So they could never be merged, and the code would wait for them forever. The
 readers in ``plans/`` find these groups of items. The joined task has the id of its group's last item, whether or not
 that item is ticked off.
 """
@@ -14,10 +16,10 @@ from msgspec.structs import replace
 
 from cluster.agents.policy.plans.model import (
     PHASE_INTRODUCTION_PREFIX,
-    ItemGroup,
-    ItemState,
+    JointlyMergedItems,
     Plan,
     PlanItem,
+    PlanItemState,
     format_plan_location,
 )
 from cluster.agents.policy.text import to_short_line
@@ -32,9 +34,10 @@ _PHASE_NAME_DECORATION_PATTERN = re.compile(r"\A\W*Phase\s+[\w.]+\W*|\s\(.*", re
 
 
 def join_test_first_groups(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> list[Plan]:
-    """Return ``plans`` with each group of test-first items and their implementations joined into one open item.
+    """Return ``plans`` with each test-first group joined into one open item.
 
-    Leave a group unchanged if its tests were already merged as separate tasks.
+    Such a group holds items that write tests, and the items that make those tests pass. Leave a group unchanged if its
+    tests were already merged as separate tasks.
     """
     joined, changed = dict[str, str](), dict[PlanItem, PlanItem]()
     for plan in plans:
@@ -44,7 +47,7 @@ def join_test_first_groups(plans: Sequence[Plan], board: Mapping[str, BoardTask]
             if any(items[name].is_open for name in unmerged):
                 joined |= dict.fromkeys(group.items, group.joined_task_id)
                 parts = [items[name] for name in group.items if items[name].is_open]
-                changed |= {part: replace(part, state=ItemState.JOINED) for part in parts}
+                changed |= {part: replace(part, state=PlanItemState.JOINED) for part in parts}
                 changed[items[group.joined_task_id]] = _build_joined_item(group, parts, items)
 
     def rewritten(item: PlanItem) -> PlanItem:
@@ -54,11 +57,11 @@ def join_test_first_groups(plans: Sequence[Plan], board: Mapping[str, BoardTask]
     return [replace(plan, items=tuple(map(rewritten, plan.items)), groups=()) if joined else plan for plan in plans]
 
 
-def _build_joined_item(group: ItemGroup, parts: Sequence[PlanItem], items: Mapping[str, PlanItem]) -> PlanItem:
+def _build_joined_item(group: JointlyMergedItems, parts: Sequence[PlanItem], items: Mapping[str, PlanItem]) -> PlanItem:
     commands = _remove_duplicates(part.acceptance for part in parts if part.acceptance)
     return replace(
         items[group.joined_task_id],
-        state=ItemState.OPEN,
+        state=PlanItemState.OPEN,
         title=_format_joined_title([items[name] for name in group.items if name not in group.tests]),
         text=_format_joined_text(parts),
         after=_remove_duplicates(name for part in parts for name in part.after if name not in group.items),
@@ -70,10 +73,10 @@ def _build_joined_item(group: ItemGroup, parts: Sequence[PlanItem], items: Mappi
 
 
 def _format_joined_title(code: Sequence[PlanItem]) -> str:
-    """Format the title of the task that joins the plan items in ``code`` with their tests.
+    """Format the title of a joined task. ``code`` holds the task's plan items, apart from those that write tests.
 
-    The title includes the number of items, so that it changes, and the user is told, if an item is added after the task
-    has been merged.
+    The title includes the number of items. So if an item is added after the task has been merged, the title changes and
+    the user is told.
     """
     first = to_short_line(code[0].title)
     if len(code) == 1:
@@ -82,7 +85,7 @@ def _format_joined_title(code: Sequence[PlanItem]) -> str:
 
 
 def _format_joined_text(parts: Sequence[PlanItem]) -> str:
-    """Format the text of the task that joins the plan items ``parts``, from the texts of those items.
+    """Combine the texts of the plan items ``parts`` into the text of one task.
 
     If the result is too long for a task, list each item's location in the plan file instead.
     """

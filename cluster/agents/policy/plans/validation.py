@@ -33,7 +33,7 @@ def validate_plans(plans: Sequence[Plan], known: Collection[str] = (), unfinishe
         PlanError: Two open items share an id, a dependency is unknown, dependencies form a cycle, or a limit is
             exceeded.
     """
-    items = _index_items_by_id(_apply_former_ids([item for plan in plans for item in plan.items], known))
+    items = _index_items_by_id(_restore_former_item_ids([item for plan in plans for item in plan.items], known))
     _check_task_count([item for item in items.values() if item.is_open and item.id not in known], unfinished)
     absent = {item.id for item in items.values() if not item.is_open and item.id not in known}
     result = [_remove_absent_dependencies(item, absent) for item in items.values()]
@@ -49,7 +49,7 @@ def validate_plans(plans: Sequence[Plan], known: Collection[str] = (), unfinishe
     return result
 
 
-def _apply_former_ids(items: list[PlanItem], known: Collection[str]) -> list[PlanItem]:
+def _restore_former_item_ids(items: list[PlanItem], known: Collection[str]) -> list[PlanItem]:
     """Rename each plan item to its ``former_id`` if the board knows the item only by that id.
 
     ``known`` holds the ids of the board's tasks. Dependencies may name an item by its current or its former id.

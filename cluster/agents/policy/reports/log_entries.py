@@ -83,7 +83,7 @@ def list_record_tasks(record: WalRecordJson) -> list[str]:
     return [found[1] or found[2] for found in map(_TASK_ID_IN_REASON_PATTERN.search, reasons) if found][:1]
 
 
-def lacks_task_id(record: WalRecordJson) -> bool:
+def omits_affected_task_ids(record: WalRecordJson) -> bool:
     """Return whether the logged step concerned tasks, but its WAL ``record`` does not name any of them."""
     return record["transition_name"] in _VERB_BY_TRANSITION and not list_record_tasks(record)
 
@@ -168,8 +168,9 @@ def _describe_logged_action(record: WalRecordJson) -> str:
 
 
 def _format_result_suffix(logged: Mapping[str, Any]) -> str:
-    """Format the end of a `swoosh log` line about one task, such as the commit or the outcome in the step's
-    ``logged`` inputs.
+    """Format the result with which a line of `swoosh log` ends, such as a task's commit or outcome.
+
+    The result is read from ``logged``, the step's logged inputs.
     """
     if commit := logged.get("merged") or logged.get("commit"):
         return f" as {commit[:SHORT_COMMIT_DIGITS]}"

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator
 
 from cluster.agents.policy.plans.goals import describe_goal_status
 from cluster.agents.policy.status.task_status import (
+    AgentAwaitingAnswer,
     AgentWorking,
     ApprovedByCouncil,
     AwaitingForgeMerge,
@@ -17,19 +18,18 @@ from cluster.agents.policy.status.task_status import (
     InReview,
     MergeDelayed,
     MergedStatus,
-    OutOfTries,
     PlanProposed,
     QueuedForMerge,
-    RunningAgentAsks,
+    RetryLimitReached,
     StuckUntilRetry,
     derive_task_status,
     find_last_return_reason,
 )
 from cluster.agents.policy.status.task_wording import (
     LISTED_NEW_TASKS_MAX,
-    describe_last_return,
-    explain_status_wait,
+    describe_last_return_reason,
     explain_stuck_status,
+    explain_wait_from_status,
     suggest_next_command,
 )
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_count_with_noun, to_one_line, to_short_line
@@ -67,7 +67,7 @@ def _is_change_worth_reporting(name: str, before: BoardSnapshot, after: BoardSna
             return False
         case _ if has_moved:
             return True
-        case was, RunningAgentAsks() as now:
+        case was, AgentAwaitingAnswer() as now:
             return now != was
         case was, AwaitingForgeMerge():
             return not isinstance(was, AwaitingForgeMerge)
@@ -84,15 +84,19 @@ def _get_last_review_problem(status: InReview) -> list[tuple[str, str, str]]:
 def describe_task_progress(name: str, board: BoardSnapshot) -> str:
     """Describe the current status of a task in one sentence."""
     task, status = board.tasks[name], derive_task_status(name, board)
-    agent, why, step = to_one_line(task.agent), explain_status_wait(status), suggest_next_command(name, task, status)
+    agent, why, step = (
+        to_one_line(task.agent),
+        explain_wait_from_status(status),
+        suggest_next_command(name, task, status),
+    )
     match status:
         case AgentWorking(is_planning):
             return f"{agent} {'plans' if is_planning else 'works on'} {name}"
-        case RunningAgentAsks():
+        case AgentAwaitingAnswer():
             return f"{name} needs you, {why} (`{step}`)"
         case EndedWithQuestion(question):
             return f"{name} needs you, the agent asks: {to_short_line(question)} (`{step}`)"
-        case OutOfTries() | StuckUntilRetry():
+        case RetryLimitReached() | StuckUntilRetry():
             return f"{name} needs you, it {explain_stuck_status(status)} (`swoosh task show {name}`)"
         case PlanProposed(tasks):
             return f"{name} needs you, {agent} proposes {format_count_with_noun(len(tasks), 'task')} (`{step}`)"
@@ -113,6 +117,6 @@ def describe_task_progress(name: str, board: BoardSnapshot) -> str:
         case DroppedStatus(reason):
             return f"{name} is dropped: {to_short_line(reason)}"
         case _ if task.state == TaskState.OPEN:
-            return f"{name} is open again: {describe_last_return(find_last_return_reason(task))}"
+            return f"{name} is open again: {describe_last_return_reason(find_last_return_reason(task))}"
         case _:
             return f"{name} {why}"

@@ -1,4 +1,4 @@
-"""Builds notifications by finding the events of a board and combining any number of them into one message.
+"""Finds the events on a board that the user should know about, and combines them into one notification.
 
 Titles and questions come from agents and outsiders, and chat services interpret mentions and markup in any text. So the
 characters that could start a mention or markup are replaced with similar-looking characters.
@@ -14,9 +14,9 @@ from typing import NamedTuple
 from urllib.parse import quote
 
 from cluster.agents.policy.text import to_one_line, to_short_line
-from cluster.agents.policy.views.needs import build_all_done_notice, collect_needs_in_slices
+from cluster.agents.policy.views.needs import build_all_done_notice, collect_needs_with_pauses
 from cluster.agents.policy.views.slices import Sliced
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.source import BoardViewInputs
 from swoosh.hashing import compute_hex_digest
 
 LISTED_EVENTS_MAX = 8
@@ -63,14 +63,14 @@ class NotificationMessage(NamedTuple):
     tone: NotificationTone
 
 
-def collect_notification_events(source: BoardViewSource) -> Sliced[list[NotificationEvent]]:
+def collect_notification_events(source: BoardViewInputs) -> Sliced[list[NotificationEvent]]:
     """Collect a notification event for everything that needs a person, most urgent first.
 
     Add a final event if all work is done.
     """
     events: list[NotificationEvent] = []
     done = build_all_done_notice(source)
-    for need in filter(None, chain((yield from collect_needs_in_slices(source)), [done])):
+    for need in filter(None, chain((yield from collect_needs_with_pauses(source)), [done])):
         tone = NotificationTone.SUCCESS if need is done else NotificationTone.WARNING
         events.append(
             NotificationEvent(need.key, need.label, f"{need.title.rstrip('.')}. {need.sentence}", tone, need.task)
@@ -80,16 +80,19 @@ def collect_notification_events(source: BoardViewSource) -> Sliced[list[Notifica
     return events
 
 
-def add_run_ended_event(events: Sequence[NotificationEvent], now_ms: int) -> Sequence[NotificationEvent]:
-    """Prepend the event that ``--until-done`` has ended the run, unless an event already says that all work is done."""
+def prepend_run_ended_event(events: Sequence[NotificationEvent], now_ms: int) -> Sequence[NotificationEvent]:
+    """Prepend an event which says that ``--until-done`` has ended the run.
+
+    Add nothing if an event already says that all work is done.
+    """
     if any(each.tone is NotificationTone.SUCCESS for each in events):
         return events
     text = "The agents can do no more without you, so swoosh up has ended. Type swoosh report to see what is left."
     return [NotificationEvent(f"ended:{now_ms}", "Ended", text), *events]
 
 
-def add_run_failed_event(events: Sequence[NotificationEvent], error: str, day: str) -> Sequence[NotificationEvent]:
-    """Prepend to ``events`` the notification event that `swoosh up` has failed with ``error``.
+def prepend_run_failed_event(events: Sequence[NotificationEvent], error: str, day: str) -> Sequence[NotificationEvent]:
+    """Prepend an event which says that `swoosh up` has failed with ``error``.
 
     The same error is reported only once per ``day``, since a service manager may keep restarting `swoosh up`.
     """

@@ -1,5 +1,6 @@
-"""Builds the report on what a run of `swoosh up` has achieved and what needs the user, for its live summary and for
-`swoosh report`.
+"""Builds the report on a run of `swoosh up`. It says what the run has achieved, and what needs the user.
+
+Both the live summary and `swoosh report` show it.
 """
 
 from __future__ import annotations
@@ -11,45 +12,45 @@ from itertools import pairwise
 
 import msgspec
 
-from cluster.agents.policy.attempts.permissions import format_denial_warnings
+from cluster.agents.policy.attempts.permissions import format_denied_command_warnings
 from cluster.agents.policy.attempts.replies import UNCHANGED_EVIDENCE_PREFIX
 from cluster.agents.policy.merging.problems import ONE_TIME_PROBLEMS, MergerProblem
 from cluster.agents.policy.notices import NoticeKind, UserNotice
-from cluster.agents.policy.plans.goals import find_planned_goals
+from cluster.agents.policy.plans.goals import map_goals_to_added_tasks
 from cluster.agents.policy.reports.result_text import (
     REVIEW_MERGED_COMMAND,
     format_read_first_section,
-    format_size_and_tests,
+    format_size_and_test_results,
 )
-from cluster.agents.policy.scheduling.routing import PresentWorkers, build_own_worker_pool
-from cluster.agents.policy.status.result import OutstandingWork, UntakenWorkSummary, summarize_untaken_work
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools, build_local_worker_pool
+from cluster.agents.policy.status.result import UntakenWorkSummary, WorkMissingFromUserBranch, summarize_untaken_work
 from cluster.agents.policy.status.task_status import (
     ApprovedByCouncil,
     AwaitingForgeMerge,
     EndedWithQuestion,
     InReview,
     MergeDelayed,
-    OutOfTries,
     PlanProposed,
     QueuedForMerge,
+    RetryLimitReached,
     derive_task_status,
-    is_altered_at_forge,
+    was_change_altered_at_forge,
 )
 from cluster.agents.policy.status.task_wording import (
-    describe_last_return,
-    describe_removed_count,
+    describe_last_return_reason,
+    describe_removed_task_count,
     describe_todays_usage,
-    explain_status_wait,
+    explain_wait_from_status,
     format_diff_command,
     format_repeat_count,
     suggest_next_command,
 )
 from cluster.agents.policy.status.usage import UsageSummary, summarize_usage
-from cluster.agents.policy.tasks.revert import is_reverted
+from cluster.agents.policy.tasks.revert import is_task_reverted
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_count_with_noun, format_name_list, to_one_line
-from cluster.agents.policy.views.council import list_council_waits, summarize_council
-from cluster.agents.policy.views.needs import NOTICE_HEADINGS, BoardNeeds, Need
-from cluster.agents.policy.views.source import AgentActivity, BoardViewSource, LocalAgent
+from cluster.agents.policy.views.council import list_council_wait_reasons, summarize_council
+from cluster.agents.policy.views.needs import NOTICE_HEADINGS, BoardNeedsCollector, NeedForPerson
+from cluster.agents.policy.views.source import AgentActivity, BoardViewInputs, LocalAgent
 from swoosh.board_council import BoardCouncil
 from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
 from swoosh.client.task_index import IndexedTasks, count_board_tasks
@@ -135,7 +136,7 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
         plans = [word for plan in self.plans for word in ("--tasks", plan)]
         return shlex.join(("swoosh", "up", *self.options, *plans, *(("--tag", self.tag) if self.tag else ())))
 
-    def build_view_source(self, now_ms: int) -> BoardViewSource:
+    def build_view_source(self, now_ms: int) -> BoardViewInputs:
         """Build the data from which the views of this run's board are made.
 
         If the run has ended, the workers that were present during the run are still treated as present.
@@ -144,22 +145,22 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
         if has_ended:
             labels = [word for option, word in pairwise(self.options) if option == "--label"]
             workers = list(
-                PresentWorkers.from_announced_pools(
-                    self.pools, self.as_of_ms, *[build_own_worker_pool(labels)] * bool(self.options)
+                PresentWorkerPools.from_announced_pools(
+                    self.pools, self.as_of_ms, *[build_local_worker_pool(labels)] * bool(self.options)
                 ).pools
             )
         halted = (
             LocalAgent(name, AgentActivity.STOPPED, self.as_of_ms, detail=why) for name, why in self.halted.items()
         )
         snapshot, agents = FullBoardSnapshot(self.board, self.queue, self.usage, self.pools), (*self.agents, *halted)
-        return BoardViewSource(self.project, snapshot, now_ms, agents, self.names, self.notices, has_ended, workers)
+        return BoardViewInputs(self.project, snapshot, now_ms, agents, self.names, self.notices, has_ended, workers)
 
 
-class NeedEntry(msgspec.Struct, frozen=True):
-    """Holds one "Needs you" entry for the terminal: the task or other subject that waits for the user, the reason, and
-    the commands that help.
+class NeedsYouEntry(msgspec.Struct, frozen=True):
+    """Holds one entry of the "Needs you" list for the terminal.
 
-    ``kind`` is the code of the reason.
+    ``subject`` names the task or other thing that waits for the user. ``why`` is the reason, and ``kind`` is its code.
+    ``commands`` lists the commands that help.
     """
 
     kind: str
@@ -172,9 +173,10 @@ class NeedEntry(msgspec.Struct, frozen=True):
         return to_one_line(f"{self.subject}: {self.why}")
 
 
-class MergedTask(msgspec.Struct, frozen=True):
-    """Describes a merged task for the report: its merge commit, whether that was checked, and whether people have
-    altered its work.
+class MergedTaskSummary(msgspec.Struct, frozen=True):
+    """Describes a merged task for the report.
+
+    It holds the merge commit, says whether that commit was checked, and says whether people have altered the work.
     """
 
     task: str
@@ -185,8 +187,10 @@ class MergedTask(msgspec.Struct, frozen=True):
 
 
 class CouncilReport(msgspec.Struct, frozen=True):
-    """Describes a council's current cycle for the run's report: its phase, what it waits for, and the ``approved``
-    tasks that await the phase REVERB.
+    """Describes a council's current cycle for the run's report.
+
+    It holds the cycle's phase and what the cycle waits for. ``approved`` lists the approved tasks, which wait for the
+    phase REVERB.
     """
 
     cycle: int
@@ -226,11 +230,11 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     counts: dict[str, int]
     removed: int = 0
     planned: dict[str, tuple[str, ...]]
-    merged: tuple[MergedTask, ...]
-    reverted: tuple[MergedTask, ...]
+    merged: tuple[MergedTaskSummary, ...]
+    reverted: tuple[MergedTaskSummary, ...]
     unchanged: tuple[str, ...]
     result: UntakenWorkSummary
-    needs_you: tuple[NeedEntry, ...]
+    needs_you: tuple[NeedsYouEntry, ...]
     waiting: dict[str, str]
     warnings: tuple[str, ...]
     flaky_checks: int
@@ -253,14 +257,14 @@ def build_run_report(
     commits: int | None,
     take_over: str | None,
     log: str,
-    outstanding: OutstandingWork | None = None,
+    outstanding: WorkMissingFromUserBranch | None = None,
 ) -> RunReport:
     """Build the report on a run."""
     record = msgspec.structs.replace(record, tasks=IndexedTasks.from_tasks(record.tasks))  # a stored one has no index
     merged = sorted(record.board.list_in_states(TaskState.MERGED), key=lambda name: record.tasks[name].since_ms)
-    reverted = dict.fromkeys(name for name in merged if is_reverted(name, record.tasks))
+    reverted = dict.fromkeys(name for name in merged if is_task_reverted(name, record.tasks))
     source = record.build_view_source(now_ms)
-    needs = BoardNeeds(source)
+    needs = BoardNeedsCollector(source)
     return RunReport(
         project=record.project,
         state=record.state,
@@ -269,24 +273,24 @@ def build_run_report(
         finished=not record.board.unfinished,
         counts=count_tasks_by_state(record.tasks),
         removed=record.board.totals.removed,
-        planned=find_planned_goals(record.board),
-        merged=tuple(_build_merged_task(name, record.board) for name in merged if name not in reverted),
-        reverted=tuple(_build_merged_task(name, record.board) for name in reverted),
-        unchanged=list_unchanged_tasks(record.board),
+        planned=map_goals_to_added_tasks(record.board),
+        merged=tuple(_summarize_merged_task(name, record.board) for name in merged if name not in reverted),
+        reverted=tuple(_summarize_merged_task(name, record.board) for name in reverted),
+        unchanged=list_tasks_needing_no_change(record.board),
         result=summarize_untaken_work(record.board, outstanding),
-        needs_you=tuple(build_need_entries(needs, source)),
+        needs_you=tuple(build_needs_you_entries(needs, source)),
         waiting={
             name: why
             for name in source.get_tasks_in_state(TaskState.OPEN)
-            if (why := explain_status_wait(source.get_task_status(name)))
+            if (why := explain_wait_from_status(source.get_task_status(name)))
         },
         warnings=(
             *record.warnings,
             *_collect_notice_warnings(source, record.started_ms),
-            *format_denial_warnings(
+            *format_denied_command_warnings(
                 (each for each in record.tasks.values() if each.since_ms >= record.started_ms), record.tasks
             ),
-            *map(str, build_need_entries(needs.transient, source)),
+            *map(str, build_needs_you_entries(needs.transient, source)),
         ),
         flaky_checks=record.queue.flaky,
         foreign_commits=record.queue.foreign,
@@ -303,7 +307,7 @@ def build_run_report(
     )
 
 
-def _build_council_report(source: BoardViewSource) -> CouncilReport | None:
+def _build_council_report(source: BoardViewInputs) -> CouncilReport | None:
     """Build the report's section about the board's council, or return None if the board has no council.
 
     If the run has ended, the section lists no waits, because the council then waits only for the next run.
@@ -311,7 +315,7 @@ def _build_council_report(source: BoardViewSource) -> CouncilReport | None:
     council = source.board.council
     if council is None:
         return None
-    waits = () if source.has_ended else tuple(to_one_line(each.what) for each in list_council_waits(source))
+    waits = () if source.has_ended else tuple(to_one_line(each.what) for each in list_council_wait_reasons(source))
     return CouncilReport(
         council.cycle, council.phase, summarize_council(council), waits, list_council_approved_tasks(source.board)
     )
@@ -325,11 +329,12 @@ def list_council_approved_tasks(board: BoardSnapshot) -> tuple[str, ...]:
     return tuple(name for name in submitted if isinstance(derive_task_status(name, board), ApprovedByCouncil))
 
 
-def _collect_notice_warnings(source: BoardViewSource, started_ms: int) -> Iterator[str]:
-    """Yield the text of each notice that needs no person, as a warning for the run's report.
+def _collect_notice_warnings(source: BoardViewInputs, started_ms: int) -> Iterator[str]:
+    """Yield the notices that need no person as warnings for the run's report.
 
-    Skip one-time events from before ``started_ms``. A plan file that was out of sync at the end of the run does need a
-    person, but is included too, since programs written for SWOOSH 0.7.0 look for it among the warnings.
+    Skip one-time events from before ``started_ms``. Also yield the notice about a plan file that was out of sync at the
+    end of the run. That notice does need a person, but programs written for SWOOSH 0.7.0 look for it among the
+    warnings.
     """
     for notice in source.all_notices:
         is_past = notice.kind in ONE_TIME_PROBLEMS and (notice.since_ms or 0) < started_ms
@@ -338,9 +343,11 @@ def _collect_notice_warnings(source: BoardViewSource, started_ms: int) -> Iterat
             yield "\n".join(filter(None, (to_one_line(notice.text), notice.detail)))
 
 
-def _build_merged_task(name: str, board: BoardSnapshot) -> MergedTask:
+def _summarize_merged_task(name: str, board: BoardSnapshot) -> MergedTaskSummary:
     task = board.tasks[name]
-    return MergedTask(name, task.title, task.merged, get_merged_check_status(task), is_altered_at_forge(task))
+    return MergedTaskSummary(
+        name, task.title, task.merged, get_merged_check_status(task), was_change_altered_at_forge(task)
+    )
 
 
 def count_tasks_by_state(tasks: Mapping[str, BoardTask]) -> dict[str, int]:
@@ -349,7 +356,7 @@ def count_tasks_by_state(tasks: Mapping[str, BoardTask]) -> dict[str, int]:
     return {state.value: counts[state] for state in TaskState if counts.get(state)}
 
 
-def list_unchanged_tasks(board: BoardSnapshot) -> tuple[str, ...]:
+def list_tasks_needing_no_change(board: BoardSnapshot) -> tuple[str, ...]:
     """List the tasks that are finished because they needed no change."""
     return tuple(
         each
@@ -358,7 +365,7 @@ def list_unchanged_tasks(board: BoardSnapshot) -> tuple[str, ...]:
     )
 
 
-def format_state_counts(counts: Mapping[str, int], planned: int, unchanged: int, approved: int = 0) -> str:
+def format_task_counts_by_state(counts: Mapping[str, int], planned: int, unchanged: int, approved: int = 0) -> str:
     """Format the numbers of tasks in each state.
 
     ``planned`` goals and ``unchanged`` tasks are accepted but await no merge, so they are counted separately.
@@ -373,27 +380,30 @@ def format_state_counts(counts: Mapping[str, int], planned: int, unchanged: int,
     return f"{summary}; {format_count_with_noun(planned, 'goal')} planned" if planned else summary
 
 
-def build_need_entries(needs: Iterable[Need], source: BoardViewSource) -> Iterator[NeedEntry]:
-    """Convert the ``needs`` of a board to "Needs you" entries for a terminal.
+def build_needs_you_entries(needs: Iterable[NeedForPerson], source: BoardViewInputs) -> Iterator[NeedsYouEntry]:
+    """Convert ``needs``, the things on a board that wait for the user, to entries of the "Needs you" list.
 
     A terminal has no links, so a need that covers several tasks gets one entry per task.
     """
     for need in needs:
         if need.subject:
             commands = (need.command,) if need.command else ()
-            yield NeedEntry(need.kind, need.subject, need.sentence, commands, need.detail)
+            yield NeedsYouEntry(need.kind, need.subject, need.sentence, commands, need.detail)
         else:
-            yield from (_build_task_need_entry(need, name, source) for name in need.tasks)
+            yield from (_build_needs_you_entry_for_task(need, name, source) for name in need.tasks)
 
 
-def _build_task_need_entry(need: Need, name: str, source: BoardViewSource) -> NeedEntry:
+def _build_needs_you_entry_for_task(need: NeedForPerson, name: str, source: BoardViewInputs) -> NeedsYouEntry:
     board, status = source.board, derive_task_status(name, source.board)
-    why, look = explain_status_wait(status), [f"swoosh task show {name}"]
+    why, look = explain_wait_from_status(status), [f"swoosh task show {name}"]
     match status:
         case EndedWithQuestion(question):
             why, look = f"the agent asks: {to_one_line(question)}", []
-        case OutOfTries(failures, last=last):
-            why = f"failed {format_repeat_count(failures)}, and waits for you to retry it: {describe_last_return(last)}"
+        case RetryLimitReached(failures, last=last):
+            why = (
+                f"failed {format_repeat_count(failures)}, and waits for you to retry it: "
+                f"{describe_last_return_reason(last)}"
+            )
         case InReview() | PlanProposed():
             why, look = why or "awaits a review", [format_diff_command(name)] if board.tasks[name].commit else []
         case MergeDelayed():
@@ -405,7 +415,7 @@ def _build_task_need_entry(need: Need, name: str, source: BoardViewSource) -> Ne
             look = []
         case _:
             pass
-    return NeedEntry(
+    return NeedsYouEntry(
         need.kind,
         name,
         why or need.sentence,
@@ -413,7 +423,7 @@ def _build_task_need_entry(need: Need, name: str, source: BoardViewSource) -> Ne
     )
 
 
-def format_need_entries(entries: Iterable[NeedEntry]) -> Iterator[str]:
+def format_needs_you_section(entries: Iterable[NeedsYouEntry]) -> Iterator[str]:
     """Yield the lines of the "Needs you" section."""
     for entry in entries:
         yield f"  {entry}"
@@ -427,18 +437,21 @@ def format_run_report(report: RunReport, columns: int | None = None) -> Iterator
     yield f"{report.project}: {_describe_run_state(report)}{age}"
     if any(report.counts.values()) or not report.removed:
         approved = len(report.council.approved) if report.council else 0
-        yield f"Tasks: {format_state_counts(report.counts, len(report.planned), len(report.unchanged), approved)}."
+        yield (
+            "Tasks: "
+            f"{format_task_counts_by_state(report.counts, len(report.planned), len(report.unchanged), approved)}."
+        )
     if report.council:
         yield report.council.summary
         yield from (f"It waits for {what}." for what in report.council.waiting_for)
     if report.removed:
-        yield describe_removed_count(report.removed)
+        yield describe_removed_task_count(report.removed)
     yield from format_read_first_section(report.result, columns)
     if figures := list(_format_result_summary(report)):
         yield from ("", *figures)
     if report.needs_you:
         yield "\nNeeds you:"
-        yield from format_need_entries(report.needs_you)
+        yield from format_needs_you_section(report.needs_you)
     yield from _format_finished_tasks(report)
     if report.waiting:
         more = len(report.waiting) - LISTED_TASKS_MAX
@@ -460,7 +473,7 @@ def _format_result_summary(report: RunReport) -> Iterator[str]:
     """
     result, is_reported = report.result, report.usage.tokens is not None or report.usage.cost_micros is not None
     if result.tasks:
-        yield from format_size_and_tests(result)
+        yield from format_size_and_test_results(result)
     if result.tasks and (result.usage.text != report.usage.text or not is_reported):
         yield f"Its cost:  {result.usage.text}"
     if is_reported:

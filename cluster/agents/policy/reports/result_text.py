@@ -46,7 +46,7 @@ def _format_read_first_line(entry: TaskWithFindings, width: int, columns: int | 
     return start + why + end
 
 
-def format_size_and_tests(result: UntakenWorkSummary) -> Iterator[str]:
+def format_size_and_test_results(result: UntakenWorkSummary) -> Iterator[str]:
     """Yield lines with the total size and the test results of the merged work that the user has not taken yet."""
     tasks, tests = format_count_with_noun(len(result.tasks), "task"), result.tests
     if size := result.size:

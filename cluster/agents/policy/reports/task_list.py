@@ -9,12 +9,12 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from cluster.agents.policy.reports.report import build_need_entries, format_need_entries
-from cluster.agents.policy.status.task_status import derive_task_status, waits_for_person
+from cluster.agents.policy.reports.report import build_needs_you_entries, format_needs_you_section
+from cluster.agents.policy.status.task_status import derive_task_status, is_waiting_for_person
 from cluster.agents.policy.status.task_wording import describe_todays_usage
 from cluster.agents.policy.views.council import summarize_council
-from cluster.agents.policy.views.needs import BoardNeeds
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.needs import BoardNeedsCollector
+from cluster.agents.policy.views.source import BoardViewInputs
 from swoosh.client.task_index import STATE_DISPLAY_ORDER
 from swoosh.state import TaskState
 
@@ -77,7 +77,7 @@ def describe_hidden_tasks(board: BoardSnapshot, shown: Sequence[str]) -> str | N
     return f"Not shown: {', '.join(counts)}; --all shows them"
 
 
-def format_task_list_footer(source: BoardViewSource, shown: Sequence[str]) -> Iterator[str]:
+def format_task_list_footer(source: BoardViewInputs, shown: Sequence[str]) -> Iterator[str]:
     """Yield the lines below the list of `swoosh tasks`: the council's status, today's usage and the "Needs you"
     section.
 
@@ -87,10 +87,10 @@ def format_task_list_footer(source: BoardViewSource, shown: Sequence[str]) -> It
         yield summarize_council(source.board.council)
     if today := describe_todays_usage(source.board, source.snapshot.usage, source.now_ms):
         yield f"Today: {today}."
-    if entries := list(build_need_entries(BoardNeeds(source), source)):
+    if entries := list(build_needs_you_entries(BoardNeedsCollector(source), source)):
         hidden = set(source.board.unfinished).difference(shown)
         yield "\nNeeds you:"
-        yield from format_need_entries(each for each in entries if each.subject not in hidden)
+        yield from format_needs_you_section(each for each in entries if each.subject not in hidden)
         if any(each.subject in hidden for each in entries):
             yield "  More tasks need you; --all shows them"
         if source.board.count_in_states(TaskState.DONE) or source.board.count_in_states(TaskState.STUCK):
@@ -98,7 +98,7 @@ def format_task_list_footer(source: BoardViewSource, shown: Sequence[str]) -> It
 
 
 def _find_tasks_needing_user(board: BoardSnapshot) -> set[str]:
-    return {name for name in board.active if waits_for_person(derive_task_status(name, board))}
+    return {name for name in board.active if is_waiting_for_person(derive_task_status(name, board))}
 
 
 def _count_unfinished_by_state(board: BoardSnapshot) -> Counter[str]:

@@ -1,25 +1,26 @@
 """Decides which tasks each member of a council claims and reviews on the board.
 
-Reviews need no claim, and members run on different machines. So that a submission gets no more reviews than it needs
-approvals, members take turns, and each member can tell from the board whose turn it is.
+Reviews need no claim, and members run on different machines. So members take turns, which keeps a submission from
+getting more reviews than it needs. Each member can tell from the board whose turn it is.
 """
 
 from __future__ import annotations
 
-from cluster.agents.policy.scheduling.routing import PresentWorkers, build_own_worker_pool
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools, build_local_worker_pool
 from swoosh.board_council import BoardCouncil, CouncilSeat, SeatAttendance, build_role_label
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AttemptRole, BoardTask
 
 REVIEW_TURN_TIMEOUT_MS = 30 * 60_000
-"""After a submission has waited this many milliseconds, any council member may review it, in case the members whose
-turn it is do not.
+"""After a submission has waited this many milliseconds, any council member may review it, regardless of whose turn
+it is.
 """
 
 
-def add_council_members_to_workers(board: BoardSnapshot, workers: PresentWorkers) -> PresentWorkers:
-    """Return ``workers`` extended by the council members who are present, each as a pool with the label of the
-    member's role.
+def add_council_members_to_workers(board: BoardSnapshot, workers: PresentWorkerPools) -> PresentWorkerPools:
+    """Return ``workers`` together with the council members who are present.
+
+    Each member counts as one pool of workers, which has the member's role as its label.
     """
     if board.council is None:
         return workers
@@ -28,19 +29,19 @@ def add_council_members_to_workers(board: BoardSnapshot, workers: PresentWorkers
         for seat in board.council.seats
         if seat.attendance in (SeatAttendance.AVAILABLE, SeatAttendance.UNAVAILABLE)
     )
-    pools = (build_own_worker_pool((*seat.labels, build_role_label(seat.role))) for seat in present)
-    return PresentWorkers([*workers.pools, *pools], workers.now_ms)
+    pools = (build_local_worker_pool((*seat.labels, build_role_label(seat.role))) for seat in present)
+    return PresentWorkerPools([*workers.pools, *pools], workers.now_ms)
 
 
-def list_tasks_without_member(board: BoardSnapshot) -> list[str]:
+def list_tasks_with_unfilled_role(board: BoardSnapshot) -> list[str]:
     """List the tasks that are ready to begin, but need a council role that no agent holds or claims."""
     council = board.council
     if council is None:
         return []
-    return [name for name in board.ready if not has_agent_for_task_role(council, board.tasks[name])]
+    return [name for name in board.ready if not is_task_role_held_or_claimed(council, board.tasks[name])]
 
 
-def has_agent_for_task_role(council: BoardCouncil, task: BoardTask) -> bool:
+def is_task_role_held_or_claimed(council: BoardCouncil, task: BoardTask) -> bool:
     """Return whether an agent holds the council role that ``task`` needs, or claims that role in an election."""
     roles = council.list_required_roles(task)
     return any(seat.principal and all(role == seat.role for role in roles) for seat in council.seats)
@@ -55,7 +56,9 @@ def may_member_claim_task(board: BoardSnapshot, principal: str, name: str) -> bo
     council, task = board.council, board.tasks[name]
     if council is None or council.is_held or council.find_claim_obstacle(name, task):
         return False
-    if task.goal and not (council.phase != "IDLE" and council.is_ingested and council.has_passed_trial(board.rules)):
+    if task.goal and not (
+        council.phase != "IDLE" and council.is_ingested and council.has_passed_trial_run(board.rules)
+    ):
         return False
     return any(seat.principal == principal for seat in council.list_preferred_workers(task))
 

@@ -34,7 +34,7 @@ class AgentOutage:
 
 
 def detect_lasting_outage(board: BoardSnapshot) -> AgentOutage | None:
-    """Return the lasting unavailability of agents that keeps tasks waiting, or None.
+    """Return the outage if agents have been unavailable for a long time while tasks wait. Otherwise return None.
 
     An outage is over once any work is submitted or finished. A missing login is no outage, because it needs a person
     from the start.
@@ -42,7 +42,9 @@ def detect_lasting_outage(board: BoardSnapshot) -> AgentOutage | None:
     waiting = get_task_index(board.tasks).get_task_names(TaskGroup.WAITING)
     submitted = board.list_in_states(TaskState.DONE, TaskState.ACCEPTED) if waiting else ()
     worked_ms = max((board.tasks[name].since_ms for name in submitted), default=0)
-    by_task = {name: found for name in waiting if (found := _list_unavailable_attempts(board, name, worked_ms))}
+    by_task = {
+        name: found for name in waiting if (found := _list_attempts_with_unavailable_agent(board, name, worked_ms))
+    }
     if not by_task:
         return None
     task = max(by_task, key=lambda name: (by_task[name][0].ended_ms, name))
@@ -52,8 +54,11 @@ def detect_lasting_outage(board: BoardSnapshot) -> AgentOutage | None:
     return outage if is_long or max(counts) >= OUTAGE_ATTEMPTS_PER_TASK else None
 
 
-def _list_unavailable_attempts(board: BoardSnapshot, name: str, worked_ms: int) -> list[Attempt]:
-    """List the task's attempts whose agents were unavailable since the board last made progress, newest first."""
+def _list_attempts_with_unavailable_agent(board: BoardSnapshot, name: str, worked_ms: int) -> list[Attempt]:
+    """List the task's attempts in which the agent was unavailable, newest first.
+
+    Include only attempts since ``worked_ms``, when the board last made progress.
+    """
     latest = takewhile(lambda each: each.outcome in INCONCLUSIVE_OUTCOMES, reversed(board.tasks[name].attempts or ()))
     recent = (each for each in latest if each.merges == count_finished_tasks(board) and each.ended_ms >= worked_ms)
     return [each for each in recent if each.outcome == AttemptOutcome.UNAVAILABLE and each.cause != AttemptCause.LOGIN]

@@ -21,7 +21,7 @@ The value must be less than ``limits.ATTEMPTS_KEPT``.
 """
 
 
-def is_review_undecided(task: BoardTask, rules: TaskRules) -> bool:
+def needs_person_after_undecided_reviews(task: BoardTask, rules: TaskRules) -> bool:
     """Return whether the task's submission needs a person because its reviews have ended without a verdict.
 
     A later review by an agent may still reach a verdict.

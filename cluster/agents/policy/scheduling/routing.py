@@ -1,8 +1,10 @@
-"""Decides which workers may take a task, based on its labels and on the kinds of agents that have failed with it.
+"""Decides which workers may take a task.
 
-A worker takes a task only if it has all the task's labels. After a failure, the task is left to another kind of agent,
-if one is present and available, has the labels, and has not tried it yet. That agent may be busy for hours, or may have
-crashed. So after ``HANDOVER_TIMEOUT_MS``, every kind takes the task again.
+That depends on the task's labels, and on the kinds of agents that have failed at it.
+
+A worker takes a task only if it has all the task's labels. After a failure, the task is reserved for another kind of
+agent. That kind must be present and available, have the labels, and not have tried the task yet. Its agent may be busy
+for hours, or may have crashed. So after ``HANDOVER_TIMEOUT_MS``, every kind may take the task again.
 """
 
 from __future__ import annotations
@@ -23,13 +25,14 @@ HANDOVER_TIMEOUT_MS = 300_000
 
 
 def find_present_pools(pools: Mapping[str, AgentPool], role: AttemptRole, now_ms: int) -> dict[str, AgentPool]:
-    """Return the agent pools with the given ``role`` whose announcement on the board has not expired, keyed by the
-    announcing principal.
+    """Return the agent pools with the given ``role`` that are still present.
+
+    A pool is present until its announcement on the board expires. The keys are the principals that announced the pools.
     """
     return {principal: pool for principal, pool in pools.items() if pool.role == role and pool.until_ms > now_ms}
 
 
-def build_own_worker_pool(labels: Iterable[str], kind: str | None = None, size: int = 1) -> AgentPool:
+def build_local_worker_pool(labels: Iterable[str], kind: str | None = None, size: int = 1) -> AgentPool:
     """Build an ``AgentPool`` that stands for the calling process's own workers.
 
     The pool is not announced on the board, so no task is reserved for it after a failure of other agents.
@@ -43,14 +46,16 @@ def list_missing_labels(pool: AgentPool, labels: Iterable[str]) -> list[str]:
 
 
 @dataclass(frozen=True, slots=True)
-class PresentWorkers:
+class PresentWorkerPools:
     """Holds the pools of workers that are present at ``now_ms``."""
 
     pools: Sequence[AgentPool]
     now_ms: int
 
     @classmethod
-    def from_announced_pools(cls, announced: Mapping[str, AgentPool], now_ms: int, *own: AgentPool) -> PresentWorkers:
+    def from_announced_pools(
+        cls, announced: Mapping[str, AgentPool], now_ms: int, *own: AgentPool
+    ) -> PresentWorkerPools:
         """Combine the worker pools that have announced themselves with the caller's ``own``."""
         return cls([*find_present_pools(announced, AttemptRole.WORK, now_ms).values(), *own], now_ms)
 
@@ -66,7 +71,7 @@ class PresentWorkers:
         groups = get_task_index(board.tasks).ready_tasks_by_labels
         return {labels: names for labels, names in groups.items() if not self.has_pool_with_labels(labels)}
 
-    def list_preferred_kinds(self, task: BoardTask) -> list[str]:
+    def list_preferred_agent_kinds(self, task: BoardTask) -> list[str]:
         """List the kinds of agents for which this open task is reserved after a failure.
 
         The list is empty if any kind may take it.
@@ -74,7 +79,7 @@ class PresentWorkers:
         if not task.failures or task.wait or self.now_ms >= task.since_ms + HANDOVER_TIMEOUT_MS:
             return []
         able = {pool.kind for pool in self.pools if pool.available and not list_missing_labels(pool, task.labels or ())}
-        tried = _find_kinds_that_tried(task)
+        tried = _find_agent_kinds_that_failed(task)
         return sorted(able - tried) if tried else []
 
     def may_pool_take_task(self, pool: AgentPool, task: BoardTask) -> bool:
@@ -83,10 +88,10 @@ class PresentWorkers:
         """
         if task.labels and list_missing_labels(pool, task.labels):
             return False
-        return not self.list_preferred_kinds(task) or pool.kind not in _find_kinds_that_tried(task)
+        return not self.list_preferred_agent_kinds(task) or pool.kind not in _find_agent_kinds_that_failed(task)
 
 
-def _find_kinds_that_tried(task: BoardTask) -> set[str]:
+def _find_agent_kinds_that_failed(task: BoardTask) -> set[str]:
     """Return the kinds of agents that have already failed at the open ``task``.
 
     An agent that submitted work counts too: since the task is open again, that work was rejected or failed the check.

@@ -30,25 +30,26 @@ from functools import cached_property
 from itertools import chain, filterfalse, takewhile
 
 from cluster.agents.policy.scheduling import members
-from cluster.agents.policy.scheduling.file_hints import ExpectedFiles
-from cluster.agents.policy.scheduling.review_limits import is_review_undecided
-from cluster.agents.policy.scheduling.routing import PresentWorkers
+from cluster.agents.policy.scheduling.file_hints import FilesExpectedToChange
+from cluster.agents.policy.scheduling.review_limits import needs_person_after_undecided_reviews
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools
 from cluster.agents.policy.scheduling.upcoming import UpcomingTask, find_upcoming_tasks
 from cluster.agents.policy.submissions.unpushed import is_push_due
 from swoosh import budgets
 from swoosh.board_council import BoardCouncil
-from swoosh.client.task_index import TaskGroup, get_task_index, sort_by_rank
+from swoosh.client.task_index import TaskGroup, get_task_index, sort_by_start_order
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.limits import DEPENDENCIES_MAX
-from swoosh.regions.board.dependencies import depends_on
+from swoosh.regions.board.dependencies import is_or_depends_on_task
 from swoosh.regions.board.fields import NEEDED_TASKS_MAX
 from swoosh.state import AgentPool, Attempt, AttemptOutcome, AttemptRole, BoardTask, TaskRules, TaskState, WaitCause
 
 INCONCLUSIVE_OUTCOMES = (AttemptOutcome.INTERRUPTED, AttemptOutcome.UNAVAILABLE)
 """These outcomes of an attempt have external causes, so they do not show whether the task can be done."""
 _AWAITING_PERSON_OUTCOMES = (AttemptOutcome.QUESTION, *WaitCause)
-"""A task that is stuck with one of these attempt outcomes has not failed, and continues as soon as a person allows
-it to.
+"""If a task is stuck with one of these attempt outcomes, it has not failed.
+
+It continues as soon as a person allows it to.
 """
 
 
@@ -61,10 +62,10 @@ class AvailableWork:
     """
 
     def __init__(
-        self, board: BoardSnapshot, workers: PresentWorkers | None = None, *, has_reviewers: bool = False
+        self, board: BoardSnapshot, workers: PresentWorkerPools | None = None, *, has_reviewers: bool = False
     ) -> None:
         self.board, self._workers, self._has_reviewers = board, workers, has_reviewers
-        self._expected: dict[frozenset[str], ExpectedFiles] = {}
+        self._expected: dict[frozenset[str], FilesExpectedToChange] = {}
 
     @cached_property
     def claimable_tasks(self) -> list[str]:
@@ -80,7 +81,7 @@ class AvailableWork:
         ``chosen`` holds the tasks that other workers are about to claim. Tasks are examined lazily. In a council, the
         seat of the worker's ``principal`` decides which tasks fit, instead of the pool.
         """
-        tasks, workers, overlapping = self.board.tasks, self._workers or PresentWorkers([pool], 0), []
+        tasks, workers, overlapping = self.board.tasks, self._workers or PresentWorkerPools([pool], 0), []
         has_council = self.board.council is not None
         for name in self.claimable_tasks:
             if not (
@@ -89,17 +90,18 @@ class AvailableWork:
                 else workers.may_pool_take_task(pool, tasks[name])
             ):
                 continue
-            if self._get_files_in_use(frozenset(chosen)).overlaps_task(tasks[name]):
+            if self._get_files_in_use(frozenset(chosen)).overlaps_files_of_task(tasks[name]):
                 overlapping.append(name)
             else:
                 yield name
         yield from overlapping
 
-    def limit_tasks_to_keep_workers_free(self, names: Iterable[str], pool: AgentPool, idle: int) -> Iterable[str]:
-        """Return the first tasks of ``names`` that ``pool`` may claim while it keeps one worker free for each better
-        task that is about to become ready.
+    def reserve_workers_for_upcoming_tasks(self, names: Iterable[str], pool: AgentPool, idle: int) -> Iterable[str]:
+        """Shorten the task list ``names``, so that ``pool`` keeps some workers free, and return the tasks that it may
+        claim.
 
-        ``idle`` is the number of the pool's idle workers.
+        One worker stays free for each better task that is about to become ready. ``idle`` is the number of the pool's
+        idle workers.
         """
         tasks, workers = self.board.tasks, self._workers
         if workers is None or len(self._upcoming_tasks) < idle:
@@ -112,13 +114,13 @@ class AvailableWork:
         ranks, per_worker = index.get_ranks(tasks), len(index.get_task_names(TaskGroup.UNFINISHED)) / size
 
         def leaves_enough(name: str) -> bool:
-            is_redone = _has_wait_outcome(tasks[name], AttemptOutcome.CONFLICT)
-            return is_redone or sum(each.outranks(ranks[name], per_worker) for each in awaited) < idle
+            is_redone = _is_waiting_after_outcome(tasks[name], AttemptOutcome.CONFLICT)
+            return is_redone or sum(each.is_worth_waiting_for(ranks[name], per_worker) for each in awaited) < idle
 
         return takewhile(leaves_enough, names)
 
     @property
-    def upcoming_deadline_ms(self) -> int | None:
+    def next_recheck_time_ms(self) -> int | None:
         """This is the time at which idle workers should decide again, or None if they wait for no particular time.
 
         At that time, a task that is about to become ready is no longer worth waiting for, or a council's work window
@@ -135,27 +137,30 @@ class AvailableWork:
             return []
         board, states = self.board, [TaskState.ACCEPTED, *[TaskState.DONE] * self._has_reviewers]
         active = {name: board.tasks[name] for name in board.active}
-        submitted = (name for name, task in active.items() if task.state in states and _is_under_way(task, board))
+        submitted = (
+            name for name, task in active.items() if task.state in states and _is_advancing_without_person(task, board)
+        )
         return list(find_upcoming_tasks(board.tasks, submitted, self._workers.now_ms)) if self._workers else []
 
-    def exclude_overlapping_tasks(self, names: Iterable[str], chosen: Collection[str]) -> list[str]:
-        """Return the tasks in ``names`` that are not expected to touch the same files as unmerged work or as a task
-        in ``chosen``.
+    def exclude_tasks_with_file_overlap(self, names: Iterable[str], chosen: Collection[str]) -> list[str]:
+        """Return ``names`` without the tasks that are expected to touch files that are in use.
+
+        A file is in use if unmerged work, or a task in ``chosen``, is expected to touch it.
         """
         files = self._get_files_in_use(frozenset(chosen))
-        return [name for name in names if not files.overlaps_task(self.board.tasks[name])]
+        return [name for name in names if not files.overlaps_files_of_task(self.board.tasks[name])]
 
     @property
-    def depends_on_pools(self) -> bool:
+    def is_affected_by_pool_changes(self) -> bool:
         """Return whether the available work can change when a pool joins, leaves or pauses."""
         index = get_task_index(self.board.tasks)
         return bool(self.board.council or index.ready_tasks_by_labels or index.get_task_names(TaskGroup.FAILED))
 
-    def _get_files_in_use(self, chosen: frozenset[str]) -> ExpectedFiles:
+    def _get_files_in_use(self, chosen: frozenset[str]) -> FilesExpectedToChange:
         if chosen not in self._expected:
             tasks = self.board.tasks
             unmerged = (tasks[name] for name in chain(self.board.active, chosen))
-            self._expected[chosen] = ExpectedFiles(task for task in unmerged if task.state != TaskState.STUCK)
+            self._expected[chosen] = FilesExpectedToChange(task for task in unmerged if task.state != TaskState.STUCK)
         return self._expected[chosen]
 
     def list_claimed_tasks(self, principal: str) -> list[str]:
@@ -178,7 +183,7 @@ class AvailableWork:
 
     @cached_property
     def _reviewable_submissions(self) -> dict[str, BoardTask]:
-        names = sort_by_rank(self.board.tasks, self.board.list_in_states(TaskState.DONE))
+        names = sort_by_start_order(self.board.tasks, self.board.list_in_states(TaskState.DONE))
         tasks = {name: self.board.tasks[name] for name in names}
         return {name: task for name, task in tasks.items() if not _is_closed_to_agent_reviews(task, self.board.rules)}
 
@@ -188,7 +193,7 @@ def count_finished_tasks(board: BoardSnapshot) -> int:
     return board.totals.finished
 
 
-def list_claimable_tasks(board: BoardSnapshot, workers: PresentWorkers | None = None) -> list[str]:
+def list_claimable_tasks(board: BoardSnapshot, workers: PresentWorkerPools | None = None) -> list[str]:
     """List the tasks that some worker should claim now, best first.
 
     If ``workers`` is None, the tasks' labels are ignored. If the board has a council, the list includes tasks that
@@ -196,22 +201,22 @@ def list_claimable_tasks(board: BoardSnapshot, workers: PresentWorkers | None = 
     """
     now, tasks = count_finished_tasks(board), board.tasks
     workers = workers and members.add_council_members_to_workers(board, workers)
-    left_out = set(_map_postponed_conflicts(board, workers)).union(
+    left_out = set(_map_conflicted_tasks_to_blockers(board, workers)).union(
         *workers.find_tasks_lacking_workers(board).values() if workers else ()
     )
-    left_out.update(members.list_tasks_without_member(board))
-    ready = sort_by_rank(tasks, _exclude_tasks(board.ready, left_out))
-    waiting = sort_by_rank(
+    left_out.update(members.list_tasks_with_unfilled_role(board))
+    ready = sort_by_start_order(tasks, _exclude_tasks(board.ready, left_out))
+    waiting = sort_by_start_order(
         tasks, filterfalse(left_out.__contains__, get_task_index(tasks).get_task_names(TaskGroup.WAITING))
     )
     asleep = {name for name in waiting if _get_unblock_merge_count(tasks[name]) > now}
     awake = _exclude_tasks(ready, asleep)
-    if any(not _has_wait_outcome(tasks[name], AttemptOutcome.UNAVAILABLE) for name in awake) or _has_work_under_way(
-        board
-    ):
-        conflicted = [name for name in waiting if _has_wait_outcome(tasks[name], AttemptOutcome.CONFLICT)]
+    if any(
+        not _is_waiting_after_outcome(tasks[name], AttemptOutcome.UNAVAILABLE) for name in awake
+    ) or _has_work_under_way(board):
+        conflicted = [name for name in waiting if _is_waiting_after_outcome(tasks[name], AttemptOutcome.CONFLICT)]
         return conflicted + _exclude_tasks(awake, set(conflicted))
-    untried = [name for name in ready if name not in asleep or not _has_given_up_at_merge_count(tasks[name], now)]
+    untried = [name for name in ready if name not in asleep or not _has_given_up_since_last_merge(tasks[name], now)]
     if untried or any(_iter_next_merge_candidates(board, now)):
         return sorted(untried, key=lambda name: _get_unblock_merge_count(tasks[name]))
     return ready  # nothing can help them any more: from now on, giving up costs a try
@@ -226,16 +231,19 @@ def list_reviewable_submissions(board: BoardSnapshot, principal: str) -> list[st
     return AvailableWork(board).list_reviewable_tasks(principal)
 
 
-def needs_a_person(task: BoardTask, rules: TaskRules, council: BoardCouncil | None = None) -> bool:
-    """Return whether ``task`` needs a person: it is stuck, or agents may not review its submission or have reached
-    no verdict on it.
+def task_needs_person(task: BoardTask, rules: TaskRules, council: BoardCouncil | None = None) -> bool:
+    """Return whether ``task`` needs a person.
+
+    It does if it is stuck, if agents may not review its submission, or if their reviews have reached no verdict.
     """
     if task.state != TaskState.DONE:
         return task.state == TaskState.STUCK
     if council and council.is_submission_approved(task, rules):
         return False
     lacks_reviewers = council is not None and council.lacks_reviewers(task, rules)
-    return lacks_reviewers or is_review_undecided(task, rules) or _is_closed_to_agent_reviews(task, rules)
+    return (
+        lacks_reviewers or needs_person_after_undecided_reviews(task, rules) or _is_closed_to_agent_reviews(task, rules)
+    )
 
 
 def _is_closed_to_agent_reviews(task: BoardTask, rules: TaskRules) -> bool:
@@ -245,25 +253,26 @@ def _is_closed_to_agent_reviews(task: BoardTask, rules: TaskRules) -> bool:
     return bool(task.holds or task.awaited_push or budgets.task_spent(rules, task))
 
 
-def only_a_person_can_help(board: BoardSnapshot, workers: PresentWorkers | None = None) -> bool:
+def is_automatic_work_exhausted(board: BoardSnapshot, workers: PresentWorkerPools | None = None) -> bool:
     """Return whether agents and mergers can do nothing more now. That is also true if all tasks are finished."""
     if council := board.council:
         if council.is_waiting_for_person(board.rules):
             return council.is_quarantined or not board.list_in_states(TaskState.CLAIMED)
-        if council.phase != "PLAN" or council.list_unsubmitted_work(board.tasks):
+        if council.phase != "PLAN" or council.list_work_missing_from_cycle_submission(board.tasks):
             return False
     return not _has_work_under_way(board) and not list_claimable_tasks(board, workers)
 
 
 def has_claim_or_pending_merge(board: BoardSnapshot) -> bool:
-    """Return whether any task is claimed or about to be merged, so that the board advances even if no new attempt
-    or review begins.
+    """Return whether any task is claimed or about to be merged.
+
+    If so, the board advances even if no new attempt or review begins.
     """
     active = [board.tasks[name] for name in board.active]
     council = None if board.council is None or board.council.is_waiting_for_person(board.rules) else board.council
     if council and (council.plan or any(council.is_submission_approved(task, board.rules) for task in active)):
         return True
-    return any(task.state != TaskState.DONE and _is_under_way(task, board) for task in active)
+    return any(task.state != TaskState.DONE and _is_advancing_without_person(task, board) for task in active)
 
 
 def has_delayed_merge(board: BoardSnapshot) -> bool:
@@ -273,33 +282,35 @@ def has_delayed_merge(board: BoardSnapshot) -> bool:
 
 
 def _has_work_under_way(board: BoardSnapshot) -> bool:
-    return any(_is_under_way(board.tasks[name], board) for name in board.active)
+    return any(_is_advancing_without_person(board.tasks[name], board) for name in board.active)
 
 
 # --- conflicts --------------------------------------------------------------------------------------------------------
 
 
-def find_task_to_redo_first(board: BoardSnapshot, name: str, workers: PresentWorkers | None = None) -> str | None:
+def find_task_to_redo_first(board: BoardSnapshot, name: str, workers: PresentWorkerPools | None = None) -> str | None:
     """Return the task that must be redone before the open task ``name``, because both had a merge conflict in the
     same file. Return None if there is no such task.
     """
     task = board.tasks[name]
     return (
-        _map_postponed_conflicts(board, workers).get(name) if task.conflicts and task.state == TaskState.OPEN else None
+        _map_conflicted_tasks_to_blockers(board, workers).get(name)
+        if task.conflicts and task.state == TaskState.OPEN
+        else None
     )
 
 
-def _map_postponed_conflicts(board: BoardSnapshot, workers: PresentWorkers | None) -> dict[str, str]:
-    """Map each ready task that must wait because of a merge conflict to the task that is redone first in the same
-    files.
+def _map_conflicted_tasks_to_blockers(board: BoardSnapshot, workers: PresentWorkerPools | None) -> dict[str, str]:
+    """Map each ready task that must wait after a merge conflict to the task that it waits for.
 
-    A task reserves its conflicting files while it is being redone or is next to be claimed. A task reserves no files if
-    it is blocked, if its agent was unavailable, or if no worker can take it, since it may not begin for a long time.
+    That other task had a conflict in the same files, and is redone first. It reserves those files while it is being
+    redone or is next to be claimed. A task reserves no files if it is blocked, if its agent was unavailable, or if no
+    worker can take it, since it may not begin for a long time.
     """
     tasks = {name: board.tasks[name] for name in get_task_index(board.tasks).get_task_names(TaskGroup.CONFLICTED)}
     reserved: dict[str, str] = {}
     for name, task in tasks.items():
-        if _is_being_redone(task, board):
+        if _is_being_redone_after_conflict(task, board):
             reserved |= dict.fromkeys(task.conflicts or (), name)
     ready = [
         name
@@ -307,18 +318,18 @@ def _map_postponed_conflicts(board: BoardSnapshot, workers: PresentWorkers | Non
         if task.state == TaskState.OPEN and not task.list_blocking_dependencies(board.tasks)
     ]
     later = {}
-    for name in sorted(ready, key=lambda name: _rank_for_redo(tasks[name])):
+    for name in sorted(ready, key=lambda name: _compute_redo_sort_key(tasks[name])):
         task, files = tasks[name], tasks[name].conflicts or ()
         if workers and not workers.has_pool_with_labels(task.labels or ()):
             continue
         if first := next((reserved[file] for file in files if file in reserved), None):
             later[name] = first
-        elif not task.wait or _has_wait_outcome(task, AttemptOutcome.CONFLICT):
+        elif not task.wait or _is_waiting_after_outcome(task, AttemptOutcome.CONFLICT):
             reserved |= dict.fromkeys(files, name)
     return later
 
 
-def _rank_for_redo(task: BoardTask) -> int:
+def _compute_redo_sort_key(task: BoardTask) -> int:
     """Return the sort key that decides which task is redone first after a merge conflict.
 
     A task that has just conflicted comes first, then a task that has failed or was interrupted since its conflict, and
@@ -329,7 +340,7 @@ def _rank_for_redo(task: BoardTask) -> int:
     return 0 if task.wait.outcome == AttemptOutcome.CONFLICT else 2
 
 
-def _is_being_redone(task: BoardTask, board: BoardSnapshot) -> bool:
+def _is_being_redone_after_conflict(task: BoardTask, board: BoardSnapshot) -> bool:
     """Return whether agents or a merger are currently advancing ``task``, which had a merge conflict.
 
     A task in review counts only if an agent has reviewed the task before, and the latest reviewer of its submission was
@@ -339,37 +350,37 @@ def _is_being_redone(task: BoardTask, board: BoardSnapshot) -> bool:
         reviews = [each for each in task.attempts or () if each.role == AttemptRole.REVIEW]
         if not reviews or (reviews[-1].number, reviews[-1].outcome) == (task.claims, AttemptOutcome.UNAVAILABLE):
             return False
-    return _is_under_way(task, board)
+    return _is_advancing_without_person(task, board)
 
 
 # --- blocked tasks ----------------------------------------------------------------------------------------------------
 
 
-def can_other_tasks_help(board: BoardSnapshot, name: str, began_at: int) -> bool:
-    """Return whether the work of other tasks may still provide what the task ``name`` lacked when its agent gave up.
+def can_other_tasks_unblock_task(board: BoardSnapshot, name: str, began_at: int) -> bool:
+    """Return whether other tasks may still provide what the task ``name`` lacked when its agent gave up.
 
-    ``began_at`` is the number of tasks that were finished when the attempt began. The result is true if that number has
-    changed since, or if another task can still be merged.
+    They may if the number of finished tasks has changed since the attempt began, or if another task can still be
+    merged. ``began_at`` is that number at the start of the attempt.
     """
     now = count_finished_tasks(board)
     return now != began_at or any(other != name for other in _iter_next_merge_candidates(board, now))
 
 
 def select_new_dependencies(board: BoardSnapshot, name: str, needs: Sequence[str]) -> tuple[str, ...]:
-    """Return the tasks in ``needs``, as named by a blocked agent, that can become new dependencies of the task
-    ``name``.
+    """Select the tasks in ``needs`` that can become new dependencies of the task ``name``.
 
-    Leave out unknown and finished tasks, existing dependencies, and tasks that would form a cycle.
+    ``needs`` lists the tasks that a blocked agent has asked for. Leave out unknown and finished tasks, existing
+    dependencies, and tasks that would form a cycle.
     """
     tasks, after = board.tasks, board.tasks[name].after
     unfinished = (each for each in needs if each in tasks and each not in after and not tasks[each].is_finished)
-    return tuple(each for each in unfinished if not depends_on(tasks, each, name))[
+    return tuple(each for each in unfinished if not is_or_depends_on_task(tasks, each, name))[
         : min(NEEDED_TASKS_MAX, DEPENDENCIES_MAX - len(after))
     ]
 
 
-def compute_merges_to_wait(task: BoardTask) -> int:
-    """Return for how many merges of other tasks ``task`` must wait if its agent gives up now.
+def compute_backoff_merge_count(task: BoardTask) -> int:
+    """Return how many other tasks must be merged before ``task`` is retried, if its agent gives up now.
 
     The number doubles with each consecutive blocked attempt.
     """
@@ -390,25 +401,25 @@ def _can_be_merged_next(task: BoardTask, board: BoardSnapshot, now: int) -> bool
     """
     match task.state:
         case TaskState.OPEN | TaskState.CLAIMED:
-            return not task.list_blocking_dependencies(board.tasks) and not _has_given_up_at_merge_count(task, now)
+            return not task.list_blocking_dependencies(board.tasks) and not _has_given_up_since_last_merge(task, now)
         case TaskState.STUCK:
             return task.wait.outcome in _AWAITING_PERSON_OUTCOMES if task.wait else False
         case _:
             return not task.is_finished
 
 
-def _is_under_way(task: BoardTask, board: BoardSnapshot) -> bool:
+def _is_advancing_without_person(task: BoardTask, board: BoardSnapshot) -> bool:
     """Return whether an agent or a merger is about to advance the task without a person."""
     match task.state:
         case TaskState.CLAIMED | TaskState.DONE:
-            return not needs_a_person(task, board.rules, board.council)
+            return not task_needs_person(task, board.rules, board.council)
         case TaskState.ACCEPTED:
             return not (task.is_finished or task.delay or task.is_delivered or task.awaited_push)
         case _:
             return False
 
 
-def _has_given_up_at_merge_count(task: BoardTask, now: int) -> bool:
+def _has_given_up_since_last_merge(task: BoardTask, now: int) -> bool:
     return any(
         (last.outcome, last.merges) == (AttemptOutcome.BLOCKED, now) for last in _list_conclusive_attempts(task)[-1:]
     )
@@ -418,7 +429,7 @@ def _get_unblock_merge_count(task: BoardTask) -> int:
     return task.wait.until_merges if task.wait else 0
 
 
-def _has_wait_outcome(task: BoardTask, outcome: AttemptOutcome) -> bool:
+def _is_waiting_after_outcome(task: BoardTask, outcome: AttemptOutcome) -> bool:
     return task.wait.outcome == outcome if task.wait else False
 
 

@@ -4,9 +4,11 @@ A worker is free as soon as it has submitted its work, but a task that depends o
 merge. If the worker took another task meanwhile, each step of the longest chain of dependencies would wait for a whole
 attempt.
 
-So one worker stays free for an upcoming task if that task is more urgent than the best ready task, or if it is equally
-urgent and its chain is longer and determines when all work is done. The worker waits at most a quarter as long as the
-submitted attempt took.
+So one worker stays free for an upcoming task in two cases:
+- The task is more urgent than the best ready task.
+- It is equally urgent, but its chain is longer and determines when all work is done.
+
+The worker waits at most a quarter as long as the submitted attempt took.
 """
 
 from __future__ import annotations
@@ -33,9 +35,10 @@ class UpcomingTask(NamedTuple):
     rank: TaskRank
     until_ms: int
 
-    def outranks(self, ready: TaskRank, tasks_per_worker: float) -> bool:
-        """Return whether a worker should stay free for this upcoming task instead of taking a ready task whose rank
-        is ``ready``.
+    def is_worth_waiting_for(self, ready: TaskRank, tasks_per_worker: float) -> bool:
+        """Return whether a worker should stay free for this upcoming task instead of taking a ready task.
+
+        ``ready`` is the rank of that ready task.
         """
         if self.rank.priority != ready.priority:
             return self.rank.priority < ready.priority

@@ -27,8 +27,9 @@ def find_mentioned_paths(tasks: Iterable[BoardTask], start: str) -> set[str]:
 
     Most of these paths do not exist.
 
-    A name in a task may be relative to the top of the repository, to the task's plan file, or to ``start``, the folder
-    in which the user has typed the command. The plan files themselves are left out, since the tasks contain their text.
+    A name in a task may be relative to the top of the repository, to the task's plan file, or to ``start``. That is the
+    folder in which the user has typed the command. The plan files themselves are left out, since the tasks contain
+    their text.
     """
     paths, plans = set[str](), set[str]()
     for task in tasks:

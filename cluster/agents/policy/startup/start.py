@@ -13,7 +13,7 @@ from typing import Any
 from msgspec import UNSET, structs
 
 from cluster.agents.policy.plans.goals import NewGoal
-from cluster.agents.policy.rules import RuleOptions
+from cluster.agents.policy.rules import BoardRuleOptions
 from swoosh.state import Budget, TaskRules
 
 
@@ -37,14 +37,14 @@ class ProjectRights(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class BoardOptions:
+class StartupBoardOptions:
     """Holds the options of `swoosh up` that change the board.
 
     ``forge`` is True for --forge, False for --no-forge, and None if neither is given. ``council`` represents --council
     in the same way.
     """
 
-    rules: RuleOptions = field(default_factory=RuleOptions)
+    rules: BoardRuleOptions = field(default_factory=BoardRuleOptions)
     forge: bool | None = None
     has_plans: bool = False
     goal: NewGoal | None = None
@@ -64,7 +64,7 @@ class StartupDecision:
     """
 
     rights: ProjectRights
-    options: BoardOptions
+    options: StartupBoardOptions
     merges: bool
     tries_rules: bool
     finds_check: bool
@@ -72,7 +72,7 @@ class StartupDecision:
 
 
 def decide_startup(
-    options: BoardOptions, rights: ProjectRights, *, has_agents: bool, only_plans: bool, wants_no_check: bool
+    options: StartupBoardOptions, rights: ProjectRights, *, has_agents: bool, only_plans: bool, wants_no_check: bool
 ) -> StartupDecision:
     """Decide what a run of `swoosh up` does at its start.
 
@@ -83,12 +83,12 @@ def decide_startup(
     start = StartupDecision(rights, options, not only_plans, has_agents and not only_plans, finds_check)
     if rights.may_merge:
         return start
-    none = BoardOptions()
+    none = StartupBoardOptions()
     return replace(start, options=none, merges=False, finds_check=False, ignores_options=options != none)
 
 
 @dataclass(frozen=True, slots=True)
-class ConfigureRulesStep:
+class SetCoreRulesStep:
     """Describes the step that sets the board's base branch, target branch, check, approvals and tries.
 
     The statechart accepts these five rules only together.
@@ -98,7 +98,7 @@ class ConfigureRulesStep:
 
 
 @dataclass(frozen=True, slots=True)
-class ChangeRulesStep:
+class ChangeWorkspaceRulesStep:
     """Describes the step that changes the board's setup command, protected paths or cache folders, through
     ``Board.change_rules``.
     """
@@ -123,10 +123,12 @@ class LimitFollowUpsStep:
     most: int | None
 
 
-RuleStep = ConfigureRulesStep | ChangeRulesStep | SetBudgetsStep | LimitFollowUpsStep
+RuleStep = SetCoreRulesStep | ChangeWorkspaceRulesStep | SetBudgetsStep | LimitFollowUpsStep
 
 
-def build_rule_steps(rights: ProjectRights, before: TaskRules, wanted: TaskRules, now: TaskRules) -> list[RuleStep]:
+def build_rule_update_steps(
+    rights: ProjectRights, before: TaskRules, wanted: TaskRules, now: TaskRules
+) -> list[RuleStep]:
     """Build the steps that store the ``wanted`` rules on the board.
 
     ``before`` holds the rules from which ``wanted`` was derived, and ``now`` holds the board's current rules. The two
@@ -144,11 +146,11 @@ def build_rule_steps(rights: ProjectRights, before: TaskRules, wanted: TaskRules
     removed = {"setup": "", "protected": (), "caches": ()}
     given: dict[str, Any] = {name: changed[name] or empty for name, empty in removed.items() if name in changed}
     if given:
-        steps.append(ChangeRulesStep(**given))
+        steps.append(ChangeWorkspaceRulesStep(**given))
     if budgets := {name: changed[name] or Budget() for name in ("task_budget", "day_budget") if name in changed}:
         steps.append(SetBudgetsStep(budgets.get("task_budget"), budgets.get("day_budget")))
     if "follow_ups" in changed:
         steps.append(LimitFollowUpsStep(None if wanted.follow_ups is UNSET else wanted.follow_ups))
     if changed.keys() & {"base", "target", "check", "approvals", "tries"}:
-        steps.append(ConfigureRulesStep(structs.replace(now, **changed)))
+        steps.append(SetCoreRulesStep(structs.replace(now, **changed)))
     return steps

@@ -1,5 +1,6 @@
-"""Decides what happens if the check fails in its trial run, before any agent has worked, and formats the messages
-for the user.
+"""Decides what happens if the check command fails in its trial run, and formats the messages for the user.
+
+The trial run takes place before any agent has worked.
 """
 
 from __future__ import annotations
@@ -7,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from enum import Enum, auto
 
-from cluster.agents.policy.ecosystems.detection import DetectedCheck
+from cluster.agents.policy.ecosystems.detection import DetectedCheckCommand
 from cluster.agents.policy.text import format_name_list
 from swoosh.state import TaskRules
 
@@ -41,7 +42,7 @@ def decide_after_failed_trial(*, passes_on_branch: bool, is_new: bool, can_ask: 
     return FailedTrialDecision.ASK if can_ask else FailedTrialDecision.DROP
 
 
-def describe_detected_check(found: DetectedCheck, *, with_setup: bool) -> Iterator[str]:
+def describe_detected_check(found: DetectedCheckCommand, *, with_setup: bool) -> Iterator[str]:
     """Yield the lines that tell the user about a detected check and its setup."""
     how = "Change it with --check 'COMMAND', or --check '' for none."
     yield f"Check: `{found.command}`, found in {found.source}. {how}"
@@ -55,7 +56,7 @@ def describe_detected_check(found: DetectedCheck, *, with_setup: bool) -> Iterat
         )
 
 
-def format_missing_programs_error(found: DetectedCheck) -> str:
+def format_missing_programs_error(found: DetectedCheckCommand) -> str:
     """Format the error that a detected check cannot be tried because programs are not installed."""
     return (
         f"this project is tested with `{found.command}`, as {found.source} shows, "
@@ -78,7 +79,7 @@ def format_broken_target_warning(rules: TaskRules, command: str) -> str:
     )
 
 
-def format_already_failing_error(rules: TaskRules) -> str:
+def format_check_already_failing_error(rules: TaskRules) -> str:
     """Format the error that a detected check cannot be used because it already fails on the user's branch."""
     return (
         f"`{rules.check}` already fails on your branch {rules.base}, before any agent has worked. Fix it, give it what "

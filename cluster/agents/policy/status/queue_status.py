@@ -31,8 +31,9 @@ if TYPE_CHECKING:
 
 CHECKS_SHOWN, WAITING_SHOWN = 8, 30
 MERGER_IDLE_THRESHOLD_MS = 60_000
-"""If accepted tasks wait this many milliseconds without a recorded reason and without a running check, the user is
-told that no merger seems to run.
+"""Accepted tasks may wait this many milliseconds with no running check and no recorded reason.
+
+After that, the user is told that no merger seems to run.
 """
 _LISTED_TASKS_MAX = 5
 _LABEL_BY_CHECK_OUTCOME: dict[str, str] = {CheckOutcome.SETUP_FAILED: "setup failed"}
@@ -83,7 +84,7 @@ def describe_check_result(check: Check) -> str:
     return describe_check_outcome(check.outcome, check.output, check.duration_ms) + flaky
 
 
-def format_task_checks(task: BoardTask, output_of: Callable[[Check], str | None]) -> Iterator[str]:
+def format_task_check_history(task: BoardTask, output_of: Callable[[Check], str | None]) -> Iterator[str]:
     """Yield lines about the merge queue's checks of a task's last submission.
 
     ``output_of`` returns the location of a check's output, or None if the check has no output.
@@ -101,8 +102,9 @@ def format_task_checks(task: BoardTask, output_of: Callable[[Check], str | None]
 
 
 def describe_batch_size(count: int) -> str:
-    """Describe a batch of ``count`` tasks from the view of one task in it: "alone", or "together with 2 other
-    tasks".
+    """Describe with how many other tasks a task was checked: "alone", or "together with 2 other tasks".
+
+    ``count`` is the size of the whole batch.
     """
     return "alone" if count <= 1 else f"together with {format_count_with_noun(count - 1, 'other task')}"
 
@@ -146,7 +148,7 @@ class FinishedCheckStatus(msgspec.Struct, frozen=True):
     result: str
 
 
-class QueueStatus(msgspec.Struct, frozen=True):
+class MergeQueueStatus(msgspec.Struct, frozen=True):
     """Holds the data that `swoosh queue` shows.
 
     ``waiting`` begins with the longest wait, and ``checks`` with the newest check.
@@ -165,13 +167,13 @@ class QueueStatus(msgspec.Struct, frozen=True):
     resetting: bool
 
 
-def build_queue_status(board: BoardSnapshot, queue: MergeQueue, now_ms: int) -> QueueStatus:
+def build_queue_status(board: BoardSnapshot, queue: MergeQueue, now_ms: int) -> MergeQueueStatus:
     """Build the status of the merge queue at the time ``now_ms``."""
     rules, target = board.rules, board.rules.target or DEFAULT_TARGET_BRANCH
     running = get_running_check(queue, now_ms)
     accepted = [(name, board.tasks[name]) for name in board.active if board.tasks[name].state == TaskState.ACCEPTED]
     accepted.sort(key=lambda item: item[1].since_ms)
-    return QueueStatus(
+    return MergeQueueStatus(
         target=target,
         commit=(queue.branch == target and queue.commit) or None,
         check=rules.check or None,
@@ -191,7 +193,7 @@ def build_queue_status(board: BoardSnapshot, queue: MergeQueue, now_ms: int) -> 
     )
 
 
-def explain_unmerged_status(status: TaskStatus) -> str | None:
+def explain_why_not_merged(status: TaskStatus) -> str | None:
     """Say why an accepted task with this ``status`` is not merged yet.
 
     Return None if the task only waits for its turn in the merge queue.
@@ -227,7 +229,7 @@ def explain_queue_wait(name: str, board: BoardSnapshot, queue: MergeQueue, now_m
     Always give a reason, even if the task only waits for its turn in the merge queue.
     """
     task, running = board.tasks[name], get_running_check(queue, now_ms)
-    if why := explain_unmerged_status(derive_task_status(name, board, running)):
+    if why := explain_why_not_merged(derive_task_status(name, board, running)):
         return why
     failed = [each for each in (task.checks or ())[-1:] if not each.passed]
     note = f"; check {failed[0].number} included it, and failed" if failed else ""
@@ -249,7 +251,7 @@ def _build_finished_check_status(check: Check, now_ms: int) -> FinishedCheckStat
     )  # fmt: skip
 
 
-def format_target_status(status: QueueStatus) -> Iterator[str]:
+def format_target_status(status: MergeQueueStatus) -> Iterator[str]:
     """Yield the lines of `swoosh queue` that show the target branch's commit and problems, and the running check."""
     at = f" at {status.commit[:SHORT_COMMIT_DIGITS]}" if status.commit else "; its commit is not recorded"
     yield f"Target:  {to_one_line(status.target)}{at}" + (", after a reset" if status.resetting else "")

@@ -1,8 +1,7 @@
-"""Summarizes the merged work that the user has not taken into their branch yet: which tasks to read first, and its
-size, tests and cost.
+"""Summarizes the merged work that the user has not taken into their branch yet.
 
-`swoosh report`, `swoosh review` and the web page all render this summary. Only git knows which work is taken; see
-take/outstanding.py.
+The summary says which tasks to read first, and gives the work's size, tests and cost. `swoosh report`, `swoosh review`
+and the web page all render it. Only git knows which work is taken; see take/outstanding.py.
 """
 
 from __future__ import annotations
@@ -21,10 +20,9 @@ from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, Finding, FindingKind, RunKind, RunOutcome, TaskState
 
 FOLLOW_UP_SOURCE_PREFIX = "follow-up:"
-"""This prefix begins the ``source`` field of a follow-up task, which a person requests after reading a merged task's
-work.
+"""The ``source`` field of a follow-up task consists of this prefix and the id of a merged task.
 
-The id of the merged task follows the prefix.
+A person requests such a follow-up after reading the merged task's work.
 """
 _OUTCOMES_WITHOUT_RESULT = frozenset[str](
     {RunOutcome.NOT_RUN, RunOutcome.TOO_SLOW, RunOutcome.TIMED_OUT, RunOutcome.UNKNOWN}
@@ -34,9 +32,9 @@ _WEIGHT_BY_REMARK_PREFIX = {
     **{findings.get_finding_headline(each): findings.get_finding_weight(each) for each in map(Finding, FindingKind)},
     **dict.fromkeys((findings.DELETES_TEST_FILES, findings.REMOVES_TESTS), findings.SERIOUS_FINDING_WEIGHT),
 }
-"""Maps the first words of a submission gate's remark to the weight of the matching finding.
+"""Maps the first words of a remark by the submission gate to a weight, which is that of the matching finding.
 
-Older workers and statecharts recorded findings only as remarks in text.
+Older workers and statecharts recorded findings only as text remarks.
 """
 
 
@@ -48,7 +46,7 @@ class ChangeSize(msgspec.Struct, frozen=True):
     removed: int
 
 
-class OutstandingWork(msgspec.Struct, frozen=True):
+class WorkMissingFromUserBranch(msgspec.Struct, frozen=True):
     """Describes the merged ``tasks`` that the user's branch lacks according to git, oldest first.
 
     ``command`` is the command line that brings these tasks into the user's branch. ``is_outdated`` says that the target
@@ -91,7 +89,7 @@ class TaskWithFindings(msgspec.Struct, frozen=True):
     findings: list[ReviewConcern]
 
 
-class PassingTests(msgspec.Struct, frozen=True):
+class PassingTestCounts(msgspec.Struct, frozen=True):
     """Counts the tests that pass before and after the merged work of some tasks. A count of None is unknown.
 
     Each task was tested on its own base commit. ``gained`` and ``lost`` add up the tasks' differences, so for several
@@ -126,12 +124,12 @@ class UntakenWorkSummary(msgspec.Struct, frozen=True, kw_only=True):
     untested: int
     unchecked: int
     size: ChangeSize | None
-    tests: PassingTests
+    tests: PassingTestCounts
     usage: UsageSummary
     command: str | None
 
 
-def summarize_untaken_work(board: BoardSnapshot, outstanding: OutstandingWork | None) -> UntakenWorkSummary:
+def summarize_untaken_work(board: BoardSnapshot, outstanding: WorkMissingFromUserBranch | None) -> UntakenWorkSummary:
     """Summarize the merged work that the user has not taken yet."""
     tasks = board.tasks
     merged = (
@@ -139,7 +137,7 @@ def summarize_untaken_work(board: BoardSnapshot, outstanding: OutstandingWork | 
         if outstanding
         else sorted(board.list_in_states(TaskState.MERGED), key=lambda name: tasks[name].since_ms)
     )
-    kept = _exclude_reverted_pairs(merged, tasks)
+    kept = _exclude_tasks_and_their_reverts(merged, tasks)
     reasons = {name: list_review_concerns(tasks[name]) for name in kept}
     for name in board.list_in_states(TaskState.DONE, TaskState.ACCEPTED):
         if not tasks[name].is_finished and any(each.serious for each in list_review_concerns(tasks[name])):
@@ -176,18 +174,18 @@ def summarize_untaken_work(board: BoardSnapshot, outstanding: OutstandingWork | 
 def list_review_concerns(task: BoardTask) -> list[ReviewConcern]:
     """List the findings and remarks on a task's submission, the most important first."""
     recorded = list(task.findings or ())
-    is_run = findings.get_evidence_run(task.runs or (), RunKind.ACCEPTANCE_AFTER).outcome != RunOutcome.NOT_RUN
+    is_run = findings.get_test_run_of_kind(task.runs or (), RunKind.ACCEPTANCE_AFTER).outcome != RunOutcome.NOT_RUN
     if task.acceptance and not is_run and all(each.kind != FindingKind.ACCEPTANCE_UNKNOWN for each in recorded):
         recorded.append(Finding(FindingKind.ACCEPTANCE_UNKNOWN.value, ("the submitting program has not run it",)))
     found = [
-        _build_concern(
+        _build_review_concern(
             each.kind, findings.get_finding_weight(each), findings.get_finding_headline(each), each.subjects, each.more
         )
         for each in recorded
     ]
     for remark in findings.list_nonredundant_remarks(task):
         weight = next((weight for start, weight in _WEIGHT_BY_REMARK_PREFIX.items() if remark.startswith(start)), 1)
-        found.append(_build_concern(_REMARK_KIND, weight, to_one_line(remark)))
+        found.append(_build_review_concern(_REMARK_KIND, weight, to_one_line(remark)))
     return sorted(found, key=lambda each: -each.weight)
 
 
@@ -196,16 +194,18 @@ def format_submission_evidence(task: BoardTask) -> Iterator[str]:
     yield from (f"Look at this: {each}" for each in list_review_concerns(task))
     if task.runs:
         yield "Tested before the review:"
-        yield from (f"  {each}" for each in findings.format_evidence_runs(task.runs))
+        yield from (f"  {each}" for each in findings.format_test_runs(task.runs))
 
 
-def _build_concern(kind: str, weight: int, headline: str, subjects: Sequence[str] = (), more: int = 0) -> ReviewConcern:
+def _build_review_concern(
+    kind: str, weight: int, headline: str, subjects: Sequence[str] = (), more: int = 0
+) -> ReviewConcern:
     return ReviewConcern(
         kind, weight, weight >= findings.SERIOUS_FINDING_WEIGHT, headline, tuple(map(to_one_line, subjects)), more
     )
 
 
-def _exclude_reverted_pairs(names: Sequence[str], tasks: Mapping[str, BoardTask]) -> dict[str, BoardTask]:
+def _exclude_tasks_and_their_reverts(names: Sequence[str], tasks: Mapping[str, BoardTask]) -> dict[str, BoardTask]:
     """Return the tasks in ``names``, leaving out each pair of a task and its revert, since the two cancel each other
     out.
 
@@ -214,7 +214,7 @@ def _exclude_reverted_pairs(names: Sequence[str], tasks: Mapping[str, BoardTask]
     """
     kept = {name: tasks[name] for name in names if name in tasks}
     for name in reversed(list(kept)):
-        undoing = kept.get(other := revert.find_revert_id(name, tasks))
+        undoing = kept.get(other := revert.find_or_choose_revert_task_id(name, tasks))
         if (
             name in kept
             and undoing
@@ -227,13 +227,13 @@ def _exclude_reverted_pairs(names: Sequence[str], tasks: Mapping[str, BoardTask]
 def _describe_merge_status(name: str, task: BoardTask, sources: set[str]) -> str | None:
     if task.state != TaskState.MERGED:
         return "opened again" if task.merged else "not merged"
-    if revert.build_revert_source(name, task) in sources:
+    if revert.build_revert_source_field(name, task) in sources:
         return "has a revert"
     return "has a follow-up" if FOLLOW_UP_SOURCE_PREFIX + name in sources else None
 
 
 def _get_submission_run_outcome(task: BoardTask) -> str:
-    return findings.get_evidence_run(task.runs or (), RunKind.SUBMISSION).outcome
+    return findings.get_test_run_of_kind(task.runs or (), RunKind.SUBMISSION).outcome
 
 
 def _has_run_without_result(task: BoardTask) -> bool:
@@ -242,7 +242,7 @@ def _has_run_without_result(task: BoardTask) -> bool:
     )
 
 
-def _count_passing_tests(tasks: Sequence[BoardTask]) -> PassingTests:
+def _count_passing_tests(tasks: Sequence[BoardTask]) -> PassingTestCounts:
     counts = [
         findings.get_passing_test_counts(task.runs or ())
         for task in tasks
@@ -258,4 +258,4 @@ def _count_passing_tests(tasks: Sequence[BoardTask]) -> PassingTests:
         text = f"{before:,} before, {'unknown' if after is None else 'about ' * (len(counts) > 1) + f'{after:,}'} after"
     details = [f"{gained:,} gained, {lost:,} lost"] * bool(changes)
     details += [f"not counted for {format_count_with_noun(uncounted, 'task')}"] * bool(uncounted)
-    return PassingTests(before, after, gained, lost, uncounted, text, "; ".join(details) or None)
+    return PassingTestCounts(before, after, gained, lost, uncounted, text, "; ".join(details) or None)

@@ -12,18 +12,18 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from cluster.agents.policy.scheduling import members, scheduler
-from cluster.agents.policy.scheduling.routing import PresentWorkers
-from cluster.agents.policy.submissions.unpushed import UNPUSHED_REASON_CODE, explain_awaited_push
-from cluster.agents.policy.tasks.revert import is_reverted
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools
+from cluster.agents.policy.submissions.unpushed import UNPUSHED_REASON_CODE, explain_pending_push
+from cluster.agents.policy.tasks.revert import is_task_reverted
 from cluster.agents.policy.tasks.unmerged_dependencies import (
-    get_recorded_dependencies,
+    get_pull_request_dependencies,
     has_closed_pull_request,
     list_unmerged_dependencies,
 )
 from swoosh import budgets
 from swoosh.board_council import BoardCouncil, ClaimObstacle, CouncilSeat
 from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
-from swoosh.council_waits import find_task_seat, is_task_missing_member
+from swoosh.council_waits import find_seat_required_by_task, requires_unfilled_role
 from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import (
     AgentInputRequest,
@@ -53,7 +53,7 @@ class TaskReturnReason(Struct, frozen=True):
     until_ms: int = 0
 
 
-class AnsweredReturn(Struct, frozen=True):
+class ReturnedQuestionAnswered(Struct, frozen=True):
     """Says that an agent returned the task with a question, to which a person has given ``answer``."""
 
     answer: str
@@ -65,7 +65,7 @@ class ReadyToClaim(Struct, frozen=True):
     ``last`` is why the task was last returned to the board, or None if the task is new.
     """
 
-    last: TaskReturnReason | AnsweredReturn | None
+    last: TaskReturnReason | ReturnedQuestionAnswered | None
 
 
 class WaitingForDependencies(Struct, frozen=True):
@@ -101,11 +101,11 @@ class NoMatchingMember(Struct, frozen=True):
     seat: CouncilSeat | None
 
 
-class WaitingForCycle(Struct, frozen=True):
+class WaitingForCouncilCycle(Struct, frozen=True):
     """Says that a council member could take the task, but that the council's cycle does not allow it yet."""
 
     obstacle: ClaimObstacle
-    last: TaskReturnReason | AnsweredReturn | None
+    last: TaskReturnReason | ReturnedQuestionAnswered | None
 
 
 class WaitingForConflictingTask(Struct, frozen=True):
@@ -114,13 +114,14 @@ class WaitingForConflictingTask(Struct, frozen=True):
     task: str
 
 
-class LeftToOtherAgentKinds(Struct, frozen=True):
-    """Says that an attempt at the task has failed, so the task is reserved for a while for the other kinds of
-    agents in ``kinds``.
+class ReservedForOtherAgentKinds(Struct, frozen=True):
+    """Says that an attempt at the task has failed.
+
+    For a while, only the other kinds of agents, listed in ``kinds``, may take the task.
     """
 
     kinds: list[str]
-    last: TaskReturnReason | AnsweredReturn | None
+    last: TaskReturnReason | ReturnedQuestionAnswered | None
 
 
 class AgentWorking(Struct, frozen=True):
@@ -129,7 +130,7 @@ class AgentWorking(Struct, frozen=True):
     is_planning: bool
 
 
-class RunningAgentAsks(Struct, frozen=True):
+class AgentAwaitingAnswer(Struct, frozen=True):
     """The task's agent is running, and waits for an answer or a permission."""
 
     request: AgentInputRequest
@@ -141,11 +142,11 @@ class EndedWithQuestion(Struct, frozen=True):
     question: str
 
 
-class OutOfTries(Struct, frozen=True):
+class RetryLimitReached(Struct, frozen=True):
     """Says that a task has reached its retry limit, and waits for a person."""
 
     failures: int
-    last: TaskReturnReason | AnsweredReturn | None
+    last: TaskReturnReason | ReturnedQuestionAnswered | None
 
 
 class StuckUntilRetry(Struct, frozen=True):
@@ -215,9 +216,8 @@ class MergeDelayed(Struct, frozen=True):
 class AwaitingForgeMerge(Struct, frozen=True):
     """Says that the task's pull request waits for people to merge it at the forge.
 
-    A draft pull request also contains the work of other tasks. It waits for the tasks in ``after`` to be merged, and
-    then for SWOOSH to rebuild it. ``closed`` lists the tasks in ``after`` whose pull requests were closed without a
-    merge.
+    A draft pull request also contains the work of the tasks in ``after``. It waits until they are merged, and SWOOSH
+    then rebuilds it. ``closed`` lists those of them whose pull requests were closed without a merge.
     """
 
     url: str
@@ -266,11 +266,11 @@ OpenStatus = (
     | BlockedAfterGivingUp
     | NoMatchingWorker
     | NoMatchingMember
-    | WaitingForCycle
+    | WaitingForCouncilCycle
     | WaitingForConflictingTask
-    | LeftToOtherAgentKinds
+    | ReservedForOtherAgentKinds
 )
-AwaitingInputStatus = RunningAgentAsks | EndedWithQuestion | OutOfTries | StuckUntilRetry
+AwaitingInputStatus = AgentAwaitingAnswer | EndedWithQuestion | RetryLimitReached | StuckUntilRetry
 AcceptedStatus = QueuedForMerge | BeingChecked | MergeDelayed | AwaitingForgeMerge | GoalPlanned | CompletedWithoutMerge
 TaskStatus = (
     OpenStatus
@@ -287,7 +287,7 @@ TaskStatus = (
 
 
 def derive_task_status(
-    name: str, board: BoardSnapshot, running: RunningCheck | None = None, workers: PresentWorkers | None = None
+    name: str, board: BoardSnapshot, running: RunningCheck | None = None, workers: PresentWorkerPools | None = None
 ) -> TaskStatus:
     """Derive the status of the task ``name``.
 
@@ -308,13 +308,16 @@ def derive_task_status(
             return _derive_accepted_status(name, board, running)
         case TaskState.MERGED:
             return MergedStatus(
-                task.merged, get_merged_check_status(task), is_reverted(name, board.tasks), is_altered_at_forge(task)
+                task.merged,
+                get_merged_check_status(task),
+                is_task_reverted(name, board.tasks),
+                was_change_altered_at_forge(task),
             )
         case _:
             return DroppedStatus(task.note)
 
 
-def is_altered_at_forge(task: BoardTask) -> bool:
+def was_change_altered_at_forge(task: BoardTask) -> bool:
     """Return whether the forge has merged a different change from the one that was approved in SWOOSH."""
     return bool(task.pull_request and task.pull_request.altered)
 
@@ -325,21 +328,23 @@ def derive_awaiting_input_status(task: BoardTask) -> AwaitingInputStatus | None:
     Unlike ``derive_task_status``, this function needs only the task and not the whole board.
     """
     if task.state != TaskState.STUCK:
-        return RunningAgentAsks(request) if task.state == TaskState.CLAIMED and (request := task.open_request) else None
+        return (
+            AgentAwaitingAnswer(request) if task.state == TaskState.CLAIMED and (request := task.open_request) else None
+        )
     if not task.wait:
-        return OutOfTries(task.failures, find_last_return_reason(task))
+        return RetryLimitReached(task.failures, find_last_return_reason(task))
     code, reason = task.wait.outcome, task.wait.reason
     return EndedWithQuestion(reason) if code == AttemptOutcome.QUESTION else StuckUntilRetry(code, reason)
 
 
-def waits_for_person(status: TaskStatus) -> bool:
+def is_waiting_for_person(status: TaskStatus) -> bool:
     """Return whether only a person's answer, verdict or retry can advance the task, whichever agents are present."""
     return (
         status.needs_person if isinstance(status, InReview) else isinstance(status, AwaitingInputStatus | PlanProposed)
     )
 
 
-def find_last_return_reason(task: BoardTask) -> TaskReturnReason | AnsweredReturn | None:
+def find_last_return_reason(task: BoardTask) -> TaskReturnReason | ReturnedQuestionAnswered | None:
     """Return why an open or stuck ``task`` was last returned to the board, or None if the task is new."""
     last = next((each for each in reversed(task.attempts or ()) if each.role == AttemptRole.WORK), None)
     if task.wait:
@@ -347,7 +352,7 @@ def find_last_return_reason(task: BoardTask) -> TaskReturnReason | AnsweredRetur
     if last and last.outcome == AttemptOutcome.QUESTION and task.answers:
         answered = task.answers[-1]
         if answered.question.startswith(last.reason):  # the log links an answer to its attempt in no other way
-            return AnsweredReturn(answered.answer)
+            return ReturnedQuestionAnswered(answered.answer)
     if not task.reasons:
         return None
     if last and last.outcome == AttemptOutcome.INTERRUPTED and last.ended_ms == task.since_ms:
@@ -355,19 +360,21 @@ def find_last_return_reason(task: BoardTask) -> TaskReturnReason | AnsweredRetur
     return TaskReturnReason(task.reasons[-1])
 
 
-def _derive_open_status(name: str, board: BoardSnapshot, workers: PresentWorkers | None) -> OpenStatus:
+def _derive_open_status(name: str, board: BoardSnapshot, workers: PresentWorkerPools | None) -> OpenStatus:
     task = board.tasks[name]
     after, council = task.list_blocking_dependencies(board.tasks), board.council
     workers = workers and members.add_council_members_to_workers(board, workers)
     if not after:
-        if council and is_task_missing_member(council, task):
-            return NoMatchingMember(" and ".join(council.list_required_roles(task)), find_task_seat(council, task))
+        if council and requires_unfilled_role(council, task):
+            return NoMatchingMember(
+                " and ".join(council.list_required_roles(task)), find_seat_required_by_task(council, task)
+            )
         if workers and task.labels and not workers.has_pool_with_labels(task.labels):
             return NoMatchingWorker(task.labels)
         if first := scheduler.find_task_to_redo_first(board, name, workers):
             return WaitingForConflictingTask(first)
-        if workers and not council and (kinds := workers.list_preferred_kinds(task)):
-            return LeftToOtherAgentKinds(kinds, find_last_return_reason(task))
+        if workers and not council and (kinds := workers.list_preferred_agent_kinds(task)):
+            return ReservedForOtherAgentKinds(kinds, find_last_return_reason(task))
     if task.wait and task.wait.outcome == AttemptOutcome.BLOCKED:
         merges = task.wait.until_merges - scheduler.count_finished_tasks(board)
         if after or merges > 0:
@@ -376,7 +383,7 @@ def _derive_open_status(name: str, board: BoardSnapshot, workers: PresentWorkers
         return WaitingForDependencies(after)
     obstacle = council and council.find_claim_obstacle(name, task)
     return (
-        WaitingForCycle(obstacle, find_last_return_reason(task))
+        WaitingForCouncilCycle(obstacle, find_last_return_reason(task))
         if obstacle
         else ReadyToClaim(find_last_return_reason(task))
     )
@@ -396,14 +403,14 @@ def _derive_submitted_status(
             latest[each.owner] = each
     undecided = [each for each in latest.values() if each.outcome != AttemptOutcome.SUBMITTED]
     spent = budgets.task_spent(rules, task)
-    needs_person = scheduler.needs_a_person(task, rules, council)
+    needs_person = scheduler.task_needs_person(task, rules, council)
     lacks_reviewers = council is not None and council.lacks_reviewers(task, rules)
     return InReview(
         task.holds or (),
         undecided,
         spent,
         needs_person,
-        explain_awaited_push(task),
+        explain_pending_push(task),
         task.is_push_withheld,
         lacks_reviewers,
     )
@@ -419,12 +426,12 @@ def _derive_accepted_status(name: str, board: BoardSnapshot, running: RunningChe
     if task.goal and task.goal.added:
         return GoalPlanned(task.goal.added)
     if task.pull_request and task.is_delivered:
-        if not get_recorded_dependencies(task):
+        if not get_pull_request_dependencies(task):
             return AwaitingForgeMerge(task.pull_request.url)
         after = tuple(each.task for each in list_unmerged_dependencies(name, board.tasks))
         closed = tuple(each for each in after if has_closed_pull_request(board.tasks[each]))
         return AwaitingForgeMerge(task.pull_request.url, is_draft=True, after=after, closed=closed)
-    if unpushed := explain_awaited_push(task):
+    if unpushed := explain_pending_push(task):
         return MergeDelayed(unpushed, UNPUSHED_REASON_CODE)
     if task.delay:
         return MergeDelayed(task.delay, task.delay_cause or None)

@@ -10,13 +10,17 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from cluster.agents.policy.plans.goals import format_plan_command
-from cluster.agents.policy.scheduling.routing import PresentWorkers, format_label_phrase, format_start_worker_command
-from cluster.agents.policy.status.queue_status import explain_unmerged_status
+from cluster.agents.policy.plans.goals import format_plan_review_command
+from cluster.agents.policy.scheduling.routing import (
+    PresentWorkerPools,
+    format_label_phrase,
+    format_start_worker_command,
+)
+from cluster.agents.policy.status.queue_status import explain_why_not_merged
 from cluster.agents.policy.status.result import format_submission_evidence
 from cluster.agents.policy.status.task_status import (
+    AgentAwaitingAnswer,
     AgentWorking,
-    AnsweredReturn,
     ApprovedByCouncil,
     AwaitingForgeMerge,
     BeingChecked,
@@ -26,22 +30,22 @@ from cluster.agents.policy.status.task_status import (
     EndedWithQuestion,
     GoalPlanned,
     InReview,
-    LeftToOtherAgentKinds,
     MergeDelayed,
     MergedStatus,
     NoMatchingMember,
     NoMatchingWorker,
-    OutOfTries,
     PlanProposed,
     QueuedForMerge,
     ReadyToClaim,
     RemovedAfterRetention,
-    RunningAgentAsks,
+    ReservedForOtherAgentKinds,
+    RetryLimitReached,
+    ReturnedQuestionAnswered,
     StuckUntilRetry,
     TaskReturnReason,
     TaskStatus,
     WaitingForConflictingTask,
-    WaitingForCycle,
+    WaitingForCouncilCycle,
     WaitingForDependencies,
     derive_task_status,
 )
@@ -118,17 +122,17 @@ For any obstacle that is not listed, the task waits for the council's next plan.
 
 
 def explain_task_wait(
-    name: str, board: BoardSnapshot, running: RunningCheck | None = None, workers: PresentWorkers | None = None
+    name: str, board: BoardSnapshot, running: RunningCheck | None = None, workers: PresentWorkerPools | None = None
 ) -> str | None:
     """Say in one line why the task ``name`` waits.
 
     Return None if the task is making progress, is finished, or only waits for its turn. ``running`` and ``workers`` are
     passed to ``derive_task_status``.
     """
-    return explain_status_wait(derive_task_status(name, board, running, workers))
+    return explain_wait_from_status(derive_task_status(name, board, running, workers))
 
 
-def explain_status_wait(status: TaskStatus) -> str | None:
+def explain_wait_from_status(status: TaskStatus) -> str | None:
     """Say in one line why a task waits.
 
     Return None if it is making progress, is finished, or simply has not had its turn yet.
@@ -136,8 +140,8 @@ def explain_status_wait(status: TaskStatus) -> str | None:
     match status:
         case ReadyToClaim(TaskReturnReason(reason, AttemptOutcome.BLOCKED)):
             return f"no longer blocked: {to_short_line(reason)}"
-        case ReadyToClaim(last) | OutOfTries(last=last):
-            return describe_last_return(last) if last else None
+        case ReadyToClaim(last) | RetryLimitReached(last=last):
+            return describe_last_return_reason(last) if last else None
         case WaitingForDependencies(tasks):
             return f"after {', '.join(tasks)}"
         case BlockedAfterGivingUp(reason, after) if after:
@@ -148,18 +152,18 @@ def explain_status_wait(status: TaskStatus) -> str | None:
         case NoMatchingWorker(labels):
             return f"{describe_missing_worker(labels)}; start one: {format_start_worker_command(labels)}"
         case NoMatchingMember():
-            return describe_missing_member(status)
-        case WaitingForCycle(obstacle, last):
+            return describe_missing_council_member(status)
+        case WaitingForCouncilCycle(obstacle, last):
             return _WAIT_PHRASE_BY_OBSTACLE.get(obstacle, "waits for the next plan") + (
-                f"; {describe_last_return(last)}" if last else ""
+                f"; {describe_last_return_reason(last)}" if last else ""
             )
         case ApprovedByCouncil():
             return "approved, and waits for REVERB"
         case WaitingForConflictingTask(first):
             return f"redone after {first}, which conflicts in the same files"
-        case LeftToOtherAgentKinds(kinds, last):
-            return f"left to {to_one_line(' or '.join(kinds))} after a failure: {describe_last_return(last)}"
-        case RunningAgentAsks(request):
+        case ReservedForOtherAgentKinds(kinds, last):
+            return f"left to {to_one_line(' or '.join(kinds))} after a failure: {describe_last_return_reason(last)}"
+        case AgentAwaitingAnswer(request):
             return f"the agent {get_request_verb(request)}: {to_short_line(request.text)}"
         case EndedWithQuestion(question):
             return f"question: {to_short_line(question)}"
@@ -171,7 +175,7 @@ def explain_status_wait(status: TaskStatus) -> str | None:
             held = [f"only a person can approve it: {to_short_line('; '.join(holds))}"] if holds else []
             return "; ".join([*held, *explain_missing_verdict(status)]) or None
         case QueuedForMerge() | BeingChecked() | MergeDelayed() | AwaitingForgeMerge():
-            return explain_unmerged_status(status)
+            return explain_why_not_merged(status)
         case (
             AgentWorking()
             | GoalPlanned()
@@ -183,14 +187,16 @@ def explain_status_wait(status: TaskStatus) -> str | None:
             return None
 
 
-def describe_last_return(last: TaskReturnReason | AnsweredReturn | None) -> str:
+def describe_last_return_reason(last: TaskReturnReason | ReturnedQuestionAnswered | None) -> str:
     """Describe why an agent, a reviewer or the merger last returned a task to the board."""
     if last is None:
         return "no reason was given"
-    if isinstance(last, AnsweredReturn):
+    if isinstance(last, ReturnedQuestionAnswered):
         return f"answered: {to_short_line(last.answer)}"
     reason = to_short_line(last.reason)
-    return f"{_format_outcome(last.outcome, last.cause, last.until_ms)}: {reason}" if last.outcome else reason
+    return (
+        f"{_format_outcome_with_cause(last.outcome, last.cause, last.until_ms)}: {reason}" if last.outcome else reason
+    )
 
 
 def get_stuck_label(code: str) -> str:
@@ -198,14 +204,17 @@ def get_stuck_label(code: str) -> str:
     return _LABEL_BY_WAIT_CAUSE.get(code, "stuck")
 
 
-def explain_stuck_status(status: OutOfTries | StuckUntilRetry) -> str:
+def explain_stuck_status(status: RetryLimitReached | StuckUntilRetry) -> str:
     """Say why a task waits for a person to retry it, as a phrase without a subject, such as "failed 3 times: ..."."""
-    if isinstance(status, OutOfTries):
-        return f"failed {format_repeat_count(status.failures)}: {describe_last_return(status.last)}"
-    return f"{'was' if status.code in (WaitCause.STOPPED, WaitCause.DECLINED) else 'is'} {explain_status_wait(status)}"
+    if isinstance(status, RetryLimitReached):
+        return f"failed {format_repeat_count(status.failures)}: {describe_last_return_reason(status.last)}"
+    return (
+        f"{'was' if status.code in (WaitCause.STOPPED, WaitCause.DECLINED) else 'is'} "
+        f"{explain_wait_from_status(status)}"
+    )
 
 
-def explain_standstill(board: BoardSnapshot, usage: ProjectUsage, now_ms: int) -> str | None:
+def explain_pause_or_spent_budget(board: BoardSnapshot, usage: ProjectUsage, now_ms: int) -> str | None:
     """Say why no agent may begin any task now: a person has paused the agents, or today's budget is spent.
 
     Return None if the agents may work.
@@ -216,7 +225,7 @@ def explain_standstill(board: BoardSnapshot, usage: ProjectUsage, now_ms: int) -
     return spent and f"{spent}, and go on at 00:00 UTC"
 
 
-def advise_on_standstill(rules: TaskRules) -> str:
+def suggest_command_to_resume_agents(rules: TaskRules) -> str:
     """Say which command ends a pause or raises the spent daily budget."""
     return "`swoosh resume` lets them go on" if rules.paused else "`swoosh budget --day` raises the budget"
 
@@ -242,7 +251,7 @@ def describe_missing_worker(labels: Sequence[str]) -> str:
     return f"no agent that is present has {format_label_phrase(labels)}"
 
 
-def describe_missing_member(status: NoMatchingMember) -> str:
+def describe_missing_council_member(status: NoMatchingMember) -> str:
     """Say why no council member can take a task that needs the role in ``status``."""
     role = to_one_line(status.role)
     if status.seat is None:
@@ -270,13 +279,13 @@ def _explain_undecided_review(review: Attempt) -> str:
         case AttemptOutcome.QUESTION:
             what = "asks"
         case AttemptOutcome.UNAVAILABLE | AttemptOutcome.INTERRUPTED:
-            what = f"was {_format_outcome(review.outcome, review.cause)}"
+            what = f"was {_format_outcome_with_cause(review.outcome, review.cause)}"
         case _:
             what = "came to no verdict"
     return _append_reason(f"the reviewer {to_one_line(review.agent)} {what}", review.reason)
 
 
-def _format_outcome(outcome: str, why: str | None, until_ms: int = 0) -> str:
+def _format_outcome_with_cause(outcome: str, why: str | None, until_ms: int = 0) -> str:
     """Format an outcome with its cause, such as ``unavailable (rate or usage limit, until 2026-01-01 17:00 UTC)``."""
     notes = [_LABEL_BY_ATTEMPT_CAUSE.get(why, why)] if why else []
     if 0 < until_ms <= limits.HLC_MS_MAX:  # an agent may report a time for which no date can be written
@@ -313,15 +322,15 @@ def suggest_next_command(name: str, task: BoardTask, status: TaskStatus) -> str 
             return f"swoosh task answer {name} 'your answer'"
         case StuckUntilRetry(WaitCause.BUDGET):
             return f"swoosh task retry {name} gives it a new budget, or raise all with swoosh budget --task AMOUNT"
-        case StuckUntilRetry() | OutOfTries():
+        case StuckUntilRetry() | RetryLimitReached():
             return f"swoosh task retry {name}, or swoosh task drop {name}"
         case PlanProposed():
-            return format_plan_command(name)
+            return format_plan_review_command(name)
         case InReview():
             which = f"{name} --commit {task.commit[:SHORT_COMMIT_DIGITS]}" if task.commit else name
             first = "allow-push" if status.is_withheld else "approve"
             return f"swoosh task {first} {which}, or swoosh task reject {which} 'what is wrong'"
-        case RunningAgentAsks(request):
+        case AgentAwaitingAnswer(request):
             choices = ", ".join(shlex.quote(to_one_line(choice.id)) for choice in request.choices)
             return f"swoosh task answer {name} " + (f"CHOICE, one of: {choices}" if choices else "'your answer'")
         case AgentWorking():
@@ -345,12 +354,12 @@ def _format_git_diff_command(task: BoardTask, target: str) -> str:
 
 
 def format_task_summary(
-    name: str, board: BoardSnapshot, running: RunningCheck | None = None, workers: PresentWorkers | None = None
+    name: str, board: BoardSnapshot, running: RunningCheck | None = None, workers: PresentWorkerPools | None = None
 ) -> str:
     """Format a task's title with notes on its status, for a row of a table."""
     task, status = board.tasks[name], derive_task_status(name, board, running, workers)
     match status:
-        case EndedWithQuestion() | RunningAgentAsks() | PlanProposed():
+        case EndedWithQuestion() | AgentAwaitingAnswer() | PlanProposed():
             note = suggest_next_command(name, task, status)
         case AgentWorking() | DroppedStatus():
             note = to_short_line(task.note)
@@ -366,12 +375,12 @@ def format_task_summary(
             note = check
         case _:
             note = None
-    notes = "; ".join(filter(None, (explain_status_wait(status), note, describe_unread_messages(task))))
+    notes = "; ".join(filter(None, (explain_wait_from_status(status), note, describe_unread_messages(task))))
     return to_one_line(task.title) + (f" ({notes})" if notes else "")
 
 
 def format_task_details(
-    name: str, board: BoardSnapshot, running: RunningCheck | None = None, workers: PresentWorkers | None = None
+    name: str, board: BoardSnapshot, running: RunningCheck | None = None, workers: PresentWorkerPools | None = None
 ) -> Iterator[str]:
     """Yield lines with everything that the board knows about a task's current state, and what a person can do."""
     task, status = board.tasks[name], derive_task_status(name, board, running, workers)
@@ -407,19 +416,21 @@ def format_task_details(
         which = f"{name} --commit {shlex.quote(to_one_line(task.evidence))}"
         yield f"Accept it as it is: swoosh task approve {which}"
         yield f"Ask for another plan: swoosh task reject {which} 'what must change'"
-        yield f"Edit it first: {format_plan_command(name)}"
+        yield f"Edit it first: {format_plan_review_command(name)}"
     elif step := suggest_next_command(name, task, status):
         yield f"You can: {step}"
 
 
 def _format_wait_details(status: TaskStatus) -> Iterator[str]:
-    """Yield lines that say why a task waits, including the full text of any question or hold that a person must
-    read in order to act.
+    """Yield lines that say why a task waits.
+
+    Include the full text of any question, and of any reason why only a person may approve. The person needs that text
+    in order to act.
     """
     match status:
         case EndedWithQuestion(question):
             yield f"The agent asks: {to_one_line(question)}"
-        case RunningAgentAsks(request):
+        case AgentAwaitingAnswer(request):
             yield f"The agent {get_request_verb(request)}: {to_one_line(request.text)}"
             yield from (f"    {to_one_line(line)}" for line in request.detail.splitlines())
             yield from (f"  {to_one_line(choice.id)}: {to_one_line(choice.label)}" for choice in request.choices)
@@ -435,7 +446,7 @@ def _format_wait_details(status: TaskStatus) -> Iterator[str]:
         case MergeDelayed(reason):
             yield to_one_line(reason)
         case _:
-            if why := explain_status_wait(status):
+            if why := explain_wait_from_status(status):
                 yield f"Cause: {why}"
 
 
@@ -446,7 +457,7 @@ def _format_rejection_comments(task: BoardTask) -> Iterator[str]:
             yield f"Comment on {to_one_line(each.file)}{f':{each.line}' if each.line else ''}: {to_one_line(each.text)}"
 
 
-def describe_removed_count(count: int) -> str:
+def describe_removed_task_count(count: int) -> str:
     """Say how many finished tasks were removed after the retention period, and so are missing from the lists."""
     return (
         f"{format_count_with_noun(count, 'finished task')} "
@@ -479,7 +490,7 @@ def format_attempt_title(role: str, number: int) -> str:
 def describe_attempt_outcome(attempt: Attempt) -> str:
     """Describe how an attempt ended, including the cause."""
     has_verdict = (attempt.role, attempt.outcome) == (AttemptRole.REVIEW, AttemptOutcome.SUBMITTED)
-    return "verdict given" if has_verdict else _format_outcome(attempt.outcome, attempt.cause)
+    return "verdict given" if has_verdict else _format_outcome_with_cause(attempt.outcome, attempt.cause)
 
 
 def format_attempt_usage(usage: Usage) -> str:

@@ -178,17 +178,17 @@ def compute_budget_use(
         limit_text=format_budget_limit(budget),
         text=", ".join(parts) if percents else f"usage unknown, of {format_budget_limit(budget)}",
         setting=format_budget_setting(budget),
-        warning=_warn_of_unreported_usage(budget, total),
+        warning=_format_unreported_usage_warning(budget, total),
     )
 
 
 def compute_task_budget_use(budget: Budget | UnsetType, task: BoardTask) -> BudgetUse | None:
-    """Compute how much of the per-task ``budget`` the ``task`` has used since a person last renewed its budget."""
-    total = msgspec.structs.replace(task.used or UsageTotal(), usage=budgets.get_usage_against_budget(task))
+    """Compute how much of its ``budget`` a task has used. Count the usage since a person last renewed that budget."""
+    total = msgspec.structs.replace(task.used or UsageTotal(), usage=budgets.get_usage_since_budget_reset(task))
     return compute_budget_use(budget, total, [task])
 
 
-def _warn_of_unreported_usage(budget: Budget, total: UsageTotal) -> str | None:
+def _format_unreported_usage_warning(budget: Budget, total: UsageTotal) -> str | None:
     """Return a warning if finished attempts have not reported the tokens or cost that ``budget`` limits, or else None.
 
     Running attempts are ignored, since they may still report.
@@ -265,6 +265,6 @@ def _validate_budget_amount(part: str, amount: Decimal) -> int:
     return int(amount)
 
 
-def warn_of_money_only_budget(*given: Budget | None) -> str | None:
+def format_money_only_budget_warning(*given: Budget | None) -> str | None:
     """Return a warning if one of these budgets limits only money, or else None."""
     return MONEY_BUDGET_WARNING if any(each and each.cost_micros and not each.tokens for each in given) else None

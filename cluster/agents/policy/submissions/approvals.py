@@ -1,8 +1,8 @@
-"""Distinguishes real reviews from the automatic approval that `swoosh up` gives when the user has lowered the required
-number of approvals.
+"""Tells real reviews apart from automatic approvals.
 
-A verdict's signature and its receipt contain only the hash of the verdict's reason. So the automatic approval is
-recognized by that hash.
+`swoosh up` gives an automatic approval when the user has lowered the required number of approvals. A verdict's
+signature and its receipt contain only the hash of the verdict's reason. So an automatic approval is recognized by that
+hash.
 """
 
 from __future__ import annotations

@@ -97,7 +97,7 @@ def build_finding(kind: FindingKind, subjects: Iterable[str] = ()) -> Finding:
     return Finding(kind.value, kept, len(distinct) - len(kept))
 
 
-def build_finding_if_any(kind: FindingKind, subjects: Iterable[str]) -> Iterator[Finding]:
+def build_finding_unless_no_subjects(kind: FindingKind, subjects: Iterable[str]) -> Iterator[Finding]:
     """Yield one finding of the given ``kind`` about ``subjects``, or nothing if ``subjects`` is empty."""
     if found := list(subjects):
         yield build_finding(kind, found)
@@ -113,7 +113,7 @@ def sort_findings_by_weight(findings: Iterable[Finding]) -> list[Finding]:
     return sorted(findings, key=get_finding_weight, reverse=True)
 
 
-def rank_by_findings(findings: Iterable[Finding]) -> tuple[int, ...]:
+def compute_findings_sort_key(findings: Iterable[Finding]) -> tuple[int, ...]:
     """Return a sort key for a task with these ``findings``. A task with more important findings gets a larger key.
 
     No number of minor findings outweighs a more important finding.
@@ -146,7 +146,7 @@ def list_nonredundant_remarks(task: BoardTask) -> list[str]:
     return [each for each in task.remarks or () if not each.startswith(repeated)]
 
 
-def get_evidence_run(runs: Sequence[EvidenceRun], kind: RunKind) -> EvidenceRun:
+def get_test_run_of_kind(runs: Sequence[EvidenceRun], kind: RunKind) -> EvidenceRun:
     """Return the test run of the given ``kind`` from ``runs``.
 
     If there is no such run, return a placeholder with the outcome ``not_run``.
@@ -156,10 +156,12 @@ def get_evidence_run(runs: Sequence[EvidenceRun], kind: RunKind) -> EvidenceRun:
 
 def get_passing_test_counts(runs: Sequence[EvidenceRun]) -> tuple[int | None, int | None]:
     """Return how many tests passed on the base commit and on the submission. A count is None if it is unknown."""
-    return get_evidence_run(runs, RunKind.BASE).tests_passed, get_evidence_run(runs, RunKind.SUBMISSION).tests_passed
+    return get_test_run_of_kind(runs, RunKind.BASE).tests_passed, get_test_run_of_kind(
+        runs, RunKind.SUBMISSION
+    ).tests_passed
 
 
-def format_evidence_run(run: EvidenceRun) -> str:
+def format_test_run(run: EvidenceRun) -> str:
     """Format one test run of a submission and its result, such as ``the check after the work: passed (12 tests
     pass)``.
     """
@@ -172,14 +174,14 @@ def format_evidence_run(run: EvidenceRun) -> str:
     return f"{description} ({run.tests_passed} {'test passes' if run.tests_passed == 1 else 'tests pass'})"
 
 
-def format_evidence_runs(runs: Sequence[EvidenceRun]) -> list[str]:
+def format_test_runs(runs: Sequence[EvidenceRun]) -> list[str]:
     """Format one line for each of a submission's test ``runs``, skipping runs that were not needed.
 
     Always include a line for the check on the submission itself, even if that check was not run.
     """
-    own = get_evidence_run(runs, RunKind.SUBMISSION)
+    own = get_test_run_of_kind(runs, RunKind.SUBMISSION)
     needed = [each for each in runs if each.outcome != RunOutcome.NOT_NEEDED]
-    return [format_evidence_run(each) for each in (needed if own in needed else [own, *needed])]
+    return [format_test_run(each) for each in (needed if own in needed else [own, *needed])]
 
 
 def _get_finding_description(found: Finding) -> _FindingDescription:
@@ -201,8 +203,9 @@ class SubmissionEvidence:
 
     @property
     def holds(self) -> tuple[str, ...]:
-        """These are the reasons why only a person may approve the submission, namely its findings that it weakens the
-        check.
+        """These are the reasons why only a person may approve the submission.
+
+        They are the findings which say that it weakens the check.
 
         Once merged, such a submission would weaken the check for every later task.
         """

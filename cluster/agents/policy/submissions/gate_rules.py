@@ -22,7 +22,7 @@ from cluster.agents.policy.ecosystems.files import (
     MANIFEST_FILE_PATTERNS,
     TEST_FILE_PATTERNS,
 )
-from cluster.agents.policy.ecosystems.settings import extract_check_settings, is_multi_purpose_file
+from cluster.agents.policy.ecosystems.settings import extract_check_settings, mixes_test_and_other_settings
 from cluster.agents.policy.inert_text import sanitize_for_forge
 from cluster.agents.policy.paths import build_exact_path_pattern, matches_path_patterns
 from cluster.agents.policy.submissions.findings import CHANGES_CHECK, DELETES_TEST_FILES, REMOVES_TESTS
@@ -128,7 +128,7 @@ class FileChange:
         moved_from: It is the earlier path of a renamed file. ``old`` and ``old_size`` then describe that path.
         link: It is the target of a symbolic link.
         marker_size: It is the length of conflict markers in this file, from its attribute ``conflict-marker-size``.
-        texts: It holds the content before and after, if ``needs_file_content`` asks for that.
+        texts: It holds the content before and after, if ``is_content_needed_by_gate`` asks for that.
     """
 
     path: str
@@ -143,13 +143,13 @@ class FileChange:
     texts: tuple[str, str] | None = None
 
     @property
-    def paths(self) -> tuple[str, ...]:
+    def old_and_new_paths(self) -> tuple[str, ...]:
         """This holds the file's path, and also its earlier path if it was renamed."""
         return (self.path,) if self.moved_from is None else (self.path, self.moved_from)
 
 
 @dataclass(frozen=True, slots=True)
-class GateContext:
+class GateProjectFacts:
     """Holds the facts about the project that the submission gate's rules need besides the changed files.
 
     Attributes:
@@ -169,7 +169,7 @@ class GateContext:
 
 
 @dataclass(frozen=True, slots=True)
-class GateInspection:
+class SubmissionGateResult:
     """Holds what the submission gate has found in an agent's work, as sanitized sentences.
 
     ``refusals`` prevent the submission, ``holds`` require a person's approval, and ``remarks`` inform the reviewer. See
@@ -189,19 +189,21 @@ NO_COMMON_HISTORY_REFUSAL = (
 )
 
 
-def apply_gate_rules(changes: Sequence[FileChange], project: GateContext) -> GateInspection:
-    """Apply all rules of the submission gate to an agent's ``changes``, and return the resulting refusals, holds
-    and remarks.
+def apply_gate_rules(changes: Sequence[FileChange], project: GateProjectFacts) -> SubmissionGateResult:
+    """Apply all rules of the submission gate to an agent's ``changes``.
+
+    The result says why the work is refused, why only a person may approve it, and what the reviewer should know.
     """
     if not changes:
-        return GateInspection(refusals=(NOTHING_CHANGED_REFUSAL,))
+        return SubmissionGateResult(refusals=(NOTHING_CHANGED_REFUSAL,))
     refusals, holds, remarks = (
-        limit_board_notes(rule(changes, project)) for rule in (_find_refusals, _find_holds, _find_remarks)
+        fit_notes_to_board_limits(rule(changes, project))
+        for rule in (_find_refusal_reasons, _find_reasons_for_human_approval, _find_remarks_for_reviewer)
     )
-    return GateInspection(refusals, holds, remarks, tuple(changes))
+    return SubmissionGateResult(refusals, holds, remarks, tuple(changes))
 
 
-def limit_board_notes(sentences: Iterable[str]) -> tuple[str, ...]:
+def fit_notes_to_board_limits(sentences: Iterable[str]) -> tuple[str, ...]:
     """Clean and truncate the sentences and limit their number, so that the board accepts them."""
     kept = [text for each in dict.fromkeys(sentences) if (text := sanitize_text(each)[: limits.TEXT_CHARS_MAX].strip())]
     if len(kept) > SUBMISSION_NOTES_MAX:
@@ -209,7 +211,7 @@ def limit_board_notes(sentences: Iterable[str]) -> tuple[str, ...]:
     return tuple(kept)
 
 
-def _format_with_paths(paths: Iterable[str], sentence: str) -> Iterator[str]:
+def _format_sentence_if_any_paths(paths: Iterable[str], sentence: str) -> Iterator[str]:
     """Yield the sentence with the paths in place of ``{}``. Yield nothing if there are no paths."""
     if names := [to_short_line(path) for path in paths]:
         yield sentence.format(format_name_list(names, _LISTED_FILES_MAX))
@@ -263,36 +265,40 @@ def _is_made_of_words(value: str) -> bool:
 # --- refusals ---------------------------------------------------------------------------------------------------------
 
 
-def _find_refusals(changes: Sequence[FileChange], project: GateContext) -> Iterator[str]:
+def _find_refusal_reasons(changes: Sequence[FileChange], project: GateProjectFacts) -> Iterator[str]:
     present = [each for each in changes if each.new is not None]
     new = [each for each in present if each.old is not each.new or each.moved_from is not None]
-    yield from _format_with_paths(
-        (each.path for each in present if each.new is TreeEntryKind.LINK and _does_link_escape(each.path, each.link)),
+    yield from _format_sentence_if_any_paths(
+        (
+            each.path
+            for each in present
+            if each.new is TreeEntryKind.LINK and _does_symlink_escape_checkout(each.path, each.link)
+        ),
         "a symbolic link points out of the repository: {}; delete it, or point it to a file of the repository by the "
         "shortest relative path",
     )
-    yield from _format_with_paths(
-        _find_paths_overwriting_ignored(new, project.ignored),
+    yield from _format_sentence_if_any_paths(
+        _find_paths_overwriting_ignored_files(new, project.ignored),
         "merging this would replace files that git ignores in the user's checkout: {}; delete it from your work, or "
         "give it another name. If the task needs this very path, ask the user to move theirs away",
     )
-    yield from _format_with_paths(
+    yield from _format_sentence_if_any_paths(
         (each.path for each in new if each.new is TreeEntryKind.GITLINK and each.path not in project.submodules),
         "only a pointer to another git repository would be merged, without its files: {}; run `git rm --cached` on it "
         "and delete the .git inside it, or add it with `git submodule add`",
     )
-    yield from _format_with_paths(
+    yield from _format_sentence_if_any_paths(
         (each.path for each in present if _has_conflict_markers(each)),
         "conflict markers are left in {}; keep what both sides want, and delete the marker lines. If they are meant "
         "as an example, indent them, or give the file the attribute conflict-marker-size=32 in .gitattributes",
     )
-    yield from _format_with_paths(
+    yield from _format_sentence_if_any_paths(
         (each.path for each in new if each.path.endswith(OTHER_VERSION_SUFFIX)),
         "the other side of a conflict is left in {}; delete it once the file beside it has the right content",
     )
 
 
-def _does_link_escape(path: str, link: str) -> bool:
+def _does_symlink_escape_checkout(path: str, link: str) -> bool:
     """Return whether the symbolic link at ``path``, whose target is ``link``, leads out of the checkout or into its
     .git folder.
 
@@ -303,7 +309,7 @@ def _does_link_escape(path: str, link: str) -> bool:
     return link.startswith("/") or ups > path.count("/") or ".." in parts[ups:] or ".git" in map(str.lower, parts)
 
 
-def _find_paths_overwriting_ignored(new: Sequence[FileChange], ignored: Collection[str]) -> Iterator[str]:
+def _find_paths_overwriting_ignored_files(new: Sequence[FileChange], ignored: Collection[str]) -> Iterator[str]:
     """Yield the ``new`` paths that would overwrite one of the user's ``ignored`` files or folders.
 
     Git overwrites ignored files without asking.
@@ -325,12 +331,12 @@ def _has_conflict_markers(change: FileChange) -> bool:
 # --- holds ------------------------------------------------------------------------------------------------------------
 
 
-def _find_holds(changes: Sequence[FileChange], project: GateContext) -> Iterator[str]:
-    yield from _format_with_paths(
-        (path for each in changes for path in each.paths if matches_path_patterns(project.protected, path)),
+def _find_reasons_for_human_approval(changes: Sequence[FileChange], project: GateProjectFacts) -> Iterator[str]:
+    yield from _format_sentence_if_any_paths(
+        (path for each in changes for path in each.old_and_new_paths if matches_path_patterns(project.protected, path)),
         "it changes protected paths: {}",
     )
-    yield from _format_with_paths(
+    yield from _format_sentence_if_any_paths(
         (f"{each.path} ({each.size / 1e6:.0f} MB)" for each in changes if adds_very_large_file(each)),
         "it adds very large files, which would stay in the history for ever: {}",
     )
@@ -349,18 +355,25 @@ def adds_very_large_file(change: FileChange) -> bool:
 # --- remarks ----------------------------------------------------------------------------------------------------------
 
 
-def _find_remarks(changes: Sequence[FileChange], project: GateContext) -> Iterator[str]:
-    yield from _format_with_paths(
-        (each.paths[-1] for each in changes if deletes_test_file(each)), DELETES_TEST_FILES + ": {}"
+def _find_remarks_for_reviewer(changes: Sequence[FileChange], project: GateProjectFacts) -> Iterator[str]:
+    yield from _format_sentence_if_any_paths(
+        (each.old_and_new_paths[-1] for each in changes if deletes_test_file(each)), DELETES_TEST_FILES + ": {}"
     )
     if sum(each.lines.tests for each in changes) < 0:  # else they were moved to other files
-        yield from _format_with_paths((each.path for each in changes if each.lines.tests < 0), REMOVES_TESTS + " {}")
+        yield from _format_sentence_if_any_paths(
+            (each.path for each in changes if each.lines.tests < 0), REMOVES_TESTS + " {}"
+        )
     scripts = set(re.findall(r"(?:\./)?([^\s;&|()<>'\"=]+)", f"{project.check} {project.setup}"))
-    yield from _format_with_paths(
+    yield from _format_sentence_if_any_paths(
         (each.path for each in changes if _changes_check_settings(each, scripts)), CHANGES_CHECK + ": {}"
     )
-    yield from _format_with_paths(
-        (path for each in changes for path in each.paths if matches_path_patterns(project.hook_files, path)),
+    yield from _format_sentence_if_any_paths(
+        (
+            path
+            for each in changes
+            for path in each.old_and_new_paths
+            if matches_path_patterns(project.hook_files, path)
+        ),
         "it changes the commit hooks: {}",
     )
 
@@ -370,7 +383,7 @@ def deletes_test_file(change: FileChange) -> bool:
     is_gone = change.new is None or (
         change.moved_from is not None and not matches_path_patterns(TEST_FILE_PATTERNS, change.path)
     )
-    return is_gone and matches_path_patterns(TEST_FILE_PATTERNS, change.paths[-1])
+    return is_gone and matches_path_patterns(TEST_FILE_PATTERNS, change.old_and_new_paths[-1])
 
 
 def _changes_check_settings(change: FileChange, scripts: Collection[str]) -> bool:
@@ -381,15 +394,17 @@ def _changes_check_settings(change: FileChange, scripts: Collection[str]) -> boo
         return before != after
     return any(
         path in scripts or matches_path_patterns((*CHECK_SETTINGS_FILE_PATTERNS, *CI_FILE_PATTERNS), path)
-        for path in change.paths
+        for path in change.old_and_new_paths
     )
 
 
-def needs_file_content(path: str) -> bool:
+def is_content_needed_by_gate(path: str) -> bool:
     """Return whether the submission gate needs the old and new content of the file at ``path``, to compare its test
     settings or dependencies.
     """
-    return is_multi_purpose_file(path) or matches_path_patterns((*MANIFEST_FILE_PATTERNS, "tox.ini", "tox.toml"), path)
+    return mixes_test_and_other_settings(path) or matches_path_patterns(
+        (*MANIFEST_FILE_PATTERNS, "tox.ini", "tox.toml"), path
+    )
 
 
 # --- commit messages --------------------------------------------------------------------------------------------------
@@ -405,8 +420,8 @@ def build_hook_file_patterns(*paths: str) -> tuple[str, ...]:
 def is_acceptable_commit_message(message: str, task: str) -> bool:
     """Return whether an agent's commit ``message`` may enter the history of the target branch.
 
-    The message must not contain control characters, a secret, or a trailer that only SWOOSH writes, such as the trailer
-    of a snapshot commit.
+    It may not if it contains control characters or a secret. Nor may it have a trailer that only SWOOSH writes, such as
+    the trailer of a snapshot commit.
     """
     forged = any(line.strip() != f"Task: {task}" for line in _SWOOSH_TRAILER_PATTERN.findall(message))
     return not forged and replace_unprintable(message) == message and not _find_likely_secrets(message)

@@ -29,8 +29,8 @@ _HUNK_LINE_NUMBERS_PATTERN = re.compile(r"\A@@ [^@]*")
 class Interdiff(NamedTuple):
     """Holds the differences between two submissions of a task as two patches.
 
-    ``approved`` has the hunks that only the previously approved submission has, and ``present`` has the hunks that only
-    the current submission has.
+    ``approved`` has the hunks that appear only in the previously approved submission. ``present`` has the hunks that
+    appear only in the current one.
     """
 
     approved: str
@@ -47,8 +47,9 @@ class _Hunk(NamedTuple):
 
 
 def find_previously_approved_commit(task: BoardTask) -> str | None:
-    """Return the commit of the task's previous reviewed submission if that submission was approved but could not be
-    merged. Otherwise return None.
+    """Return the commit of the task's previous reviewed submission, if it was approved but could not be merged.
+
+    Otherwise return None.
     """
     earlier = [each for each in task.past_verdicts or () if each.attempt < task.claims]
     if not earlier or earlier[-1].verdict != APPROVE or not is_commit(earlier[-1].commit):

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from cluster.agents.policy.paths import matches_path_patterns
-from cluster.agents.policy.submissions.gate_rules import CI_FILE_PATTERNS, limit_board_notes
-from cluster.agents.policy.text import format_path_list, sanitize_tail, sanitize_text, to_one_line, to_short_line
+from cluster.agents.policy.submissions.gate_rules import CI_FILE_PATTERNS, fit_notes_to_board_limits
+from cluster.agents.policy.text import format_path_list, sanitize_last_lines, sanitize_text, to_one_line, to_short_line
 
 ALL_PATHS_PATTERNS = ("*",)
 """These patterns match every path.
@@ -50,10 +50,9 @@ _NON_CONTENT_REJECTION_PATTERN = re.compile(
     r"|unpacker error|unable to (?:create temporary|migrate)|insufficient permission|quota|archived|read.only",
     re.IGNORECASE,
 )
-"""Matches a remote's rejections of a push that are due to its rules about branches, identities and tokens, or to its
-own errors.
+"""Matches a rejection of a push that an agent cannot fix by changing its commits.
 
-An agent cannot fix such a rejection by changing its commits.
+Such a rejection is due to the remote's rules about branches, identities and tokens, or to the remote's own errors.
 """
 
 
@@ -115,7 +114,7 @@ def extract_remote_message(said: str) -> str:
     own = [line for line in own if line != "error:"]  # Gitea puts one before and after its message
     own += [found[1] for line in lines if (found := re.search(r"rejected\] .* \((.+)\)$", line))]
     own += [line for line in lines if own and line.startswith("fatal:")]
-    return sanitize_tail("\n".join(dict.fromkeys(own or lines)), 40, 2_000)
+    return sanitize_last_lines("\n".join(dict.fromkeys(own or lines)), 40, 2_000)
 
 
 def is_protected_ci_file(path: str, protected: Sequence[str]) -> bool:
@@ -126,11 +125,11 @@ def is_protected_ci_file(path: str, protected: Sequence[str]) -> bool:
     return matches_path_patterns(_CI_EXECUTED_FILE_PATTERNS, path) and matches_path_patterns(protected, path)
 
 
-def format_withholding_reasons(secrets: Iterable[tuple[str, str]], ci_files: Iterable[str]) -> tuple[str, ...]:
-    """Format the reasons why a push is withheld, in the same wording as the submission gate's holds.
+def format_withheld_push_reasons(secrets: Iterable[tuple[str, str]], ci_files: Iterable[str]) -> tuple[str, ...]:
+    """Format the reasons why a push is withheld, in the same wording that the submission gate uses.
 
-    ``secrets`` holds pairs of a location and the scanner's rule that found a secret there. ``ci_files`` are the changed
-    protected CI files.
+    Each pair in ``secrets`` holds the location of a secret and the scanner rule that found it. ``ci_files`` are the
+    changed protected CI files.
     """
     rules: dict[str, set[str]] = {}
     for place, rule in secrets:
@@ -139,4 +138,4 @@ def format_withholding_reasons(secrets: Iterable[tuple[str, str]], ci_files: Ite
     found = [f"it changes protected paths: {format_path_list(paths)}"] if paths else []
     for place in sorted(rules):
         found.append(f"it adds what looks like a secret ({', '.join(sorted(rules[place]))}) to {to_short_line(place)}")
-    return limit_board_notes(found)
+    return fit_notes_to_board_limits(found)

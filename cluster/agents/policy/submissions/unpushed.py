@@ -19,7 +19,7 @@ def is_push_due(task: BoardTask) -> bool:
     return task.awaited_push is not None and not task.is_push_withheld
 
 
-def explain_awaited_push(task: BoardTask) -> str | None:
+def explain_pending_push(task: BoardTask) -> str | None:
     """Say on which machine the task's submission is, and why it is not on the git remote yet.
 
     Return None if the submission does not wait for a push.

@@ -29,6 +29,6 @@ def list_all_waiting_dependents(name: str, tasks: Mapping[str, BoardTask]) -> li
     return [other for other in TopologicalSorter(graph).static_order() if other in graph]
 
 
-def format_drop_warning(dropped: str, waiting: Sequence[str]) -> str:
+def format_dropped_dependency_warning(dropped: str, waiting: Sequence[str]) -> str:
     """Format the warning for a person who has dropped a task for which other tasks were waiting."""
     return f"The tasks after {dropped} go on without that work: {format_name_list(waiting)}."

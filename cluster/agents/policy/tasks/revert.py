@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from itertools import count
 
-from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, sanitize_head, to_short_line
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, sanitize_text_beginning, to_short_line
 from swoosh.limits import TEXT_CHARS_MAX
 from swoosh.state import BoardTask, TaskState
 
@@ -21,13 +21,15 @@ _LISTED_TASKS_MAX = 10
 _REVERT_REASON_PREFIX = "\n\nThe reason for the revert: "
 
 
-def build_revert_source(name: str, task: BoardTask) -> str:
+def build_revert_source_field(name: str, task: BoardTask) -> str:
     """Build the ``source`` field that marks a task as the revert of the last merge of the task ``name``."""
     return f"revert:{name}:{task.first_merge_commit}"
 
 
 def get_reverted_task_id(revert: BoardTask) -> str | None:
-    """Return the id of the task that the task ``revert`` reverts, or None if ``revert`` is an ordinary task."""
+    """Return the id of the task that ``revert`` undoes. Return None if ``revert`` is an ordinary task and not a
+    revert.
+    """
     kind, _, rest = revert.source.partition(":")
     return rest.partition(":")[0] if kind == "revert" else None
 
@@ -37,12 +39,12 @@ def build_first_revert_id(name: str) -> str:
     return f"revert-{name}"[:_ID_STEM_CHARS_MAX].rstrip("-")
 
 
-def find_revert_id(name: str, tasks: Mapping[str, BoardTask]) -> str:
+def find_or_choose_revert_task_id(name: str, tasks: Mapping[str, BoardTask]) -> str:
     """Return the id of the task that reverts the last merge of the task ``name``.
 
     If no such task exists yet, return the id that a new revert task would get.
     """
-    stem, source = build_first_revert_id(name), build_revert_source(name, tasks[name])
+    stem, source = build_first_revert_id(name), build_revert_source_field(name, tasks[name])
     ids = (stem if number == 1 else f"{stem}-{number}" for number in count(1))
     return next(each for each in ids if each not in tasks or tasks[each].source == source)
 
@@ -66,26 +68,27 @@ def format_revert_instructions(name: str, task: BoardTask, changes: tuple[str, s
     )
 
 
-def build_retry_reason(name: str, tasks: Mapping[str, BoardTask], reason: str) -> str:
+def append_revert_note_to_retry_reason(name: str, tasks: Mapping[str, BoardTask], reason: str) -> str:
     """Return the ``reason`` that the user has given for retrying the task ``name``.
 
     If the task's work was merged and then reverted, append that fact and the reason for the revert.
     """
-    revert = tasks.get(find_revert_id(name, tasks)) if name in tasks else None
+    revert = tasks.get(find_or_choose_revert_task_id(name, tasks)) if name in tasks else None
     if revert is None or revert.state != TaskState.MERGED:
         return reason
     why = revert.text.partition(_REVERT_REASON_PREFIX)[2]
-    return sanitize_head(
+    return sanitize_text_beginning(
         f"{reason}; its work was merged, and then reverted" + (f": {why}" if why else ""), TEXT_CHARS_MAX
     )
 
 
-def is_reverted(name: str, tasks: Mapping[str, BoardTask]) -> bool:
-    """Return whether the merged task ``name`` is currently undone, because a revert of it was merged and was not
-    itself reverted.
+def is_task_reverted(name: str, tasks: Mapping[str, BoardTask]) -> bool:
+    """Return whether the merged task ``name`` is currently undone.
+
+    It is if a revert of it was merged, and that revert was not itself reverted.
     """
     reverted = False
-    while (other := find_revert_id(name, tasks)) in tasks and tasks[other].state == TaskState.MERGED:
+    while (other := find_or_choose_revert_task_id(name, tasks)) in tasks and tasks[other].state == TaskState.MERGED:
         if tasks[other].number <= tasks[name].number:  # anybody can write a source, so they may form a circle
             break
         name, reverted = other, not reverted
@@ -94,12 +97,12 @@ def is_reverted(name: str, tasks: Mapping[str, BoardTask]) -> bool:
 
 def describe_revert_status(name: str, tasks: Mapping[str, BoardTask]) -> str | None:
     """Say whether a merged task was reverted or is about to be. Return None if it has no revert."""
-    other = find_revert_id(name, tasks)
+    other = find_or_choose_revert_task_id(name, tasks)
     if other not in tasks or tasks[other].state == TaskState.DROPPED:
         return None
     if tasks[other].state != TaskState.MERGED:
         return f"To be reverted by task {other}, which is {tasks[other].state}"
-    again = find_revert_id(other, tasks)
+    again = find_or_choose_revert_task_id(other, tasks)
     if again in tasks and tasks[again].state == TaskState.MERGED:
         return f"Reverted by task {other}, which was then reverted by task {again}"
     return (
@@ -131,7 +134,7 @@ def format_revert_warnings(name: str, tasks: Mapping[str, BoardTask]) -> Iterato
     """Yield warnings about the tasks that depend on a reverted task."""
     after = list_transitive_dependents({name}, tasks)
     merged = [each for each in after if tasks[each].state == TaskState.MERGED]
-    if kept := [each for each in merged if find_revert_id(each, tasks) not in tasks]:
+    if kept := [each for each in merged if find_or_choose_revert_task_id(each, tasks) not in tasks]:
         yield (
             f"These merged tasks come after {name} and may rely on it, but stay: "
             f"{format_name_list(kept, _LISTED_TASKS_MAX)}. "

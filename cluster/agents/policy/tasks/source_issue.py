@@ -12,9 +12,10 @@ ISSUE_URL_PATTERN = re.compile(
 """This matches the address of an issue at GitHub, GitLab or Gitea."""
 
 
-def match_source_issue(task: BoardTask) -> re.Match[str] | None:
-    """Parse the task's ``source`` as the URL of the issue that the task's merge closes.
+def parse_source_issue_url(task: BoardTask) -> re.Match[str] | None:
+    """Parse the task's ``source`` as the URL of an issue. Merging the task closes that issue.
 
-    Return None if the source is no issue URL, or if an agent has added the task, since an agent can name any source.
+    Return None if the source is no issue URL. Also return None if an agent has added the task, since an agent can name
+    any source.
     """
     return None if task.added_by else ISSUE_URL_PATTERN.fullmatch(task.source)

@@ -31,11 +31,10 @@ class PullRequestCommitRange(NamedTuple):
 
 
 def list_unmerged_dependencies(name: str, tasks: Mapping[str, BoardTask]) -> tuple[Dependency, ...]:
-    """List the unfinished tasks on which the task ``name`` depends, directly or indirectly, each after its own
-    dependencies.
+    """List the unfinished direct and indirect dependencies of the task ``name``. Each comes after its own dependencies.
 
-    A task does not wait for a dependency that it reaches only through a task that was dropped or needed no change. Such
-    a dependency is still listed while its pull request is open and can be built on.
+    An indirect dependency may be reachable only through a task that was dropped or needed no change. The task does not
+    wait for such a dependency. It is still listed while its pull request is open and can be built on.
     """
     awaited, found = set(_walk_dependencies(name, tasks, lambda task: not task.is_finished)), []
     for other in _walk_dependencies(name, tasks, lambda task: task.state != TaskState.MERGED):
@@ -62,7 +61,7 @@ def _walk_dependencies(name: str, tasks: Mapping[str, BoardTask], counts: Callab
             yield current
 
 
-def get_recorded_dependencies(task: BoardTask) -> tuple[Dependency, ...]:
+def get_pull_request_dependencies(task: BoardTask) -> tuple[Dependency, ...]:
     """Return the dependencies with which the task's pull request was last built."""
     return task.pull_request.content.dependencies if task.pull_request and task.pull_request.content else ()
 
@@ -72,7 +71,7 @@ def has_closed_pull_request(task: BoardTask) -> bool:
     return bool(task.pull_request and task.pull_request.state == PullState.CLOSED)
 
 
-def may_share_merge_commit(task: BoardTask) -> bool:
+def may_merge_commit_include_other_tasks(task: BoardTask) -> bool:
     """Return whether the commit that merged ``task`` at the forge may also contain the changes of other tasks.
 
     That happens if pull requests were merged out of order, or if the task's own pull request was never merged. A task
@@ -81,10 +80,10 @@ def may_share_merge_commit(task: BoardTask) -> bool:
     record = task.pull_request
     if not record or record.commit != task.commit or task.checks:
         return False
-    return record.state != PullState.MERGED or any(each.commit for each in get_recorded_dependencies(task))
+    return record.state != PullState.MERGED or any(each.commit for each in get_pull_request_dependencies(task))
 
 
-def get_delivered_work(name: str, task: BoardTask) -> PullRequestCommitRange:
+def get_pull_request_commit_range(name: str, task: BoardTask) -> PullRequestCommitRange:
     """Return the range of commits that SWOOSH last pushed to the task's pull request.
 
     The task must have a pull request.
@@ -94,16 +93,17 @@ def get_delivered_work(name: str, task: BoardTask) -> PullRequestCommitRange:
     return PullRequestCommitRange(name, record.content.base if record.content else None, record.last_pushed_commit)
 
 
-def list_delivered_dependency_work(
+def list_dependency_commit_ranges(
     dependencies: Sequence[Dependency], tasks: Mapping[str, BoardTask]
 ) -> tuple[PullRequestCommitRange, ...]:
     """List the commit ranges of those ``dependencies`` that have an open pull request."""
-    return tuple(get_delivered_work(each.task, tasks[each.task]) for each in dependencies if each.commit)
+    return tuple(get_pull_request_commit_range(each.task, tasks[each.task]) for each in dependencies if each.commit)
 
 
 def format_start_commit_message(work: Sequence[PullRequestCommitRange]) -> str:
-    """Format the message of an attempt's start commit, which combines the base branch with the unmerged ``work`` of
-    the task's dependencies.
+    """Format the message of the commit on which an attempt starts.
+
+    That commit combines the base branch with ``work``, the unmerged work of the task's dependencies.
     """
     names = [each.task for each in work]
     return (
@@ -112,7 +112,7 @@ def format_start_commit_message(work: Sequence[PullRequestCommitRange]) -> str:
     )
 
 
-def is_start_commit(commit: HistoryCommit) -> bool:
+def is_attempt_start_commit(commit: HistoryCommit) -> bool:
     """Return whether ``commit`` is an attempt's start commit, which holds the unmerged work of the task's dependencies.
 
     A start commit is recognized by its trailer. An agent can forge the trailer, but the content of that commit is then

@@ -14,11 +14,11 @@ import msgspec
 
 from cluster.agents.policy.scheduling.routing import format_label_phrase
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.status.task_status import RunningAgentAsks
+from cluster.agents.policy.status.task_status import AgentAwaitingAnswer
 from cluster.agents.policy.status.usage import UsageSummary, summarize_usage
 from cluster.agents.policy.text import format_count_with_noun, to_short_line
 from cluster.agents.policy.views.cards import Badge, ColourTone, TaskLink, build_task_link
-from cluster.agents.policy.views.source import AgentActivity, BoardViewSource, LocalAgent
+from cluster.agents.policy.views.source import AgentActivity, BoardViewInputs, LocalAgent
 from cluster.agents.policy.views.wording import to_sentence_case
 from swoosh.state import AttemptRole, BoardTask, TaskState, UsageTotal
 
@@ -53,18 +53,18 @@ class AgentListRow(msgspec.Struct, frozen=True, kw_only=True):
     local: bool
 
 
-def build_agent_rows(source: BoardViewSource, limit: int) -> tuple[list[AgentListRow], int]:
+def build_agent_rows(source: BoardViewInputs, limit: int) -> tuple[list[AgentListRow], int]:
     """Return the web page's rows for the first ``limit`` agents, sorted by name, and the total number of rows.
 
     An agent that has claimed several tasks gets one row for each task.
     """
     claims, local = source.get_tasks_in_state(TaskState.CLAIMED), {agent.name: agent for agent in source.agents}
     claimants = {task.agent for task in claims.values()}
-    rows = [_build_unclaimed_agent_row(agent, source) for agent in source.agents if agent.name not in claimants]
+    rows = [_build_row_for_agent_without_claim(agent, source) for agent in source.agents if agent.name not in claimants]
     rows += _build_remote_pool_rows(claimants - local.keys(), source)
     total = len(rows) + len(claims)
     first = sorted(claims.items(), key=lambda claim: _get_natural_sort_key(claim[1].agent))[:limit]
-    rows[:0] = [_build_claimant_row(name, task, local.get(task.agent), source) for name, task in first]
+    rows[:0] = [_build_row_for_agent_with_claim(name, task, local.get(task.agent), source) for name, task in first]
     return sorted(rows, key=lambda row: _get_natural_sort_key(row.name))[:limit], total
 
 
@@ -72,9 +72,11 @@ def _get_natural_sort_key(name: str) -> tuple[str, int, str]:
     return name.rstrip("0123456789"), len(name), name
 
 
-def _build_claimant_row(name: str, task: BoardTask, local: LocalAgent | None, source: BoardViewSource) -> AgentListRow:
+def _build_row_for_agent_with_claim(
+    name: str, task: BoardTask, local: LocalAgent | None, source: BoardViewInputs
+) -> AgentListRow:
     activity, detail = AgentActivity.WORKING, task.note
-    if isinstance(found := source.get_task_status(name), RunningAgentAsks):
+    if isinstance(found := source.get_task_status(name), AgentAwaitingAnswer):
         activity, detail = AgentActivity.WAITING, found.request.text
     elif local and (local.activity, local.task) == (AgentActivity.WORKING, name):
         detail = local.detail or detail
@@ -92,14 +94,15 @@ def _build_claimant_row(name: str, task: BoardTask, local: LocalAgent | None, so
     )
 
 
-def _build_remote_pool_rows(claimants: Iterable[str], source: BoardViewSource) -> Iterator[AgentListRow]:
-    """Yield one row for each agent pool of another process, covering the pool's agents that have not claimed a task.
+def _build_remote_pool_rows(claimants: Iterable[str], source: BoardViewInputs) -> Iterator[AgentListRow]:
+    """Yield one row for each agent pool that another process runs. The row stands for the pool's agents without a task.
 
-    ``claimants`` are matched to their pools by name, since the names in one pool differ only in their number.
+    ``claimants`` names the agents that have claimed a task. They are matched to their pools by name, since the names in
+    one pool differ only in their number.
     """
     busy = Counter(map(_strip_agent_number, claimants))
     for role, word in ((AttemptRole.WORK, "worker"), (AttemptRole.REVIEW, "reviewer")):
-        for first, pool in source.find_other_process_pools(role).items():
+        for first, pool in source.find_pools_of_other_processes(role).items():
             name = source.get_principal_name(first)
             stem = _strip_agent_number(name)
             at_work = min(busy[stem], pool.size) if role is AttemptRole.WORK else 0
@@ -128,10 +131,10 @@ def _strip_agent_number(name: str) -> str:
     return re.sub(r"-\d+(?=-|$)", "", name)
 
 
-def _build_unclaimed_agent_row(agent: LocalAgent, source: BoardViewSource) -> AgentListRow:
+def _build_row_for_agent_without_claim(agent: LocalAgent, source: BoardViewInputs) -> AgentListRow:
     activity, detail = agent.activity, agent.detail
     if activity is AgentActivity.IDLE and (
-        why := task_wording.explain_standstill(source.board, source.snapshot.usage, source.now_ms)
+        why := task_wording.explain_pause_or_spent_budget(source.board, source.snapshot.usage, source.now_ms)
     ):
         activity, detail = AgentActivity.PAUSED, why
     return AgentListRow(

@@ -19,12 +19,12 @@ from cluster.agents.policy.status.usage import BudgetUse, UsageSummary
 from cluster.agents.policy.views.agents import AgentListRow, build_agent_rows
 from cluster.agents.policy.views.cards import PageActionName, TaskCard, build_task_card
 from cluster.agents.policy.views.council import CouncilView, build_council_view
-from cluster.agents.policy.views.needs import Need, build_all_done_notice, collect_needs_in_slices
-from cluster.agents.policy.views.queue import QueueView, build_queue_view
+from cluster.agents.policy.views.needs import NeedForPerson, build_all_done_notice, collect_needs_with_pauses
+from cluster.agents.policy.views.queue import MergeQueueView, build_queue_view
 from cluster.agents.policy.views.slices import Sliced
-from cluster.agents.policy.views.source import BoardViewSource
-from cluster.agents.policy.views.usage import DaySummary, build_day_summary, compute_todays_usage
-from swoosh.client.task_index import list_open_tasks_by_rank
+from cluster.agents.policy.views.source import BoardViewInputs
+from cluster.agents.policy.views.usage import TodaysUsageSummary, build_todays_usage_summary, compute_todays_usage
+from swoosh.client.task_index import list_open_tasks_in_start_order
 from swoosh.state import AgentPause, BoardTask, TaskState
 
 SHOWN, SHOWN_MAX = 20, 500
@@ -32,7 +32,8 @@ SHOWN_AGENTS_MAX = 200
 NEEDS_LIMIT_KEY = "needs"
 SEARCH_CHARS_PER_SLICE = 500_000
 _TASK_OVERHEAD_CHARS = 500
-"""A search of the board counts each task as this many extra characters when it decides when to pause.
+"""A search of the board pauses after a certain number of characters, and counts each task as this many extra
+characters.
 
 Examining a task takes about as long as searching that many characters.
 """
@@ -48,7 +49,7 @@ _COLUMN_TITLE_BY_STATE = {
 
 
 @dataclass(frozen=True, slots=True)
-class CardSelection:
+class BoardCardFilter:
     """Says which task cards of the board to send to the web page. Search and filters apply only to the board's columns.
 
     Attributes:
@@ -115,22 +116,22 @@ class BoardPageView(msgspec.Struct, frozen=True, kw_only=True):
     project: str
     now_ms: int
     council: CouncilView | None
-    needs: list[Need]
+    needs: list[NeedForPerson]
     needs_total: int
-    all_done: Need | None
+    all_done: NeedForPerson | None
     columns: list[BoardColumn]
     progress: BoardProgress
     agents: list[AgentListRow]
     agents_total: int
-    queue: QueueView
+    queue: MergeQueueView
     today: UsageSummary
     day_budget: BudgetUse | None
-    day_summary: DaySummary
+    day_summary: TodaysUsageSummary
     pause: PauseBanner | None
     actions: list[PageActionName]
 
 
-def build_board_view(source: BoardViewSource, selection: CardSelection) -> Sliced[BoardPageView]:
+def build_board_view(source: BoardViewInputs, selection: BoardCardFilter) -> Sliced[BoardPageView]:
     """Build the board page of a project."""
     board, paused = source.board, source.board.rules.paused
     columns = []
@@ -140,11 +141,11 @@ def build_board_view(source: BoardViewSource, selection: CardSelection) -> Slice
             end = selection.offset + selection.more.get(state, selection.limit)
             cards = [
                 build_task_card(name, source)
-                for name in _pick_first_tasks(names, state, end, source)[selection.offset :]
+                for name in _select_top_tasks_of_column(names, state, end, source)[selection.offset :]
             ]
             columns.append(BoardColumn(state, title, len(names), cards))
             yield
-    needs = yield from collect_needs_in_slices(source)
+    needs = yield from collect_needs_with_pauses(source)
     yield
     agents, agents_total = build_agent_rows(source, SHOWN_AGENTS_MAX)
     used_today, day_budget = compute_todays_usage(source)
@@ -153,7 +154,7 @@ def build_board_view(source: BoardViewSource, selection: CardSelection) -> Slice
         project=source.project,
         now_ms=source.now_ms,
         council=build_council_view(source),
-        needs=needs.list_most_urgent(selection.more.get(NEEDS_LIMIT_KEY, selection.limit)),
+        needs=needs.list_most_urgent_needs(selection.more.get(NEEDS_LIMIT_KEY, selection.limit)),
         needs_total=len(needs),
         all_done=build_all_done_notice(source),
         columns=columns,
@@ -163,7 +164,7 @@ def build_board_view(source: BoardViewSource, selection: CardSelection) -> Slice
         queue=build_queue_view(source),
         today=used_today,
         day_budget=day_budget,
-        day_summary=build_day_summary(source),
+        day_summary=build_todays_usage_summary(source),
         pause=_build_pause_banner(paused) if paused else None,
         actions=[PageActionName.ADD, PageActionName.RESUME if paused else PageActionName.PAUSE, PageActionName.BUDGETS],
     )
@@ -175,7 +176,7 @@ def _build_pause_banner(pause: AgentPause) -> PauseBanner:
     )
 
 
-def _filter_tasks(names: list[str], tasks: Mapping[str, BoardTask], selection: CardSelection) -> Sliced[list[str]]:
+def _filter_tasks(names: list[str], tasks: Mapping[str, BoardTask], selection: BoardCardFilter) -> Sliced[list[str]]:
     words = list(dict.fromkeys(selection.search.casefold().split()))
     if not words and not selection.agent:
         return names
@@ -193,7 +194,7 @@ def _filter_tasks(names: list[str], tasks: Mapping[str, BoardTask], selection: C
     return found
 
 
-def _pick_first_tasks(names: list[str], state: TaskState, count: int, source: BoardViewSource) -> list[str]:
+def _select_top_tasks_of_column(names: list[str], state: TaskState, count: int, source: BoardViewInputs) -> list[str]:
     """Return the first ``count`` tasks of the board's column for ``state``.
 
     Finished tasks come newest first. Open tasks come in the order in which agents take them, followed by the tasks that
@@ -203,5 +204,5 @@ def _pick_first_tasks(names: list[str], state: TaskState, count: int, source: Bo
     if state in (TaskState.MERGED, TaskState.DROPPED):
         return heapq.nlargest(count, reversed(names), key=lambda name: tasks[name].since_ms)
     if state is TaskState.OPEN:
-        return list(islice(filter(set(names).__contains__, list_open_tasks_by_rank(tasks)), count))
+        return list(islice(filter(set(names).__contains__, list_open_tasks_in_start_order(tasks)), count))
     return names[:count]

@@ -11,6 +11,7 @@ from cluster.agents.policy.plans.goals import PRIORITY_NAMES
 from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.result import list_review_concerns
 from cluster.agents.policy.status.task_status import (
+    AgentAwaitingAnswer,
     AgentWorking,
     ApprovedByCouncil,
     AwaitingForgeMerge,
@@ -22,17 +23,16 @@ from cluster.agents.policy.status.task_status import (
     NoMatchingMember,
     PlanProposed,
     ReadyToClaim,
-    RunningAgentAsks,
     StuckUntilRetry,
     TaskReturnReason,
     WaitingForConflictingTask,
-    WaitingForCycle,
+    WaitingForCouncilCycle,
     WaitingForDependencies,
     derive_awaiting_input_status,
 )
 from cluster.agents.policy.status.usage import UsageSummary, summarize_task_usage
 from cluster.agents.policy.text import format_count_with_noun, to_short_line
-from cluster.agents.policy.views.source import AgentActivity, BoardViewSource
+from cluster.agents.policy.views.source import AgentActivity, BoardViewInputs
 from cluster.agents.policy.views.wording import explain_wait_for_page
 from swoosh.client.check_status import MergedCheckStatus
 from swoosh.state import PRIORITY_NORMAL, AttemptOutcome, BoardTask, RequestKind, TaskState, WaitCause
@@ -117,30 +117,30 @@ _BADGE_BY_TASK_STATE = {
 }
 
 
-def build_task_link(name: str, source: BoardViewSource) -> TaskLink:
+def build_task_link(name: str, source: BoardViewInputs) -> TaskLink:
     """Build a link with the id, title and status of a task."""
     task = source.board.tasks[name]
     return TaskLink(name, to_short_line(task.title, TITLE_CHARS_MAX), task.state, _build_status_badge(name, source))
 
 
-def build_task_card(name: str, source: BoardViewSource) -> TaskCard:
+def build_task_card(name: str, source: BoardViewInputs) -> TaskCard:
     """Build the card of a task."""
     task = source.board.tasks[name]
     return TaskCard(
         *msgspec.structs.astuple(build_task_link(name, source)),
         since_ms=task.since_ms,
         agent=to_short_line(task.agent) or None,
-        line=_format_card_line(name, source),
+        line=_format_card_status_line(name, source),
         badges=list(_build_extra_badges(name, source)),
         used=summarize_task_usage(task) if task.claims else None,
     )
 
 
-def _build_status_badge(name: str, source: BoardViewSource) -> Badge:
+def _build_status_badge(name: str, source: BoardViewInputs) -> Badge:
     match source.get_task_status(name):
-        case RunningAgentAsks(request) if request.kind == RequestKind.PERMISSION:
+        case AgentAwaitingAnswer(request) if request.kind == RequestKind.PERMISSION:
             return Badge("Needs permission", ColourTone.WARNING)
-        case RunningAgentAsks() | EndedWithQuestion():
+        case AgentAwaitingAnswer() | EndedWithQuestion():
             return Badge("Question", ColourTone.WARNING)
         case StuckUntilRetry(code):
             by_person = code in (WaitCause.STOPPED, WaitCause.DECLINED)
@@ -157,7 +157,7 @@ def _build_status_badge(name: str, source: BoardViewSource) -> Badge:
             return Badge("Planning", ColourTone.ACTIVE)
         case WaitingForDependencies(after) | BlockedAfterGivingUp(after=after) if after:
             return Badge("Waiting")
-        case WaitingForCycle() | NoMatchingMember():
+        case WaitingForCouncilCycle() | NoMatchingMember():
             return Badge("Waiting")
         case ApprovedByCouncil():
             return Badge("Approved", ColourTone.SUCCESS)
@@ -167,7 +167,7 @@ def _build_status_badge(name: str, source: BoardViewSource) -> Badge:
             return _BADGE_BY_TASK_STATE[TaskState(source.board.tasks[name].state)]
 
 
-def _format_card_line(name: str, source: BoardViewSource) -> str | None:
+def _format_card_status_line(name: str, source: BoardViewInputs) -> str | None:
     task = source.board.tasks[name]
     if isinstance(found := source.get_task_status(name), GoalPlanned):
         added = [source.board.tasks[each] for each in found.added]
@@ -182,7 +182,7 @@ def _format_card_line(name: str, source: BoardViewSource) -> str | None:
     return to_short_line(task.note) or None if task.state != TaskState.MERGED else None
 
 
-def _build_extra_badges(name: str, source: BoardViewSource) -> Iterator[Badge]:
+def _build_extra_badges(name: str, source: BoardViewInputs) -> Iterator[Badge]:
     task, rules, found = source.board.tasks[name], source.board.rules, source.get_task_status(name)
     if isinstance(found, MergedStatus) and found.is_altered:
         yield Badge("Altered at the forge", ColourTone.WARNING)
@@ -232,7 +232,7 @@ def build_priority_badge(priority: int) -> Badge | None:
     return Badge(f"{PRIORITY_NAMES[priority].capitalize()} priority", tone)
 
 
-def list_task_actions(task: BoardTask) -> list[PageActionName]:
+def list_available_task_actions(task: BoardTask) -> list[PageActionName]:
     """List the actions that the statechart accepts for a task in its state, the most likely one first."""
     match task.state:
         case _ if task.removed:
@@ -242,7 +242,7 @@ def list_task_actions(task: BoardTask) -> list[PageActionName]:
         case TaskState.CLAIMED:
             answer = (
                 [PageActionName.ANSWER_REQUEST]
-                if isinstance(derive_awaiting_input_status(task), RunningAgentAsks)
+                if isinstance(derive_awaiting_input_status(task), AgentAwaitingAnswer)
                 else []
             )
             return [*answer, PageActionName.MESSAGE, PageActionName.STOP, PageActionName.DROP]

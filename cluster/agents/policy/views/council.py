@@ -1,5 +1,6 @@
-"""Builds the web page's view of a project that a council runs: its stage, its time window, its members and what it
-waits for.
+"""Builds the web page's view of a project that a council runs.
+
+The view shows the project's stage, its time window, its members and what it waits for.
 """
 
 from __future__ import annotations
@@ -8,9 +9,9 @@ import msgspec
 
 from cluster.agents.policy.text import to_one_line, to_short_line
 from cluster.agents.policy.views.cards import Badge, ColourTone
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.source import BoardViewInputs
 from swoosh.board_council import BoardCouncil, CouncilSeat, SeatAttendance
-from swoosh.council_waits import CouncilWaitFinder
+from swoosh.council_waits import CouncilWaitReasonFinder
 from swoosh.hlc import duration_text
 from swoosh.state import TaskState
 from swoosh.wait_reasons import ResponsibleParty, WaitReason
@@ -34,7 +35,7 @@ class ProjectStageView(msgspec.Struct, frozen=True):
     is_current: bool
 
 
-class SeatRow(msgspec.Struct, frozen=True):
+class CouncilSeatRow(msgspec.Struct, frozen=True):
     """Describes one role of a council for the web page, with the agent that holds or claims the role."""
 
     role: str
@@ -60,16 +61,16 @@ class CouncilView(msgspec.Struct, frozen=True, kw_only=True):
     window: str
     planned: int | None
     deadline_ms: int | None
-    seats: list[SeatRow]
+    seats: list[CouncilSeatRow]
     waiting_for: list[WaitReason]
 
 
-def build_council_view(source: BoardViewSource) -> CouncilView | None:
+def build_council_view(source: BoardViewInputs) -> CouncilView | None:
     """Build the web page's view of the board's council. Return None if the board has no council."""
     council, rules = source.board.council, source.board.rules
     if council is None:
         return None
-    has_environment = council.is_environment_ready and council.has_passed_trial(rules)
+    has_environment = council.is_environment_ready and council.has_passed_trial_run(rules)
     ready = {"Ingestion": council.is_ingested, "Council": council.is_elected, "Environment": has_environment}
     may_begin = {"Ingestion": True, "Council": council.has_election_begun, "Environment": council.is_ingested}
     position = PHASES.index(council.phase) if council.phase in PHASES else -1
@@ -80,11 +81,11 @@ def build_council_view(source: BoardViewSource) -> CouncilView | None:
             ProjectStageView(name, is_done, may_begin[name] and not is_done) for name, is_done in ready.items()
         ],
         phases=[ProjectStageView(name, number < position, number == position) for number, name in enumerate(PHASES)],
-        window=describe_council_windows(council),
+        window=describe_council_time_windows(council),
         planned=len(council.plan.tasks) if council.plan else None,
         deadline_ms=council.deadline_ms if council.plan else None,
         seats=[_build_seat_row(seat, council, source) for seat in council.seats],
-        waiting_for=list_council_waits(source),
+        waiting_for=list_council_wait_reasons(source),
     )
 
 
@@ -93,7 +94,7 @@ def describe_council_phase(council: BoardCouncil) -> str:
     return f"Cycle {council.cycle}: {council.phase}" if council.phase in PHASES else "Before the first cycle"
 
 
-def describe_council_windows(council: BoardCouncil) -> str:
+def describe_council_time_windows(council: BoardCouncil) -> str:
     """Say which of the council's time windows are open now, and when the next closed window opens."""
     if council.window_source == "always_open":
         return "Windows are always open"
@@ -104,7 +105,7 @@ def describe_council_windows(council: BoardCouncil) -> str:
     return f"{name}: open for {open_now}{later}" if open_now else f"{name}: no window is open{later}"
 
 
-def list_council_waits(source: BoardViewSource) -> list[WaitReason]:
+def list_council_wait_reasons(source: BoardViewInputs) -> list[WaitReason]:
     """List everything that the council's project currently waits for.
 
     ``source`` must hold the whole board, and not an excerpt.
@@ -122,7 +123,9 @@ def list_council_waits(source: BoardViewSource) -> list[WaitReason]:
         return [
             WaitReason("a majority of its council to be present again", ResponsibleParty.MEMBERS, "CONTROL_RECOVERED")
         ]
-    return CouncilWaitFinder(source.project, council, board.rules, board.tasks, board.unfinished).list_wait_reasons()
+    return CouncilWaitReasonFinder(
+        source.project, council, board.rules, board.tasks, board.unfinished
+    ).list_wait_reasons()
 
 
 def summarize_council(council: BoardCouncil) -> str:
@@ -131,7 +134,7 @@ def summarize_council(council: BoardCouncil) -> str:
     return to_one_line(f"{describe_council_phase(council)}. Council: {', '.join(seats) or 'no roles yet'}.")
 
 
-def _build_seat_row(seat: CouncilSeat, council: BoardCouncil, source: BoardViewSource) -> SeatRow:
+def _build_seat_row(seat: CouncilSeat, council: BoardCouncil, source: BoardViewInputs) -> CouncilSeatRow:
     claims = source.get_tasks_in_state(TaskState.CLAIMED).values()
     if seat.attendance is SeatAttendance.OPEN:
         status = Badge("Open", ColourTone.WARNING) if seat.is_required else Badge("Optional")
@@ -141,6 +144,6 @@ def _build_seat_row(seat: CouncilSeat, council: BoardCouncil, source: BoardViewS
         status = Badge("Working", ColourTone.ACTIVE)
     else:
         status = _BADGE_BY_ATTENDANCE[seat.attendance]
-    return SeatRow(
+    return CouncilSeatRow(
         to_short_line(seat.role), to_short_line(seat.agent) or None, status, seat.role == council.brief_owner
     )

@@ -1,5 +1,6 @@
-"""Builds the web page's view of a goal, with its proposed tasks as a list and as a graph, or with the tasks that
-the goal has added.
+"""Builds the web page's view of a goal.
+
+The view shows either the proposed tasks, as a list and as a graph, or the tasks that the goal has added.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from cluster.agents.policy.views.graph import DependencyEdge, compute_graph_posi
 from cluster.agents.policy.views.highlight import replace_hidden_characters
 from cluster.agents.policy.views.markdown import MarkdownNode, parse_markdown_tree
 from cluster.agents.policy.views.slices import Sliced
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.source import BoardViewInputs
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import PRIORITY_NORMAL, BoardTask, ProposedTask, TaskState
 
@@ -90,7 +91,7 @@ class GoalView(msgspec.Struct, frozen=True):
     added: list[TaskLink]
 
 
-def build_goal_view(name: str, task: BoardTask, source: BoardViewSource) -> Sliced[GoalView | None]:
+def build_goal_view(name: str, task: BoardTask, source: BoardViewInputs) -> Sliced[GoalView | None]:
     """Build the view of a goal. Return None if the task is not a goal."""
     if not task.goal:
         return None

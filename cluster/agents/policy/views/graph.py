@@ -16,13 +16,13 @@ import msgspec
 from cluster.agents.policy.text import format_count_with_noun
 from cluster.agents.policy.views.cards import TaskLink, build_task_link
 from cluster.agents.policy.views.slices import TASKS_PER_SLICE, Sliced
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.source import BoardViewInputs
 from swoosh.state import BoardTask
 
 GRAPH_NODES_MAX = 150
 GRAPH_DISTANCE_MAX = 30
-"""A truncated dependency graph shows at most this many tasks of a chain in each direction from the tasks in
-progress.
+"""A truncated dependency graph follows a chain for at most this many tasks in each direction, starting from the
+tasks in progress.
 """
 _PRIORITY_START_NODES = GRAPH_NODES_MAX // 5
 
@@ -69,7 +69,7 @@ class GraphView(msgspec.Struct, frozen=True, kw_only=True):
     note: str | None
 
 
-def build_graph_view(source: BoardViewSource, focus: str | None = None) -> Sliced[GraphView]:
+def build_graph_view(source: BoardViewInputs, focus: str | None = None) -> Sliced[GraphView]:
     """Build the dependency graph of a project. If it must be truncated, prefer the task ``focus`` and its
     neighbours.
     """
@@ -82,7 +82,9 @@ def build_graph_view(source: BoardViewSource, focus: str | None = None) -> Slice
             yield
     connected = [name for name, task in tasks.items() if (task.after or name in dependents) and not task.removed]
     shown = (
-        connected if len(connected) <= GRAPH_NODES_MAX else _choose_shown_tasks(source, connected, dependents, focus)
+        connected
+        if len(connected) <= GRAPH_NODES_MAX
+        else _choose_tasks_for_truncated_graph(source, connected, dependents, focus)
     )
     yield
     after = {name: [each for each in tasks[name].after if each in shown] for name in shown}
@@ -116,8 +118,8 @@ def _describe_hidden_tasks(left_out: int, independent: int) -> str | None:
 # --- which tasks are shown --------------------------------------------------------------------------------------------
 
 
-def _choose_shown_tasks(
-    source: BoardViewSource, connected: Sequence[str], dependents: Mapping[str, list[str]], focus: str | None
+def _choose_tasks_for_truncated_graph(
+    source: BoardViewInputs, connected: Sequence[str], dependents: Mapping[str, list[str]], focus: str | None
 ) -> list[str]:
     """Choose the tasks for a dependency graph that is too large to show in full.
 
@@ -167,7 +169,7 @@ def compute_graph_positions(
     places: dict[str, tuple[int, int]] = {}
     top = 0
     for group in sorted(groups, key=lambda group: all(tasks[name].is_finished for name in group)):
-        rows = _assign_rows(group, layers, after)
+        rows = _assign_graph_rows(group, layers, after)
         places |= {name: (layers[name], top + row) for name, row in rows.items()}
         top += max(rows.values()) + 1
     return places
@@ -190,7 +192,9 @@ def _find_connected_components(names: Iterable[str], *neighbours: Mapping[str, l
     return groups
 
 
-def _assign_rows(group: Sequence[str], layers: Mapping[str, int], after: Mapping[str, list[str]]) -> dict[str, int]:
+def _assign_graph_rows(
+    group: Sequence[str], layers: Mapping[str, int], after: Mapping[str, list[str]]
+) -> dict[str, int]:
     """Assign rows layer by layer. Each task gets the free row that is nearest to the mean row of its dependencies."""
     by_layer: defaultdict[int, list[str]] = defaultdict(list)
     for name in group:

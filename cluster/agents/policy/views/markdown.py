@@ -84,7 +84,7 @@ def parse_markdown_tree(text: str) -> Sliced[list[MarkdownNode | str]]:
     """Parse a Markdown text into a list of block nodes."""
     lines = replace_hidden_characters(text).split("\n")
     definitions: dict[str, object] = {}
-    parser, blocks, tree = _get_parser(), _LimitedTokenList(), _MarkdownTreeBuilder()
+    parser, blocks, tree = _get_markdown_parser(), _LimitedTokenList(), _MarkdownTreeBuilder()
     try:
         parser.block.parse("\n".join(lines[:PARSED_LINES_MAX]) + "\n", parser, definitions, blocks)
     except _MarkdownTooComplex:
@@ -96,7 +96,7 @@ def parse_markdown_tree(text: str) -> Sliced[list[MarkdownNode | str]]:
         elif block.type in ("fence", "code_block"):
             _add_code_block(tree, block.content.removesuffix("\n"), "".join(block.info.split()[:1]))
         elif not block.hidden:
-            tree.add_markup(block)
+            tree.open_or_close_element(block)
         if len(block.content) > _CHARS_PER_SLICE or number % _TOKENS_PER_SLICE == 0:
             yield
     if rest := lines[PARSED_LINES_MAX:]:
@@ -104,14 +104,14 @@ def parse_markdown_tree(text: str) -> Sliced[list[MarkdownNode | str]]:
     return tree.root.children
 
 
-def filter_link_address(address: str) -> str | None:
+def get_address_if_safe_link(address: str) -> str | None:
     """Return ``address`` if it is an http, https or mailto URL that the web page may safely link to, or else None."""
     is_allowed = len(address) <= _URL_CHARS_MAX and address.isprintable() and _ALLOWED_URL_PATTERN.fullmatch(address)
     return address if is_allowed else None
 
 
 @cache
-def _get_parser() -> MarkdownIt:
+def _get_markdown_parser() -> MarkdownIt:
     return MarkdownIt("commonmark", {"html": False, "maxNesting": _PARSER_NESTING_MAX}).enable(
         ["table", "strikethrough"]
     )
@@ -140,9 +140,9 @@ class _MarkdownTreeBuilder:
         self.brackets = self.link_chars = self.coloured_chars = 0
         """How much of each limit the text has asked for so far."""
 
-    def filter_link_within_budget(self, attribute: object) -> str | None:
+    def get_safe_link_within_length_limit(self, attribute: object) -> str | None:
         self.link_chars += len(str(attribute))
-        return filter_link_address(str(attribute)) if self.link_chars <= TOTAL_LINK_CHARS_MAX else None
+        return get_address_if_safe_link(str(attribute)) if self.link_chars <= TOTAL_LINK_CHARS_MAX else None
 
     def add_child(self, child: MarkdownNode | str) -> None:
         children = self.open[-1].children
@@ -151,17 +151,17 @@ class _MarkdownTreeBuilder:
         elif child:
             children.append(child)
 
-    def add_markup(self, token: Parsed) -> None:
+    def open_or_close_element(self, token: Parsed) -> None:
         if token.nesting < 0:
             self.open.pop()
             return
-        node = _build_element(self, token) if len(self.open) <= TREE_DEPTH_MAX else None
+        node = _build_element_from_token(self, token) if len(self.open) <= TREE_DEPTH_MAX else None
         if node:
             self.add_child(node)
         if token.nesting > 0:
             self.open.append(node or self.open[-1])
 
-    def add_text(self, text: str, address: str | None = None) -> None:
+    def add_text_or_link(self, text: str, address: str | None = None) -> None:
         """Add ``text`` to the tree as a link to ``address``.
 
         Without ``address``, turn the bare URLs in the text into links.
@@ -177,9 +177,9 @@ class _MarkdownTreeBuilder:
                 self.add_child(MarkdownNode("a", [part], href=part) if number % 2 else part)
 
 
-def _build_element(tree: _MarkdownTreeBuilder, token: Parsed) -> MarkdownNode | None:
+def _build_element_from_token(tree: _MarkdownTreeBuilder, token: Parsed) -> MarkdownNode | None:
     if token.tag == "a":
-        address = tree.filter_link_within_budget(token.attrs["href"])
+        address = tree.get_safe_link_within_length_limit(token.attrs["href"])
         return MarkdownNode("a", href=address) if address else None
     start, style = token.attrs.get("start"), token.attrs.get("style")
     align = str(style).removeprefix("text-align:") if style else None
@@ -192,21 +192,23 @@ def _add_paragraph(tree: _MarkdownTreeBuilder, text: str, definitions: dict[str,
         item.checked, text = box[1] != " ", text[box.end() :]
     tree.brackets += text.count("[")
     if len(text) > PARAGRAPH_CHARS_MAX or ("[" in text and tree.brackets > OPENING_BRACKETS_MAX):
-        tree.add_text(text)
+        tree.add_text_or_link(text)
         return
-    for token in _get_parser().parseInline(text, definitions)[0].children or ():
+    for token in _get_markdown_parser().parseInline(text, definitions)[0].children or ():
         match token.type:
             case "text":
-                tree.add_text(replace_hidden_characters(token.content))  # an entity may stand for a control character
+                tree.add_text_or_link(
+                    replace_hidden_characters(token.content)
+                )  # an entity may stand for a control character
             case "code_inline":
                 tree.add_child(MarkdownNode("code", [token.content]))
             case "image":
-                tree.add_text(
+                tree.add_text_or_link(
                     replace_hidden_characters(token.content) or "image",
-                    tree.filter_link_within_budget(token.attrs["src"]),
+                    tree.get_safe_link_within_length_limit(token.attrs["src"]),
                 )
             case _:
-                tree.add_markup(token)
+                tree.open_or_close_element(token)
 
 
 def _add_code_block(tree: _MarkdownTreeBuilder, code: str, language: str) -> None:

@@ -22,26 +22,26 @@ from cluster.agents.policy import notices
 from cluster.agents.policy.merging import problems
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.notices import NOTICE_GRACE_PERIOD_MS
-from cluster.agents.policy.plans.goals import find_planned_goals, format_plan_command
+from cluster.agents.policy.plans.goals import format_plan_review_command, map_goals_to_added_tasks
 from cluster.agents.policy.scheduling import members
 from cluster.agents.policy.scheduling.outages import detect_lasting_outage
 from cluster.agents.policy.scheduling.routing import format_start_worker_command
 from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.task_status import (
+    AgentAwaitingAnswer,
     AwaitingForgeMerge,
     EndedWithQuestion,
     InReview,
     MergeDelayed,
     NoMatchingMember,
-    OutOfTries,
     PlanProposed,
     QueuedForMerge,
-    RunningAgentAsks,
+    RetryLimitReached,
     StuckUntilRetry,
     derive_task_status,
 )
 from cluster.agents.policy.submissions.unpushed import UNPUSHED_REASON_CODE, is_push_due
-from cluster.agents.policy.tasks.unmerged_dependencies import get_recorded_dependencies
+from cluster.agents.policy.tasks.unmerged_dependencies import get_pull_request_dependencies
 from cluster.agents.policy.text import (
     SHORT_COMMIT_DIGITS,
     format_count_with_noun,
@@ -53,11 +53,11 @@ from cluster.agents.policy.views import wording
 from cluster.agents.policy.views.cards import TITLE_CHARS_MAX, ColourTone, PageActionName
 from cluster.agents.policy.views.highlight import replace_hidden_characters
 from cluster.agents.policy.views.slices import TASKS_PER_SLICE, Sliced, run_without_pauses
-from cluster.agents.policy.views.source import AgentActivity, BoardViewSource, LocalAgent
+from cluster.agents.policy.views.source import AgentActivity, BoardViewInputs, LocalAgent
 from swoosh import budgets
 from swoosh.board_council import SeatAttendance
 from swoosh.client.task_index import TaskGroup, get_task_index
-from swoosh.council_waits import build_role_claim_command, list_open_roles
+from swoosh.council_waits import format_role_claim_command, list_open_roles
 from swoosh.hashing import compute_hex_digest
 from swoosh.state import (
     AgentInputRequest,
@@ -81,10 +81,10 @@ _ALL_TASKS_SUBJECT = "all tasks"
 
 @dataclass(frozen=True, slots=True, eq=False)
 class NeedKind:
-    """Describes a kind of "Needs you" entry, such as an agent's question or a stuck task.
+    """Describes a kind of entry in the "Needs you" list, such as an agent's question or a stuck task.
 
-    ``code`` is for programs, ``label`` is for people, and ``actions`` lists what a person can do, the most likely
-    action first.
+    ``code`` names the kind for programs, and ``label`` names it for people. ``actions`` lists what a person can do, the
+    most likely action first.
     """
 
     code: str
@@ -117,7 +117,7 @@ class AgentRequestView(msgspec.Struct, frozen=True):
     asked_ms: int
 
 
-class Need(msgspec.Struct, frozen=True, kw_only=True):
+class NeedForPerson(msgspec.Struct, frozen=True, kw_only=True):
     """Describes one thing that waits for a person.
 
     Attributes:
@@ -149,15 +149,15 @@ class Need(msgspec.Struct, frozen=True, kw_only=True):
     is_transient: bool = False
 
 
-class BoardNeeds:
-    """Collects everything on a board that waits for a person.
+class BoardNeedsCollector:
+    """Collects everything on a board that waits for a person. Each such thing is called a need.
 
-    Counting these needs is cheap, because a task's need is formatted only when it is requested.
-    ``collect_needs_in_slices`` passes the waiting tasks that it has already found as ``tasks``. ``transient`` holds the
-    problems that need no person yet, which only the run's report shows, as warnings.
+    Counting the needs is cheap, because a task's need is formatted only when it is requested. ``tasks`` may hold the
+    waiting tasks if ``collect_needs_with_pauses`` has already found them. ``transient`` holds the problems that need no
+    person yet. Only the run's report shows those, as warnings.
     """
 
-    def __init__(self, source: BoardViewSource, tasks: Mapping[NeedKind, list[str]] | None = None) -> None:
+    def __init__(self, source: BoardViewInputs, tasks: Mapping[NeedKind, list[str]] | None = None) -> None:
         self._source, self._tasks = source, tasks or run_without_pauses(_group_tasks_by_need(source))
         found = [need for find in _PROJECT_NEED_FINDERS for need in find(source)]
         self._others = [need for need in found if source.has_ended or not need.is_transient]
@@ -166,10 +166,10 @@ class BoardNeeds:
     def __len__(self) -> int:
         return sum(map(len, self._tasks.values())) + len(self._others)
 
-    def __iter__(self) -> Iterator[Need]:
+    def __iter__(self) -> Iterator[NeedForPerson]:
         return chain(self._iter_task_needs(), self._others)
 
-    def list_most_urgent(self, count: int) -> list[Need]:
+    def list_most_urgent_needs(self, count: int) -> list[NeedForPerson]:
         """List the ``count`` most urgent things that wait for a person, each with at most a few of its tasks.
 
         Up to half of the list is reserved for needs of the whole project.
@@ -182,23 +182,23 @@ class BoardNeeds:
         """List the tasks that wait for a person for the reason ``kind``, with the longest wait first."""
         return self._tasks[kind]
 
-    def find_task_need(self, name: str) -> Need | None:
+    def find_task_need(self, name: str) -> NeedForPerson | None:
         """Return what the task ``name`` needs from a person, or None if it needs nothing."""
         kind = next((kind for kind, names in self._tasks.items() if name in names), None)
         return _build_task_need(kind, name, self._source) if kind else None
 
-    def _iter_task_needs(self) -> Iterator[Need]:
+    def _iter_task_needs(self) -> Iterator[NeedForPerson]:
         return (_build_task_need(kind, name, self._source) for kind, names in self._tasks.items() for name in names)
 
 
-def collect_needs_in_slices(source: BoardViewSource) -> Sliced[BoardNeeds]:
+def collect_needs_with_pauses(source: BoardViewInputs) -> Sliced[BoardNeedsCollector]:
     """Collect everything on the board that waits for a person, pausing regularly so that an event loop can do other
     work.
     """
-    return BoardNeeds(source, (yield from _group_tasks_by_need(source)))
+    return BoardNeedsCollector(source, (yield from _group_tasks_by_need(source)))
 
 
-def build_all_done_notice(source: BoardViewSource) -> Need | None:
+def build_all_done_notice(source: BoardViewInputs) -> NeedForPerson | None:
     """Build the entry that says every task is finished. Return None if a task is unfinished, or if there are no
     tasks.
     """
@@ -209,7 +209,7 @@ def build_all_done_notice(source: BoardViewSource) -> Need | None:
     counts = {
         state: board.count_in_states(state) for state in (TaskState.MERGED, TaskState.ACCEPTED, TaskState.DROPPED)
     }
-    counts[TaskState.ACCEPTED] -= len(find_planned_goals(board))
+    counts[TaskState.ACCEPTED] -= len(map_goals_to_added_tasks(board))
     numbers = (*counts.items(), ("removed after the retention period", board.totals.removed))
     summary = ", ".join(f"{count:,} {state.lower()}" for state, count in numbers if count)
     kind = NeedKind("all_done", "All done", "check-circle", ColourTone.SUCCESS)
@@ -218,13 +218,13 @@ def build_all_done_notice(source: BoardViewSource) -> Need | None:
 
 def _build_need(
     kind: NeedKind, event: object, title: str, sentence: str, tasks: Sequence[str] = (), **more: Any
-) -> Need:
+) -> NeedForPerson:
     """Build a "Needs you" entry of the given ``kind``.
 
     ``event`` becomes part of the entry's key, and distinguishes the entry from other entries of that kind. ``more``
     holds further fields of ``Need``.
     """
-    return Need(
+    return NeedForPerson(
         key=f"{kind.code}:{event}",
         kind=kind.code,
         label=kind.label,
@@ -279,10 +279,13 @@ _TASK_NEEDS_BY_URGENCY = (
 )
 
 
-def _group_tasks_by_need(source: BoardViewSource) -> Sliced[dict[NeedKind, list[str]]]:
+def _group_tasks_by_need(source: BoardViewInputs) -> Sliced[dict[NeedKind, list[str]]]:
     """Group the tasks that wait for a person by their ``NeedKind``, with the longest wait first in each group."""
-    tasks, pools = source.board.tasks, {} if source.has_ended else source.find_other_process_pools(AttemptRole.REVIEW)
-    reviewers = [] if source.has_ended else [agent for agent in source.agents if _can_review(agent)]
+    tasks, pools = (
+        source.board.tasks,
+        {} if source.has_ended else source.find_pools_of_other_processes(AttemptRole.REVIEW),
+    )
+    reviewers = [] if source.has_ended else [agent for agent in source.agents if _can_agent_review(agent)]
     found: dict[NeedKind, list[str]] = {kind: [] for kind in _TASK_NEEDS_BY_URGENCY}
     for number, name in enumerate(source.board.list_in_states(TaskState.CLAIMED, TaskState.STUCK, TaskState.DONE), 1):
         if kind := _classify_task_need(name, source, reviewers, pools):
@@ -293,7 +296,7 @@ def _group_tasks_by_need(source: BoardViewSource) -> Sliced[dict[NeedKind, list[
 
 
 def _classify_task_need(
-    name: str, source: BoardViewSource, reviewers: list[LocalAgent], pools: Mapping[str, AgentPool]
+    name: str, source: BoardViewInputs, reviewers: list[LocalAgent], pools: Mapping[str, AgentPool]
 ) -> NeedKind | None:
     match found := derive_task_status(name, source.board):
         case InReview(is_withheld=True):
@@ -304,11 +307,11 @@ def _classify_task_need(
             return (
                 REVIEW_NEED if found.needs_person or not _will_an_agent_review(name, source, reviewers, pools) else None
             )
-        case RunningAgentAsks():
+        case AgentAwaitingAnswer():
             return PERMISSION_NEED if found.request.kind == RequestKind.PERMISSION else AGENT_REQUEST_NEED
         case EndedWithQuestion():
             return QUESTION_NEED
-        case OutOfTries():
+        case RetryLimitReached():
             return STUCK_TASK_NEED
         case StuckUntilRetry():
             return _NEED_BY_WAIT_CAUSE.get(found.code, STUCK_TASK_NEED)
@@ -318,7 +321,7 @@ def _classify_task_need(
             return None
 
 
-def _can_review(agent: LocalAgent) -> bool:
+def _can_agent_review(agent: LocalAgent) -> bool:
     """Return whether the local ``agent`` can review submissions, now or later.
 
     A paused agent counts, since its pause ends by itself, unless the agent is not logged in.
@@ -327,10 +330,9 @@ def _can_review(agent: LocalAgent) -> bool:
 
 
 def _will_an_agent_review(
-    name: str, source: BoardViewSource, reviewers: list[LocalAgent], pools: Mapping[str, AgentPool]
+    name: str, source: BoardViewInputs, reviewers: list[LocalAgent], pools: Mapping[str, AgentPool]
 ) -> bool:
-    """Return whether an agent is reviewing the submission of the task ``name``, or an eligible agent will review it
-    later.
+    """Return whether an agent is reviewing the submission of the task ``name``, or will review it later.
 
     ``reviewers`` are the reviewers of this process, and ``pools`` are the reviewer pools of other processes. For each
     pool, only its first agent and its size are known.
@@ -352,12 +354,14 @@ def _will_an_agent_review(
     return any(agent.task == name or agent.name not in authors_and_judges for agent in reviewers)
 
 
-def _build_task_need(kind: NeedKind, name: str, source: BoardViewSource) -> Need:
+def _build_task_need(kind: NeedKind, name: str, source: BoardViewInputs) -> NeedForPerson:
     task, found = source.board.tasks[name], source.get_task_status(name)
     why = wording.explain_wait_for_page(found, source) or ""
     answer, retry = f"swoosh task answer {name} 'your answer'", f"swoosh task retry {name}"
 
-    def need(sentence: str, command: str, request: AgentRequestView | None = None, detail: str | None = None) -> Need:
+    def need(
+        sentence: str, command: str, request: AgentRequestView | None = None, detail: str | None = None
+    ) -> NeedForPerson:
         event = f"{name}:{task.claims}:{request.number if request else task.since_ms}"
         since_ms = request.asked_ms if request else task.since_ms
         return _build_need(
@@ -373,7 +377,7 @@ def _build_task_need(kind: NeedKind, name: str, source: BoardViewSource) -> Need
         )
 
     match found:
-        case RunningAgentAsks(asked):
+        case AgentAwaitingAnswer(asked):
             command = f"swoosh task show {name}" if asked.choices else answer  # it lists the choices
             return need(
                 f"{task.agent} {task_wording.get_request_verb(asked)}: {asked.text}",
@@ -384,14 +388,14 @@ def _build_task_need(kind: NeedKind, name: str, source: BoardViewSource) -> Need
             return need(f"The agent asks: {question}", answer, detail=replace_hidden_characters(question))
         case PlanProposed(tasks):
             proposes = f"{task.agent} proposes {format_count_with_noun(len(tasks), 'task')}"
-            return need(f"{proposes}. Nothing begins before you accept the plan.", format_plan_command(name))
+            return need(f"{proposes}. Nothing begins before you accept the plan.", format_plan_review_command(name))
         case InReview(holds, unpushed=str(unpushed), is_withheld=True):
             sentence = f"{wording.format_as_sentence(unpushed)} {' '.join(map(wording.format_as_sentence, holds))}"
             return need(sentence, f"swoosh task allow-push {name} --commit {task.commit[:SHORT_COMMIT_DIGITS]}")
         case InReview(holds):
             awaited = "your approval" if holds else "a review"
             return need(f"The work of {task.agent} waits for {awaited}. {why}", "swoosh review")
-        case OutOfTries(failures):
+        case RetryLimitReached(failures):
             return need(f"It failed {task_wording.format_repeat_count(failures)}. {why}", retry)
         case StuckUntilRetry(WaitCause.BUDGET):
             return need(f"{why} A retry gives it a new budget.", retry)
@@ -412,7 +416,7 @@ def _build_request_view(attempt: int, asked: AgentInputRequest) -> AgentRequestV
 # --- the project ------------------------------------------------------------------------------------------------------
 
 
-def _find_standstill_needs(source: BoardViewSource) -> Iterator[Need]:
+def _find_pause_or_budget_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]:
     rules = source.board.rules
     if source.board.totals.finished == len(source.board.tasks):
         return
@@ -439,7 +443,7 @@ def _find_standstill_needs(source: BoardViewSource) -> Iterator[Need]:
         )
 
 
-def _find_broken_target_need(source: BoardViewSource) -> Iterator[Need]:
+def _find_broken_target_need(source: BoardViewInputs) -> Iterator[NeedForPerson]:
     queue = source.snapshot.queue
     if not queue.target_failure:
         return
@@ -457,11 +461,11 @@ def _find_broken_target_need(source: BoardViewSource) -> Iterator[Need]:
     )
 
 
-def _find_notice_needs(source: BoardViewSource) -> Iterator[Need]:
-    """Yield a "Needs you" entry for each driver's notice that requires a person.
+def _find_needs_from_notices(source: BoardViewInputs) -> Iterator[NeedForPerson]:
+    """Yield a "Needs you" entry for each notice of a driver that requires a person.
 
-    If a notice has no ``about`` value and reappears on another day, its entry gets a new key, so it counts as a new
-    event.
+    A notice without an ``about`` value counts as a new event if it reappears on another day. Its entry then gets a new
+    key.
     """
     for notice in source.all_notices:
         if heading := NOTICE_HEADINGS.get(notice.kind):
@@ -484,12 +488,13 @@ def _find_notice_needs(source: BoardViewSource) -> Iterator[Need]:
             yield need
 
 
-def _find_accepted_task_needs(source: BoardViewSource) -> Iterator[Need]:
-    """Yield the "Needs you" entries for accepted tasks that are not merged yet.
+def _find_accepted_task_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]:
+    """Yield the "Needs you" entries for accepted tasks that are not merged yet:
+    - One entry for each cause of delay, unless that cause already has its own entry.
+    - One entry for all open pull requests.
+    - One entry for the tasks that were still queued when the run ended.
 
-    Yield one entry for each cause of delay, one entry for all open pull requests, and one entry for the tasks that were
-    still queued when the run ended. Skip a delay whose cause already has its own entry. A delay without a code is
-    attributed to the target branch if that branch fails the check.
+    A delay without a code is attributed to the target branch if that branch fails the check.
     """
     tasks, delivered, queued = source.board.tasks, [], []
     delayed: dict[str, tuple[str, list[str]]] = {}
@@ -513,14 +518,16 @@ def _find_accepted_task_needs(source: BoardViewSource) -> Iterator[Need]:
             f"{len(names):,} tasks cannot be merged",
             source.now_ms - tasks[names[0]].since_ms < NOTICE_GRACE_PERIOD_MS,
         )
-        yield _build_group_need(
+        yield _build_need_for_task_group(
             merge, names, source, title, wording.format_as_sentence(why), command="swoosh queue", is_transient=is_new
         )
     if queued and source.has_ended:
         title = f"{len(queued):,} tasks are not merged yet"
-        yield _build_group_need(merge, queued, source, title, "Accepted work waits until `swoosh up` runs again.")
+        yield _build_need_for_task_group(
+            merge, queued, source, title, "Accepted work waits until `swoosh up` runs again."
+        )
     if delivered:
-        yield _build_group_need(
+        yield _build_need_for_task_group(
             NeedKind("pull_requests", "Pull requests", "merge", ColourTone.NEUTRAL),
             delivered,
             source,
@@ -530,7 +537,7 @@ def _find_accepted_task_needs(source: BoardViewSource) -> Iterator[Need]:
         )
 
 
-def _find_push_needs(source: BoardViewSource) -> Iterator[Need]:
+def _find_unpushed_work_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]:
     """Yield the "Needs you" entries for submissions that are not pushed to the remote yet, one entry for each machine
     and cause.
 
@@ -548,7 +555,7 @@ def _find_push_needs(source: BoardViewSource) -> Iterator[Need]:
             why = "The remote refuses the push. Correct the token or the rule, and the work is pushed from"
         else:
             why = "Its push is allowed. Run `swoosh up` on"
-        yield _build_group_need(
+        yield _build_need_for_task_group(
             NeedKind(UNPUSHED_REASON_CODE, "Push waits", "lock", ColourTone.DANGER),
             names,
             source,
@@ -561,15 +568,15 @@ def _find_push_needs(source: BoardViewSource) -> Iterator[Need]:
 
 
 def _describe_open_pull_requests(delivered: Sequence[str], tasks: Mapping[str, BoardTask]) -> str:
-    drafts = [name for name in delivered if get_recorded_dependencies(tasks[name])]
-    ready = [name for name in delivered if not get_recorded_dependencies(tasks[name])]
+    drafts = [name for name in delivered if get_pull_request_dependencies(tasks[name])]
+    ready = [name for name in delivered if not get_pull_request_dependencies(tasks[name])]
     first = f"Review and merge at the forge: {format_name_list(ready, _LISTED_NAMES_MAX)}. " if ready else ""
     return (
         first + (f"Drafts that wait for other tasks: {format_name_list(drafts, _LISTED_NAMES_MAX)}." if drafts else "")
     ).strip()
 
 
-def _find_missing_worker_needs(source: BoardViewSource) -> Iterator[Need]:
+def _find_missing_worker_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]:
     """Yield one "Needs you" entry for each set of labels that ready tasks require and no present worker has.
 
     The entry is transient if no worker at all is present, since the workers may just be starting.
@@ -578,7 +585,7 @@ def _find_missing_worker_needs(source: BoardViewSource) -> Iterator[Need]:
     for labels, names in workers.find_tasks_lacking_workers(board).items():
         if board.council and isinstance(derive_task_status(names[0], board), NoMatchingMember):
             continue
-        yield _build_group_need(
+        yield _build_need_for_task_group(
             NeedKind("labels", "No agent"),
             names,
             source,
@@ -591,9 +598,10 @@ def _find_missing_worker_needs(source: BoardViewSource) -> Iterator[Need]:
         )
 
 
-def _find_council_needs(source: BoardViewSource) -> Iterator[Need]:
-    """Yield a "Needs you" entry for each problem that keeps the board's council from locking a plan: a quarantine,
-    a failed setup, or unfilled roles.
+def _find_council_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]:
+    """Yield a "Needs you" entry for each problem that keeps the council from locking a plan.
+
+    Such a problem is a quarantine, a failed setup, or unfilled roles.
     """
     council = source.board.council
     if council is None:
@@ -608,7 +616,7 @@ def _find_council_needs(source: BoardViewSource) -> Iterator[Need]:
             subject=_ALL_TASKS_SUBJECT,
             command=f"swoosh quarantine show --project {source.project}",
         )
-    if council.trial and council.has_failed_trial(source.board.rules):
+    if council.trial and council.has_failed_trial_run(source.board.rules):
         yield _build_need(
             NeedKind("setup", "Setup fails", tone=ColourTone.DANGER),
             _compute_short_hash(f"{council.trial.setup}:{council.trial.content_hash}"),
@@ -625,12 +633,12 @@ def _find_council_needs(source: BoardViewSource) -> Iterator[Need]:
             f"The council lacks {format_count_with_noun(len(roles), 'member')}",
             f"It is elected once agents have claimed these roles: {format_name_list(roles, _LISTED_NAMES_MAX)}.",
             subject="the council",
-            command=to_one_line(build_role_claim_command(source.project, roles[0])),
+            command=to_one_line(format_role_claim_command(source.project, roles[0])),
             is_transient=_are_agents_starting(source),
         )
 
 
-def _find_missing_member_needs(source: BoardViewSource) -> Iterator[Need]:
+def _find_missing_member_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]:
     """Yield one "Needs you" entry for each council role that ready tasks need and that no agent fills.
 
     If `swoosh up` has ended, its members are not reported as missing, since they return with its next start.
@@ -645,19 +653,19 @@ def _find_missing_member_needs(source: BoardViewSource) -> Iterator[Need]:
         remedy = (
             "Start one with this command." if found.seat else f"Drop it, or label it `role:NAME` with one of {known}."
         )
-        yield _build_group_need(
+        yield _build_need_for_task_group(
             _MISSING_MEMBER_NEED,
             names,
             source,
             f"{len(names):,} tasks cannot begin",
-            f"{wording.format_as_sentence(task_wording.describe_missing_member(found))} {remedy}",
+            f"{wording.format_as_sentence(task_wording.describe_missing_council_member(found))} {remedy}",
             subject=format_name_list(names, _LISTED_NAMES_MAX),
-            command=to_one_line(build_role_claim_command(source.project, found.role)) if found.seat else None,
+            command=to_one_line(format_role_claim_command(source.project, found.role)) if found.seat else None,
             is_transient=found.seat is not None and _are_agents_starting(source),
         )
 
 
-def _are_agents_starting(source: BoardViewSource) -> bool:
+def _are_agents_starting(source: BoardViewInputs) -> bool:
     """Return whether this process's agents became active so recently that they may not have claimed their council
     roles yet.
     """
@@ -666,15 +674,15 @@ def _are_agents_starting(source: BoardViewSource) -> bool:
     )
 
 
-def _build_group_need(
+def _build_need_for_task_group(
     kind: NeedKind,
     names: Sequence[str],
-    source: BoardViewSource,
+    source: BoardViewInputs,
     title: str,
     sentence: str,
     event: str | None = None,
     **more: Any,
-) -> Need:
+) -> NeedForPerson:
     """Build one "Needs you" entry for the tasks in ``names``, which all wait for the same thing.
 
     ``title`` is used if there are several tasks. For a single task, the entry has the task's title.
@@ -684,7 +692,7 @@ def _build_group_need(
     return _build_need(kind, event, title, sentence, names, since_ms=first.since_ms, **more)
 
 
-def _find_login_need(source: BoardViewSource) -> Iterator[Need]:
+def _find_missing_login_need(source: BoardViewInputs) -> Iterator[NeedForPerson]:
     """Yield a single "Needs you" entry for all agents that are not logged in.
 
     The agents keep retrying, so the entry's key changes only once a day, and not with each retry.
@@ -709,7 +717,7 @@ def _find_login_need(source: BoardViewSource) -> Iterator[Need]:
         )
 
 
-def _find_outage_need(source: BoardViewSource) -> Iterator[Need]:
+def _find_outage_need(source: BoardViewInputs) -> Iterator[NeedForPerson]:
     if outage := detect_lasting_outage(source.board):
         who = to_one_line(outage.latest.agent)
         yield _build_need(
@@ -724,7 +732,7 @@ def _find_outage_need(source: BoardViewSource) -> Iterator[Need]:
         )
 
 
-def _find_halted_agent_needs(source: BoardViewSource) -> Iterator[Need]:
+def _find_halted_agent_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]:
     """Yield one "Needs you" entry for each group of agents that have paused or stopped for the same cause.
 
     Skip causes that have their own entry, such as a missing login.
@@ -755,15 +763,15 @@ def _find_halted_agent_needs(source: BoardViewSource) -> Iterator[Need]:
 
 
 _PROJECT_NEED_FINDERS = (
-    _find_standstill_needs,
+    _find_pause_or_budget_needs,
     _find_council_needs,
     _find_broken_target_need,
-    _find_notice_needs,
+    _find_needs_from_notices,
     _find_accepted_task_needs,
-    _find_push_needs,
+    _find_unpushed_work_needs,
     _find_missing_member_needs,
     _find_missing_worker_needs,
-    _find_login_need,
+    _find_missing_login_need,
     _find_outage_need,
     _find_halted_agent_needs,
 )

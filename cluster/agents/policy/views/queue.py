@@ -10,13 +10,13 @@ from cluster.agents.policy.text import to_one_line
 from cluster.agents.policy.views import wording
 from cluster.agents.policy.views.cards import Badge, ColourTone, TaskLink, build_task_link
 from cluster.agents.policy.views.highlight import replace_hidden_characters
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.source import BoardViewInputs
 from swoosh.state import Check, CheckOutcome, TaskState
 
 SHOWN_QUEUE_TASKS_MAX = 20
 
 
-class CheckRow(msgspec.Struct, frozen=True, kw_only=True):
+class FinishedCheckRow(msgspec.Struct, frozen=True, kw_only=True):
     """Describes a finished check for the page.
 
     Attributes:
@@ -57,7 +57,7 @@ class WaitingTaskRow(msgspec.Struct, frozen=True):
     why: str
 
 
-class QueueView(msgspec.Struct, frozen=True, kw_only=True):
+class MergeQueueView(msgspec.Struct, frozen=True, kw_only=True):
     """Describes the merge queue for the page.
 
     Attributes:
@@ -77,11 +77,11 @@ class QueueView(msgspec.Struct, frozen=True, kw_only=True):
     running: RunningBatchView | None
     waiting: list[WaitingTaskRow]
     waiting_total: int
-    checks: list[CheckRow]
+    checks: list[FinishedCheckRow]
     target_failure: str | None
 
 
-def build_queue_view(source: BoardViewSource) -> QueueView:
+def build_queue_view(source: BoardViewInputs) -> MergeQueueView:
     """Build the view of a project's merge queue."""
     rules, queue, running = source.board.rules, source.snapshot.queue, source.running_check
     target = rules.target or DEFAULT_TARGET_BRANCH
@@ -96,7 +96,7 @@ def build_queue_view(source: BoardViewSource) -> QueueView:
         subject = queue_status.describe_check_subject(running.purpose, (), len(running.tasks))
         batch = RunningBatchView(subject, running.since_ms, links, len(running.tasks))
     waiting = sorted((name for name in accepted if name not in checked), key=lambda name: accepted[name].since_ms)
-    return QueueView(
+    return MergeQueueView(
         target=to_one_line(target),
         commit=(queue.branch == target and queue.commit) or None,
         check=to_one_line(rules.check) or None,
@@ -110,7 +110,7 @@ def build_queue_view(source: BoardViewSource) -> QueueView:
     )
 
 
-def _build_waiting_task_row(name: str, source: BoardViewSource) -> WaitingTaskRow:
+def _build_waiting_task_row(name: str, source: BoardViewInputs) -> WaitingTaskRow:
     task = source.board.tasks[name]
     why = wording.explain_wait_for_page(source.get_task_status(name), source) or wording.to_sentence_case(
         queue_status.explain_queue_wait(name, source.board, source.snapshot.queue, source.now_ms)
@@ -118,9 +118,9 @@ def _build_waiting_task_row(name: str, source: BoardViewSource) -> WaitingTaskRo
     return WaitingTaskRow(build_task_link(name, source), task.since_ms, why)
 
 
-def build_check_row(check: Check) -> CheckRow:
+def build_check_row(check: Check) -> FinishedCheckRow:
     """Build the row that describes a finished check."""
-    return CheckRow(
+    return FinishedCheckRow(
         number=check.number,
         status=_build_check_badge(check),
         passed=check.passed,

@@ -1,6 +1,6 @@
 """Parses the parameters of the routes ``GET view/NAME``, which nodes and `swoosh up` both serve, and selects the view.
 
-A server reads the ``project`` parameter itself, makes a ``BoardViewSource`` of that board, and sends the view as JSON:
+A server reads the ``project`` parameter itself, makes a ``BoardViewInputs`` of that board, and sends the view as JSON:
 
     make_view = select_view_builder("board", request.query)
     view = await run_in_slices(make_view(source), clock.sleep)
@@ -16,7 +16,7 @@ import msgspec
 from cluster.agents.policy.views import board, usage
 from cluster.agents.policy.views.graph import build_graph_view
 from cluster.agents.policy.views.slices import Sliced
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.agents.policy.views.task import build_task_view
 from swoosh.errors import Malformed
 from swoosh.state import TaskState
@@ -26,11 +26,11 @@ SEARCH_CHARS_MAX = 200
 CARD_OFFSET_MAX = 10**9
 
 
-class UnknownTask(LookupError):
+class UnknownTaskError(LookupError):
     """The board has no such task. The error message is a sentence for the user."""
 
 
-class PageSession(msgspec.Struct, frozen=True):
+class PageServerCapabilities(msgspec.Struct, frozen=True):
     """Is the response to ``GET view/session``, and says what the server of the web page can do.
 
     Attributes:
@@ -46,10 +46,10 @@ class PageSession(msgspec.Struct, frozen=True):
     can_judge: bool = False
 
 
-def select_view_builder(name: str, query: Mapping[str, str]) -> Callable[[BoardViewSource], Sliced[msgspec.Struct]]:
+def select_view_builder(name: str, query: Mapping[str, str]) -> Callable[[BoardViewInputs], Sliced[msgspec.Struct]]:
     """Return the function that builds the view ``name`` with the request parameters in ``query``.
 
-    The returned function may raise ``UnknownTask``.
+    The returned function may raise ``UnknownTaskError``.
 
     Raises:
         Malformed: ``name`` is not in ``VIEW_NAMES``, or a parameter is invalid.
@@ -58,7 +58,7 @@ def select_view_builder(name: str, query: Mapping[str, str]) -> Callable[[BoardV
         case "board":
             return partial(board.build_board_view, selection=_parse_card_selection(query))
         case "task" if query.get("task"):
-            return partial(_build_existing_task_view, name=query["task"])
+            return partial(_build_task_view_or_raise, name=query["task"])
         case "task":
             raise Malformed("task: give the id of a task")
         case "usage":
@@ -70,13 +70,13 @@ def select_view_builder(name: str, query: Mapping[str, str]) -> Callable[[BoardV
             raise Malformed(f"there is no view {name[:40]!r}; there are {', '.join(VIEW_NAMES)}")
 
 
-def _build_existing_task_view(source: BoardViewSource, name: str) -> Sliced[msgspec.Struct]:
+def _build_task_view_or_raise(source: BoardViewInputs, name: str) -> Sliced[msgspec.Struct]:
     if name not in source.board.tasks:
-        raise UnknownTask(f"there is no task {name[:80]!r} in the project {source.project}")
+        raise UnknownTaskError(f"there is no task {name[:80]!r} in the project {source.project}")
     return build_task_view(source, name)
 
 
-def _parse_card_selection(query: Mapping[str, str]) -> board.CardSelection:
+def _parse_card_selection(query: Mapping[str, str]) -> board.BoardCardFilter:
     search = query.get("q", "")
     if len(search) > SEARCH_CHARS_MAX:
         raise Malformed(f"q: expected at most {SEARCH_CHARS_MAX} characters, got {len(search)}")
@@ -85,7 +85,7 @@ def _parse_card_selection(query: Mapping[str, str]) -> board.CardSelection:
         which, _, count = part.partition(":")
         key = which if which == board.NEEDS_LIMIT_KEY else _parse_state_parameter("more", which)
         more[key] = _parse_number_parameter("more", count or "?", 0, board.SHOWN_MAX)
-    return board.CardSelection(
+    return board.BoardCardFilter(
         search=search,
         states=tuple(_parse_state_parameter("state", each) for each in query.get("state", "").split(",") if each),
         agent=query.get("agent", ""),

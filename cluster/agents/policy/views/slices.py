@@ -24,7 +24,7 @@ def run_without_pauses(work: Sliced[T]) -> T:
             return result
 
 
-async def run_in_slices(work: Sliced[T], sleep: Callable[[float], Awaitable[None]]) -> T:
+async def run_with_event_loop_pauses(work: Sliced[T], sleep: Callable[[float], Awaitable[None]]) -> T:
     """Run the generator ``work`` to its end, and return the generator's result.
 
     At each yield, await ``sleep(0)`` so that the event loop can do other work. Pass a clock's ``sleep`` method as

@@ -11,7 +11,7 @@ from functools import cached_property
 
 from cluster.agents.policy.merging.problems import convert_warning_to_notice
 from cluster.agents.policy.notices import UserNotice
-from cluster.agents.policy.scheduling.routing import PresentWorkers, find_present_pools
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools, find_present_pools
 from cluster.agents.policy.status.queue_status import get_running_check
 from cluster.agents.policy.status.task_status import TaskStatus, derive_task_status
 from cluster.agents.policy.text import to_one_line
@@ -65,7 +65,7 @@ class LocalAgent:
 
 
 @dataclass(frozen=True)
-class BoardViewSource:
+class BoardViewInputs:
     """Holds a project's board at the time ``now_ms``, with the other data from which views are built.
 
     Attributes:
@@ -96,9 +96,9 @@ class BoardViewSource:
         return get_running_check(self.snapshot.queue, self.now_ms)
 
     @cached_property
-    def workers(self) -> PresentWorkers:
+    def workers(self) -> PresentWorkerPools:
         """These are the workers that are present on any machine."""
-        return PresentWorkers.from_announced_pools(self.snapshot.pools, self.now_ms, *self.expected_workers)
+        return PresentWorkerPools.from_announced_pools(self.snapshot.pools, self.now_ms, *self.expected_workers)
 
     @property
     def all_notices(self) -> list[UserNotice]:
@@ -106,13 +106,13 @@ class BoardViewSource:
         drivers.
         """
         both = (*map(convert_warning_to_notice, self.snapshot.queue.warnings or ()), *self.notices)
-        return list({each.key: each for each in both}.values())
+        return list({each.cause_key: each for each in both}.values())
 
     def get_task_status(self, name: str) -> TaskStatus:
         """Return the status of a task."""
         return derive_task_status(name, self.board, self.running_check, self.workers)
 
-    def find_other_process_pools(self, role: AttemptRole) -> dict[str, AgentPool]:
+    def find_pools_of_other_processes(self, role: AttemptRole) -> dict[str, AgentPool]:
         """Return the agent pools with the given ``role`` that other processes run, keyed by the principal of each
         pool's first agent.
         """

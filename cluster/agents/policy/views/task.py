@@ -23,7 +23,7 @@ from cluster.agents.policy.status.usage import (
     summarize_usage,
 )
 from cluster.agents.policy.submissions import findings
-from cluster.agents.policy.submissions.unpushed import explain_awaited_push
+from cluster.agents.policy.submissions.unpushed import explain_pending_push
 from cluster.agents.policy.tasks.revert import describe_revert_status
 from cluster.agents.policy.text import to_one_line
 from cluster.agents.policy.views.cards import (
@@ -34,21 +34,21 @@ from cluster.agents.policy.views.cards import (
     TaskLink,
     build_task_card,
     build_task_link,
-    list_task_actions,
+    list_available_task_actions,
 )
 from cluster.agents.policy.views.goal import GoalView, build_goal_view
 from cluster.agents.policy.views.highlight import replace_hidden_characters
-from cluster.agents.policy.views.markdown import MarkdownNode, filter_link_address, parse_markdown_tree
+from cluster.agents.policy.views.markdown import MarkdownNode, get_address_if_safe_link, parse_markdown_tree
 from cluster.agents.policy.views.needs import (
     PLAN_REVIEW_NEED,
     REVIEW_NEED,
     AgentRequestView,
-    Need,
-    collect_needs_in_slices,
+    NeedForPerson,
+    collect_needs_with_pauses,
 )
-from cluster.agents.policy.views.queue import CheckRow, build_check_row
+from cluster.agents.policy.views.queue import FinishedCheckRow, build_check_row
 from cluster.agents.policy.views.slices import Sliced
-from cluster.agents.policy.views.source import AgentActivity, BoardViewSource
+from cluster.agents.policy.views.source import AgentActivity, BoardViewInputs
 from cluster.agents.policy.views.wording import explain_wait_for_page, format_as_sentence, to_sentence_case
 from swoosh import budgets
 from swoosh.client.check_status import MergedCheckStatus
@@ -233,7 +233,7 @@ class TaskView(msgspec.Struct, frozen=True, kw_only=True):
     acceptance: str
     proposed_acceptance: str | None
     cause: str | None
-    need: Need | None
+    need: NeedForPerson | None
     question: str | None
     request: AgentRequestView | None
     question_body: list[MarkdownNode | str]
@@ -250,7 +250,7 @@ class TaskView(msgspec.Struct, frozen=True, kw_only=True):
     answers: list[AnswerView]
     messages: list[TaskMessageView]
     verdicts: list[VerdictView]
-    checks: list[CheckRow]
+    checks: list[FinishedCheckRow]
     check_failure: str | None
     check_status: MergedCheckStatus | None
     conflicts: list[str]
@@ -261,13 +261,13 @@ class TaskView(msgspec.Struct, frozen=True, kw_only=True):
     to_review: list[str]
 
 
-def build_task_view(source: BoardViewSource, name: str) -> Sliced[TaskView]:
+def build_task_view(source: BoardViewInputs, name: str) -> Sliced[TaskView]:
     """Build the page of a task that is on the board."""
     tasks, rules = source.board.tasks, source.board.rules
     task = tasks[name]
     body = yield from parse_markdown_tree(task.text)
     dependents = [other for other, each in tasks.items() if name in each.after]
-    needs = yield from collect_needs_in_slices(source)
+    needs = yield from collect_needs_with_pauses(source)
     found, need, read = source.get_task_status(name), needs.find_task_need(name), task.messages_read or 0
     asked = found.question if isinstance(found, EndedWithQuestion) else None
     request, submission, pull = need.request if need else None, _build_submission_view(name, source), task.pull_request
@@ -284,7 +284,7 @@ def build_task_view(source: BoardViewSource, name: str) -> Sliced[TaskView]:
         text=replace_hidden_characters(task.text),
         body=body,
         source=None if task.removed else to_one_line(task.source) or None,
-        source_url=filter_link_address(task.source),
+        source_url=get_address_if_safe_link(task.source),
         outside=task.outside,
         goal=goal,
         part_of=build_task_link(task.part_of, source) if task.part_of else None,
@@ -305,7 +305,7 @@ def build_task_view(source: BoardViewSource, name: str) -> Sliced[TaskView]:
         dependents=[build_task_link(each, source) for each in dependents[:SHOWN_LINKS_MAX]],
         dependents_total=len(dependents),
         submission=submission,
-        pull_request=PullRequestLink(pull.number, pull.state, filter_link_address(pull.url)) if pull else None,
+        pull_request=PullRequestLink(pull.number, pull.state, get_address_if_safe_link(pull.url)) if pull else None,
         note_body=note_body,
         attempts=[*map(_build_ended_attempt_row, task.attempts or ()), *_build_running_attempt_rows(name, source)],
         earlier_attempts=max(0, task.used.attempts - len(task.attempts or ())) if task.used else 0,
@@ -337,7 +337,7 @@ def build_task_view(source: BoardViewSource, name: str) -> Sliced[TaskView]:
         budget=compute_task_budget_use(rules.task_budget, task),
         actions=[
             each
-            for each in list_task_actions(task)
+            for each in list_available_task_actions(task)
             if not (each is PageActionName.APPROVE and _is_approved_by_council(name, source))
         ],
         to_review=[*needs.list_tasks_with_need(PLAN_REVIEW_NEED), *needs.list_tasks_with_need(REVIEW_NEED)][
@@ -346,7 +346,7 @@ def build_task_view(source: BoardViewSource, name: str) -> Sliced[TaskView]:
     )
 
 
-def _describe_task_state(name: str, source: BoardViewSource) -> str | None:
+def _describe_task_state(name: str, source: BoardViewInputs) -> str | None:
     board = source.board
     if isinstance(found := source.get_task_status(name), RemovedAfterRetention):
         return format_as_sentence(found.text)
@@ -356,7 +356,7 @@ def _describe_task_state(name: str, source: BoardViewSource) -> str | None:
             return (note := describe_revert_status(name, board.tasks)) and to_sentence_case(note)
         case TaskState.DROPPED:
             return to_sentence_case(to_one_line(task.note)) or None
-        case TaskState.OPEN if standstill := task_wording.explain_standstill(
+        case TaskState.OPEN if standstill := task_wording.explain_pause_or_spent_budget(
             board, source.snapshot.usage, source.now_ms
         ):
             return " ".join(map(format_as_sentence, filter(None, (standstill, why))))
@@ -364,12 +364,12 @@ def _describe_task_state(name: str, source: BoardViewSource) -> str | None:
             return why
 
 
-def _is_approved_by_council(name: str, source: BoardViewSource) -> bool:
+def _is_approved_by_council(name: str, source: BoardViewInputs) -> bool:
     """Return whether the task's submission has enough approvals, and only waits for the council's phase REVERB."""
     return isinstance(source.get_task_status(name), ApprovedByCouncil)
 
 
-def _build_submission_view(name: str, source: BoardViewSource) -> SubmissionView | None:
+def _build_submission_view(name: str, source: BoardViewInputs) -> SubmissionView | None:
     task = source.board.tasks[name]
     if task.removed or not (task.commit or task.evidence):
         return None
@@ -386,10 +386,10 @@ def _build_submission_view(name: str, source: BoardViewSource) -> SubmissionView
             for each in task.holds or ()
             if not _is_approved_by_council(name, source)
         ],
-        unpushed=(unpushed := explain_awaited_push(task)) and to_sentence_case(unpushed),
+        unpushed=(unpushed := explain_pending_push(task)) and to_sentence_case(unpushed),
         remarks=[to_sentence_case(to_one_line(each)) for each in task.remarks or ()],
         findings=list_review_concerns(task),
-        runs=[to_sentence_case(each) for each in findings.format_evidence_runs(task.runs)] if task.runs else [],
+        runs=[to_sentence_case(each) for each in findings.format_test_runs(task.runs)] if task.runs else [],
         approvals=sum(each.verdict == "approve" for each in task.verdicts.values()),
         approvals_needed=rules.approvals,
         merged=task.merged if task.state == TaskState.MERGED else None,
@@ -418,7 +418,7 @@ def _build_ended_attempt_row(attempt: Attempt) -> AttemptRow:
     )
 
 
-def _build_running_attempt_rows(name: str, source: BoardViewSource) -> Iterator[AttemptRow]:
+def _build_running_attempt_rows(name: str, source: BoardViewInputs) -> Iterator[AttemptRow]:
     """Yield the web page's rows for the running attempt at the task ``name``, and for the reviews of that task that
     this process's agents are running.
     """
@@ -453,7 +453,7 @@ def _convert_legacy_verdicts(task: BoardTask) -> list[PastVerdict]:
     return [PastVerdict(task.claims, work, by, each.verdict, 0, each.reason) for by, each in task.verdicts.items()]
 
 
-def _build_verdict_view(given: PastVerdict, task: BoardTask, source: BoardViewSource) -> VerdictView:
+def _build_verdict_view(given: PastVerdict, task: BoardTask, source: BoardViewInputs) -> VerdictView:
     approves = given.verdict == "approve"
     return VerdictView(
         attempt=given.attempt,

@@ -28,7 +28,7 @@ from cluster.agents.policy.status.usage import summarize_task_usage as used_by_t
 from cluster.agents.policy.text import to_short_line
 from cluster.agents.policy.views.cards import TaskLink, build_task_link
 from cluster.agents.policy.views.slices import TASKS_PER_SLICE, Sliced
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.source import BoardViewInputs
 from swoosh import budgets
 from swoosh.state import Attempt, BoardTask, TaskRules, TaskState, Usage, UsageTotal
 
@@ -93,7 +93,7 @@ class UsageView(msgspec.Struct, frozen=True, kw_only=True):
     tasks_total: int
 
 
-def compute_todays_usage(source: BoardViewSource) -> tuple[UsageSummary, BudgetUse | None]:
+def compute_todays_usage(source: BoardViewInputs) -> tuple[UsageSummary, BudgetUse | None]:
     """Return the project's usage today, and how much of the daily budget it consumes.
 
     The second value is None if no daily budget is set.
@@ -105,7 +105,7 @@ def compute_todays_usage(source: BoardViewSource) -> tuple[UsageSummary, BudgetU
     return summarize_usage(total, running), compute_budget_use(source.board.rules.day_budget, total, running)
 
 
-class DaySummary(msgspec.Struct, frozen=True):
+class TodaysUsageSummary(msgspec.Struct, frozen=True):
     """Summarizes today's usage for the web page's top bar, such as "Today so far" and "$2.63 of $10.00".
 
     ``hint`` says which usage the figure may not include.
@@ -116,7 +116,7 @@ class DaySummary(msgspec.Struct, frozen=True):
     hint: str
 
 
-def build_day_summary(source: BoardViewSource) -> DaySummary:
+def build_todays_usage_summary(source: BoardViewInputs) -> TodaysUsageSummary:
     """Build the summary of today's usage for the web page's top bar.
 
     Running attempts report their usage late, so while there are any, the label is "Today so far". The figure gets the
@@ -135,7 +135,7 @@ def build_day_summary(source: BoardViewSource) -> DaySummary:
         hints.append("Some attempts have ended without reporting their tokens or cost.")
     text = (budget or usage).text
     label = "Today so far" if running and not counted and "at least" not in text else "Today"
-    return DaySummary(label, text, " ".join(hints))
+    return TodaysUsageSummary(label, text, " ".join(hints))
 
 
 def build_task_budget_view(rules: TaskRules) -> TaskBudget | None:
@@ -148,7 +148,7 @@ def build_task_budget_view(rules: TaskRules) -> TaskBudget | None:
     )
 
 
-def build_usage_view(source: BoardViewSource, limit: int = SHOWN) -> Sliced[UsageView]:
+def build_usage_view(source: BoardViewInputs, limit: int = SHOWN) -> Sliced[UsageView]:
     """Build the view of a project's usage, with its ``limit`` costliest tasks."""
     usage, tasks, budget = source.snapshot.usage, source.board.tasks, source.board.rules.task_budget
     attempts: defaultdict[str, list[Attempt]] = defaultdict(list)
@@ -160,7 +160,7 @@ def build_usage_view(source: BoardViewSource, limit: int = SHOWN) -> Sliced[Usag
         if task.used:
             costs[name] = _get_cost_sort_key(task.used)
             if task.used.attempts > len(task.attempts or ()):
-                earlier = budgets.summed([earlier, _compute_discarded_attempt_usage(task, task.used)])
+                earlier = budgets.summed([earlier, _compute_usage_of_pruned_attempts(task, task.used)])
         if number % TASKS_PER_SLICE == 0:
             yield
     claimed = source.get_tasks_in_state(TaskState.CLAIMED).values()
@@ -182,7 +182,7 @@ def build_usage_view(source: BoardViewSource, limit: int = SHOWN) -> Sliced[Usag
         today=used_today,
         day_budget=day_budget,
         task_budget=build_task_budget_view(source.board.rules),
-        resets_ms=budgets.next_day_start_ms(source.now_ms),
+        resets_ms=budgets.compute_next_day_start_ms(source.now_ms),
         days=[
             DayUsage(
                 day, used_today if day == budgets.format_utc_day(source.now_ms) else summarize_usage(usage.days[day])
@@ -222,11 +222,11 @@ def _sum_attempt_usage(attempts: Sequence[Attempt]) -> UsageTotal:
     )
 
 
-def _compute_discarded_attempt_usage(task: BoardTask, whole: UsageTotal) -> UsageTotal:
+def _compute_usage_of_pruned_attempts(task: BoardTask, whole: UsageTotal) -> UsageTotal:
     """Compute the usage of the old attempts that ``task`` no longer records individually.
 
-    Subtract the usage of its recorded and running attempts from its total ``whole``. Tokens or cost are unknown if none
-    of the old attempts has reported them.
+    ``whole`` is the task's total usage. Subtract the usage of the recorded and running attempts from it. Tokens or cost
+    are unknown if none of the old attempts has reported them.
     """
     kept = budgets.summed([_sum_attempt_usage(task.attempts or ()), UsageTotal(task.so_far or Usage())])
     attempts, left = whole.attempts - kept.attempts, budgets.growth(kept.usage, whole.usage)

@@ -1,5 +1,6 @@
-"""Says why a task waits in the web page's wording: in sentences, and without the facts that the task's badges already
-show.
+"""Says why a task waits, in whole sentences for the web page.
+
+It leaves out the facts that the task's badges already show.
 
 The package ``status`` has the same facts as phrases, which the terminal joins into one line.
 """
@@ -12,16 +13,16 @@ from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.task_status import (
+    AgentAwaitingAnswer,
     EndedWithQuestion,
     InReview,
     MergeDelayed,
-    OutOfTries,
-    RunningAgentAsks,
+    RetryLimitReached,
     StuckUntilRetry,
     TaskStatus,
 )
 from cluster.agents.policy.text import to_short_line
-from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.source import BoardViewInputs
 from swoosh.state import AgentInputRequest
 
 _PLAIN_FIRST_WORD_PATTERN = re.compile(r"[a-z]+(?:[ ,:;]|$)")
@@ -37,10 +38,10 @@ def format_as_sentence(phrase: str) -> str:
     return to_sentence_case(phrase) + ("" if phrase.endswith((".", "?", "!", "…")) else ".")
 
 
-def explain_wait_for_page(found: TaskStatus, source: BoardViewSource) -> str | None:
+def explain_wait_for_page(found: TaskStatus, source: BoardViewInputs) -> str | None:
     """Say why a task waits. Return None if it is making progress, is finished, or simply has not had its turn yet."""
     match found:
-        case EndedWithQuestion(text) | RunningAgentAsks(AgentInputRequest(text=text)):
+        case EndedWithQuestion(text) | AgentAwaitingAnswer(AgentInputRequest(text=text)):
             return to_short_line(text)
         case StuckUntilRetry(reason=reason):
             return _format_reason_sentence(reason) or None
@@ -54,8 +55,8 @@ def explain_wait_for_page(found: TaskStatus, source: BoardViewSource) -> str | N
                 f"{to_short_line(source.board.rules.target or DEFAULT_TARGET_BRANCH)} passes the check again."
             )
         case _:
-            why = task_wording.explain_status_wait(found)
-            return why and (format_as_sentence(why) if isinstance(found, OutOfTries) else to_sentence_case(why))
+            why = task_wording.explain_wait_from_status(found)
+            return why and (format_as_sentence(why) if isinstance(found, RetryLimitReached) else to_sentence_case(why))
 
 
 def _format_reason_sentence(text: str) -> str:

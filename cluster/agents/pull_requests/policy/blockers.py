@@ -1,8 +1,7 @@
-"""Turns the blockers of a pull request that its agent cannot fix into warnings for people.
+"""Builds warnings for people about pull requests that are blocked by something that their agents cannot fix.
 
 The log keeps only a few warnings, and one cause often blocks every pull request. So a failing check on the base branch
-gives a single warning, and of the pull requests that are blocked for other reasons, only the first few get their own
-warning.
+gives a single warning. For other causes, only the first few blocked pull requests get their own warning.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, Forg
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.text import format_name_list, to_short_line
 from cluster.agents.pull_requests.policy.decision import PullSnapshot
-from cluster.agents.pull_requests.policy.feedback import format_actor_name
+from cluster.agents.pull_requests.policy.feedback import format_login_or_check_name
 from swoosh.state import BoardTask, MergeWarning, PullState
 
 BLOCKER_WARNING_CODES = (MergerProblem.PULL_REQUEST_BLOCKED, MergerProblem.BASE_CHECK_FAILS)
@@ -102,11 +101,15 @@ def _build_blocked_pull_warning(name: str, blockers: PullBlockers) -> MergeWarni
         causes.append(f"a check waits for a person to approve or start it ({_format_check_names(*waiting)})")
         advice.append("Read the change, and then let the check run at the forge.")
     if event := blockers.dequeued:
-        why = f", because {to_short_line(event.reason, 120)}" if event.reason else f" by {format_actor_name(event.by)}"
+        why = (
+            f", because {to_short_line(event.reason, 120)}"
+            if event.reason
+            else f" by {format_login_or_check_name(event.by)}"
+        )
         causes.append(f"it was removed from the merge queue{why}")
         advice.append("Add it to the queue again, or request changes.")
     links = (
-        f"{format_actor_name(each.name)}: {to_short_line(each.url)} {to_short_line(each.summary)}".rstrip()
+        f"{format_login_or_check_name(each.name)}: {to_short_line(each.url)} {to_short_line(each.summary)}".rstrip()
         for each in blockers.held_up[:_LISTED_NAMES_MAX]
         if each.url
     )
@@ -121,4 +124,4 @@ def _build_blocked_pull_warning(name: str, blockers: PullBlockers) -> MergeWarni
 
 
 def _format_check_names(*checks: ForgeCheck) -> str:
-    return format_name_list(sorted({format_actor_name(each.name) for each in checks}), _LISTED_NAMES_MAX)
+    return format_name_list(sorted({format_login_or_check_name(each.name) for each in checks}), _LISTED_NAMES_MAX)

@@ -24,7 +24,7 @@ class PullCommitOrigin(Enum):
     """An agent wrote the commit, as part of a submission or of unfinished work."""
     PEOPLES = auto()
     PLAIN_MERGE = auto()
-    """The commit is a merge without changes of its own, such as the button "Update branch" creates."""
+    """The commit is a merge without changes of its own. The button "Update branch" creates such commits."""
     EDITED_MERGE = auto()
     """The commit is a person's merge with edits, such as the resolution of a conflict."""
 
@@ -84,7 +84,7 @@ class PullBranch:
             if each not in self.dependency_commits
         ]
 
-    def collect_ancestors(self, commit: str) -> set[str]:
+    def collect_commit_and_ancestors(self, commit: str) -> set[str]:
         """Return a commit of the branch together with all its ancestors on the branch."""
         found = {commit}
         for each in reversed(self.commits):

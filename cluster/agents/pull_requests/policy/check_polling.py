@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, MayFail
+from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, JobMayFail
 
 ROUND_ROBIN_INTERVAL_SECONDS = 55.0
 """At this interval, the CI checks of one more open pull request are read, in rotation.
@@ -20,13 +20,14 @@ request's checks.
 _SECONDS_MIN, _TO_APPEAR_SECONDS, _RUNNING_SECONDS_MAX = 5.0, 300.0, 3_600.0
 
 
-def compute_next_read_delay(age_seconds: float, checks: Sequence[ForgeCheck]) -> float | None:
-    """Return the number of seconds until the CI ``checks`` of a commit that is ``age_seconds`` old should be read
-    again.
+def compute_check_poll_delay_seconds(age_seconds: float, checks: Sequence[ForgeCheck]) -> float | None:
+    """Return the number of seconds until a commit's CI ``checks`` should be read again.
+
+    ``age_seconds`` is the commit's age.
 
     Return None if the commit's pull request can wait for its turn in the regular rotation.
     """
-    if any(each.state is ForgeCheckState.PENDING or each.may_fail is MayFail.NOT_YET_KNOWN for each in checks):
+    if any(each.state is ForgeCheckState.PENDING or each.may_fail is JobMayFail.NOT_YET_KNOWN for each in checks):
         return max(_SECONDS_MIN, age_seconds / 4) if age_seconds < _RUNNING_SECONDS_MAX else None
     return max(_SECONDS_MIN, age_seconds) if age_seconds < _TO_APPEAR_SECONDS else None
 

@@ -1,4 +1,4 @@
-"""Decides what to do about a difference between a task and its pull request.
+"""Decides what to do when a task and its pull request are out of step.
 
 ``decide_pull_action`` returns one action. The driver carries the action out, reads the task and the pull request again,
 and asks again, until no action is left. Each action leaves a state from which the next action follows, so a driver may
@@ -19,25 +19,26 @@ from cluster.agents.pull_requests.policy.feedback import (
     FeedbackRemark,
     PullDiscussion,
     RemarkIntent,
-    build_failure_remarks,
-    bundle_remarks,
+    build_failed_check_remarks,
+    bundle_remarks_within_size_limit,
     collect_new_remarks,
-    format_actor_name,
+    format_login_or_check_name,
 )
 from swoosh.state import BoardTask, Delivery, PullContent, PullRequest, PullState, SteeringAction, TaskState
 
 _OWN_CLOSE_WINDOW_MS = 60_000
-"""A pull request counts as closed by SWOOSH if it was closed within this many milliseconds after SWOOSH's comment
-that announced the closing.
+"""SWOOSH announces in a comment that it closes a pull request.
+
+A closing within this many milliseconds after that comment counts as SWOOSH's own.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class RecordDelivery:
-    """Tells the driver to record on the board that a task's pull request contains the submission ``commit``, and
-    whether the pull request is ``closed``.
+    """Tells the driver to record on the board that a task's pull request contains the submission ``commit``.
 
-    ``content`` and ``altered`` have the same meaning as in ``PullRequest``.
+    ``closed`` says whether the pull request is closed. ``content`` and ``altered`` have the same meaning as in
+    ``PullRequest``.
     """
 
     commit: str
@@ -53,10 +54,10 @@ class ReportMerge:
 
 @dataclass(frozen=True, slots=True)
 class RequestChanges:
-    """Tells the driver to reject a task's accepted submission because of feedback at its pull request, which counts as
-    a failed attempt.
+    """Tells the driver to reject a task's accepted submission because of feedback at its pull request.
 
-    ``by`` is the reviewer's login at the forge, or the name of a failed CI check.
+    The rejection counts as a failed attempt. ``by`` is the reviewer's login at the forge, or the name of a failed CI
+    check.
     """
 
     by: str
@@ -81,9 +82,10 @@ class ReopenTask:
 
 
 @dataclass(frozen=True, slots=True)
-class SteerFromPull:
-    """Tells the driver to apply a person's input at a pull request to its task: pass on a message or an answer,
-    retry the task, or only mark the events as handled.
+class ApplyPullInputToTask:
+    """Tells the driver to apply a person's input at a pull request to its task.
+
+    The ``action`` passes on a message or an answer, retries the task, or only marks the events as handled.
     """
 
     action: SteeringAction
@@ -112,7 +114,7 @@ PullAction = (
     | RequestChanges
     | DeclineTask
     | ReopenTask
-    | SteerFromPull
+    | ApplyPullInputToTask
     | PostPullComment
     | ClosePull
 )
@@ -141,13 +143,13 @@ class PullSnapshot:
         comments = self.discussion.conversation.comments
         return [each for each in comments if each.by in self.discussion.writers and parse_comment_marker(each)]
 
-    def has_comment(self, post: PostPullComment) -> bool:
+    def is_comment_already_posted(self, post: PostPullComment) -> bool:
         """Return whether this comment has already been posted."""
         return post.marker in self.posted or any(
             parse_comment_marker(each) == post.marker for each in self.own_comments
         )
 
-    def find_last_state_change(self, kind: ForgeEventKind) -> ForgeEvent | None:
+    def find_last_close_or_reopen_event(self, kind: ForgeEventKind) -> ForgeEvent | None:
         """Return the event that last closed or reopened the pull request if that event has the given ``kind``.
 
         Otherwise return None.
@@ -165,15 +167,16 @@ def should_watch_pull(task: BoardTask) -> bool:
     return record.state == PullState.OPEN or not task.is_finished or task.state == TaskState.DROPPED
 
 
-def decide_for_unrecorded_pull(
+def decide_action_for_unrecorded_pull(
     name: str, task: BoardTask, pull: ForgePull, base: str
 ) -> RecordDelivery | ClosePull | None:
-    """Decide whether to record or close a pull request that SWOOSH has opened from the task's branch but that the log
-    does not know.
+    """Decide whether to record or close a pull request that SWOOSH has opened, but that the log does not know.
 
-    An earlier release may have opened it, or a merger that died before recording it. Gitea also lets two mergers open a
-    pull request each at the same moment; the pull request that was recorded first then stays. Return None if nothing is
-    to be done here, as for an accepted submission, whose delivery finds the pull request by itself.
+    An earlier release may have opened it, or a merger that died before recording it. Gitea also lets two mergers each
+    open a pull request at the same moment. The one that was recorded first then stays.
+
+    Return None if nothing is to be done here. That is the case for an accepted submission, whose delivery finds the
+    pull request by itself.
     """
     record = task.pull_request
     if pull.state != PullState.OPEN or pull.is_from_fork or pull.base != base or not task.commit or task.removed:
@@ -196,38 +199,39 @@ def decide_pull_action(task: BoardTask, delivery: Delivery, request: PullSnapsho
         return None
     match request.pull.state, PullState(record.state):
         case PullState.MERGED, _:
-            return _decide_for_merged_pull(record, request)
+            return _decide_action_for_merged_pull(record, request)
         case PullState.CLOSED, PullState.OPEN:
-            return _decide_for_newly_closed_pull(task, record, delivery, request)
+            return _decide_action_for_newly_closed_pull(task, record, delivery, request)
         case PullState.CLOSED, _:
-            return _decide_for_already_closed_pull(task, request)
+            return _decide_action_for_already_closed_pull(task, request)
         case _, PullState.CLOSED:
-            return _decide_for_reopened_pull(task, record, request)
+            return _decide_action_for_reopened_pull(task, record, request)
         case _:
-            return _decide_for_open_pull(task, record, request)
+            return _decide_action_for_open_pull(task, record, request)
 
 
 def describe_recorded_action(
-    name: str, step: RequestChanges | DeclineTask | ReopenTask | SteerFromPull, pull: ForgePull
+    name: str, step: RequestChanges | DeclineTask | ReopenTask | ApplyPullInputToTask, pull: ForgePull
 ) -> str | None:
-    """Return the message that a merger prints after it has recorded ``step``, an action caused by a task's pull
-    request.
+    """Describe ``step``, an action that a task's pull request has caused.
+
+    A merger prints this after it has recorded the action.
 
     Return None if the action has no effect, or if its effect is reported elsewhere.
     """
     match step:
         case RequestChanges(by):
-            return f"{name} is sent back, for feedback from {format_actor_name(by)} at {pull.url}"
+            return f"{name} is sent back, for feedback from {format_login_or_check_name(by)} at {pull.url}"
         case DeclineTask():
             return f"{name} waits for a person, because its pull request was closed: {pull.url}"
-        case SteerFromPull(action, by) if action is not SteeringAction.NOTHING:
+        case ApplyPullInputToTask(action, by) if action is not SteeringAction.NOTHING:
             what = "is tried again, at the wish of" if action is SteeringAction.RETRY else f"has a new {action} from"
-            return f"{name} {what} {format_actor_name(by)} at {pull.url}"
+            return f"{name} {what} {format_login_or_check_name(by)} at {pull.url}"
         case _:
             return None
 
 
-def _decide_for_merged_pull(record: PullRequest, request: PullSnapshot) -> PullAction:
+def _decide_action_for_merged_pull(record: PullRequest, request: PullSnapshot) -> PullAction:
     """Decide what to record on the board for a pull request that the forge has merged.
 
     The log's ``record`` may need an update first, because a merger can die between its push and its proposal, and can
@@ -236,26 +240,30 @@ def _decide_for_merged_pull(record: PullRequest, request: PullSnapshot) -> PullA
     return request.unrecorded or (ReportMerge() if record.state == PullState.OPEN else RecordDelivery(record.commit))
 
 
-def _decide_for_newly_closed_pull(
+def _decide_action_for_newly_closed_pull(
     task: BoardTask, record: PullRequest, delivery: Delivery, request: PullSnapshot
 ) -> PullAction | None:
     closing, new_remarks = (
-        request.find_last_state_change(ForgeEventKind.CLOSED),
+        request.find_last_close_or_reopen_event(ForgeEventKind.CLOSED),
         collect_new_remarks(task, request.discussion),
     )
     if task.is_finished or _was_closed_by_swoosh(closing, request):
         return RecordDelivery(record.commit, closed=True)
     if not delivery.reopens:
-        who = format_actor_name(closing.by) if closing else "somebody"
-        why = bundle_remarks(f"{who} closed its pull request without merging it: {request.pull.url}", new_remarks)
+        who = format_login_or_check_name(closing.by) if closing else "somebody"
+        why = bundle_remarks_within_size_limit(
+            f"{who} closed its pull request without merging it: {request.pull.url}", new_remarks
+        )
         if closing and task.has_handled_event(closing.id, closing.at_ms) and task.state == TaskState.STUCK:
             return RecordDelivery(record.commit, closed=True)
-        return DeclineTask(_add_event_to_bundle(task, why, closing))
+        return DeclineTask(_add_event_to_feedback_bundle(task, why, closing))
     reason = f"its pull request was closed and not merged: {request.pull.url}"
     if task.is_delivered:  # the comments first, so that the next attempt begins with them
-        return _build_message_action(request, new_remarks) if new_remarks else ReopenTask(reason)
+        return _build_forward_feedback_action(request, new_remarks) if new_remarks else ReopenTask(reason)
     if task.state == TaskState.ACCEPTED and new_remarks:
-        return RequestChanges(new_remarks[0].by, bundle_remarks(reason, new_remarks, lines_apart=True))
+        return RequestChanges(
+            new_remarks[0].by, bundle_remarks_within_size_limit(reason, new_remarks, lines_apart=True)
+        )
     return None if task.state == TaskState.DONE and new_remarks else RecordDelivery(record.commit, closed=True)
 
 
@@ -268,7 +276,7 @@ def _was_closed_by_swoosh(closing: ForgeEvent | None, request: PullSnapshot) -> 
     return closing is not None and any(0 <= closing.at_ms - each.at_ms <= _OWN_CLOSE_WINDOW_MS for each in notices)
 
 
-def _decide_for_already_closed_pull(task: BoardTask, request: PullSnapshot) -> PullAction | None:
+def _decide_action_for_already_closed_pull(task: BoardTask, request: PullSnapshot) -> PullAction | None:
     """Return the action that passes new comments on a closed pull request to the task's agent, or None if there are no
     new comments.
 
@@ -277,70 +285,81 @@ def _decide_for_already_closed_pull(task: BoardTask, request: PullSnapshot) -> P
     new_remarks = collect_new_remarks(task, request.discussion)
     if task.state not in (TaskState.OPEN, TaskState.CLAIMED, TaskState.STUCK) or not new_remarks:
         return None
-    return _decide_for_command(task, request, new_remarks) or _build_message_action(request, new_remarks)
+    return _decide_action_for_comment_command(task, request, new_remarks) or _build_forward_feedback_action(
+        request, new_remarks
+    )
 
 
-def _decide_for_reopened_pull(task: BoardTask, record: PullRequest, request: PullSnapshot) -> PullAction | None:
-    event = request.find_last_state_change(ForgeEventKind.REOPENED)
+def _decide_action_for_reopened_pull(task: BoardTask, record: PullRequest, request: PullSnapshot) -> PullAction | None:
+    event = request.find_last_close_or_reopen_event(ForgeEventKind.REOPENED)
     if event is None:
         return None
     may_retry = event.by in request.discussion.writers and not task.has_handled_event(event.id, event.at_ms)
     if may_retry and task.state in (TaskState.STUCK, TaskState.DROPPED):
-        heading = f"{format_actor_name(event.by)} reopened its pull request: {request.pull.url}"
-        feedback_bundle = bundle_remarks(heading, collect_new_remarks(task, request.discussion))
-        return SteerFromPull(SteeringAction.RETRY, event.by, _add_event_to_bundle(task, feedback_bundle, event))
+        heading = f"{format_login_or_check_name(event.by)} reopened its pull request: {request.pull.url}"
+        feedback_bundle = bundle_remarks_within_size_limit(heading, collect_new_remarks(task, request.discussion))
+        return ApplyPullInputToTask(
+            SteeringAction.RETRY, event.by, _add_event_to_feedback_bundle(task, feedback_bundle, event)
+        )
     return None if task.is_finished else RecordDelivery(record.commit)
 
 
-def _decide_for_open_pull(task: BoardTask, record: PullRequest, request: PullSnapshot) -> PullAction | None:
+def _decide_action_for_open_pull(task: BoardTask, record: PullRequest, request: PullSnapshot) -> PullAction | None:
     if task.state in (TaskState.DROPPED, TaskState.MERGED):
         notice = PostPullComment(
             *(
-                description.build_drop_notice
+                description.build_dropped_task_notice
                 if task.state == TaskState.DROPPED
                 else description.build_already_merged_notice
             )(task)
         )
-        return ClosePull() if request.has_comment(notice) else notice
+        return ClosePull() if request.is_comment_already_posted(notice) else notice
     if task.is_finished or task.state == TaskState.DONE:  # no agent reads anything until the review has ended
         return None
     if task.state == TaskState.ACCEPTED and request.unrecorded:
         return None  # its delivery is under way, and must be recorded first
     new_remarks = collect_new_remarks(task, request.discussion)
     if task.state != TaskState.ACCEPTED or task.commit == record.commit:  # else they are about an earlier submission
-        new_remarks += build_failure_remarks(task, request.discussion)
-    if command := _decide_for_command(task, request, new_remarks):
+        new_remarks += build_failed_check_remarks(task, request.discussion)
+    if command := _decide_action_for_comment_command(task, request, new_remarks):
         return command
     if feedback := [each for each in new_remarks if each.weight is not RemarkIntent.NOTHING]:
         if task.state != TaskState.ACCEPTED:
-            return _build_message_action(request, new_remarks)
+            return _build_forward_feedback_action(request, new_remarks)
         return RequestChanges(
-            feedback[0].by, bundle_remarks(_format_feedback_heading(request), new_remarks, lines_apart=True)
+            feedback[0].by,
+            bundle_remarks_within_size_limit(_format_feedback_heading(request), new_remarks, lines_apart=True),
         )
-    if task.state == TaskState.STUCK and not request.has_comment(
-        notice := PostPullComment(*description.build_stuck_notice(task))
+    if task.state == TaskState.STUCK and not request.is_comment_already_posted(
+        notice := PostPullComment(*description.build_stuck_task_notice(task))
     ):
         return notice
     return None
 
 
-def _decide_for_command(task: BoardTask, request: PullSnapshot, said: Sequence[FeedbackRemark]) -> SteerFromPull | None:
-    """Return the action for the first ``/swoosh`` command in ``said`` that retries the task or answers its agent's
-    question, or None.
+def _decide_action_for_comment_command(
+    task: BoardTask, request: PullSnapshot, said: Sequence[FeedbackRemark]
+) -> ApplyPullInputToTask | None:
+    """Return the action for the first ``/swoosh`` command that retries the task or answers its agent's question.
 
-    If the task is not stuck, a bare retry command is only marked as handled, so that it cannot take effect later.
+    The commands are in the remarks ``said``. Return None if there is no such command. If the task is not stuck, a bare
+    retry command is only marked as handled, so that it cannot take effect later.
     """
     is_stuck = task.state == TaskState.STUCK
     for each in said:
         if each.weight is RemarkIntent.RETRY and is_stuck:
             others = [other for other in said if other is not each]
-            return SteerFromPull(
-                SteeringAction.RETRY, each.by, bundle_remarks(_format_feedback_heading(request), [each, *others])
+            return ApplyPullInputToTask(
+                SteeringAction.RETRY,
+                each.by,
+                bundle_remarks_within_size_limit(_format_feedback_heading(request), [each, *others]),
             )
         if each.weight is RemarkIntent.RETRY and not each.words:
-            return SteerFromPull(SteeringAction.NOTHING, each.by, FeedbackBundle("", {each.id: each.at_ms}))
+            return ApplyPullInputToTask(SteeringAction.NOTHING, each.by, FeedbackBundle("", {each.id: each.at_ms}))
         if each.weight is RemarkIntent.COMMAND and is_stuck and _was_written_after_question(task, request, each):
-            return SteerFromPull(SteeringAction.ANSWER, each.by, FeedbackBundle(each.words, {each.id: each.at_ms}))
+            return ApplyPullInputToTask(
+                SteeringAction.ANSWER, each.by, FeedbackBundle(each.words, {each.id: each.at_ms})
+            )
     return None
 
 
@@ -351,20 +370,22 @@ def _was_written_after_question(task: BoardTask, request: PullSnapshot, remark: 
     """
     if not isinstance(derive_awaiting_input_status(task), EndedWithQuestion):
         return False
-    marker = description.build_stuck_notice(task).marker
+    marker = description.build_stuck_task_notice(task).marker
     return any(parse_comment_marker(each) == marker and each.at_ms <= remark.at_ms for each in request.own_comments)
 
 
-def _build_message_action(request: PullSnapshot, said: Sequence[FeedbackRemark]) -> SteerFromPull:
+def _build_forward_feedback_action(request: PullSnapshot, said: Sequence[FeedbackRemark]) -> ApplyPullInputToTask:
     first = next((each for each in said if each.weight is not RemarkIntent.NOTHING), said[0])
-    return SteerFromPull(SteeringAction.MESSAGE, first.by, bundle_remarks(_format_feedback_heading(request), said))
+    return ApplyPullInputToTask(
+        SteeringAction.MESSAGE, first.by, bundle_remarks_within_size_limit(_format_feedback_heading(request), said)
+    )
 
 
 def _format_feedback_heading(request: PullSnapshot) -> str:
     return f"feedback at its pull request, {request.pull.url}"
 
 
-def _add_event_to_bundle(task: BoardTask, said: FeedbackBundle, event: ForgeEvent | None) -> FeedbackBundle:
+def _add_event_to_feedback_bundle(task: BoardTask, said: FeedbackBundle, event: ForgeEvent | None) -> FeedbackBundle:
     if event is None or task.has_handled_event(event.id, event.at_ms):
         return said
     return replace(said, events={**said.events, event.id: event.at_ms})

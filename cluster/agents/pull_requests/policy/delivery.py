@@ -17,10 +17,10 @@ from typing import NamedTuple
 
 from cluster.agents.forges.policy.items import ForgePull
 from cluster.agents.policy.commits.change_trailer import SubmissionReference
-from cluster.agents.policy.commits.model import SigningSettings
+from cluster.agents.policy.commits.model import CommitSigningSettings
 from cluster.agents.policy.tasks.unmerged_dependencies import (
     LISTED_DEPENDENCIES_MAX,
-    get_recorded_dependencies,
+    get_pull_request_dependencies,
     list_unmerged_dependencies,
 )
 from cluster.agents.policy.text import format_name_list, format_path_list, to_short_line
@@ -29,14 +29,16 @@ from swoosh.state import BoardTask, Dependency
 
 
 def is_delivery_due(name: str, tasks: Mapping[str, BoardTask]) -> bool:
-    """Return whether the accepted submission of the task ``name`` has no pull request yet, or its pull request was
-    built with different dependencies than the task has now.
+    """Return whether the pull request of the task ``name`` must be opened or rebuilt.
+
+    It must if the accepted submission has no pull request yet, or if the task's dependencies have changed since it was
+    built.
     """
     task = tasks[name]
     if not task.is_delivered:
         return True
     can_record = task.pull_request and task.pull_request.content  # else an earlier release or statechart is involved
-    return bool(can_record) and get_recorded_dependencies(task) != list_unmerged_dependencies(name, tasks)
+    return bool(can_record) and get_pull_request_dependencies(task) != list_unmerged_dependencies(name, tasks)
 
 
 # --- the branch -------------------------------------------------------------------------------------------------------
@@ -88,7 +90,7 @@ def plan_branch_update(
     a person's commit would be lost.
     """
     latest = find_submission_commit(task, branch)
-    included = branch.collect_ancestors(latest.id) if latest else in_submission
+    included = branch.collect_commit_and_ancestors(latest.id) if latest else in_submission
     before, after = (
         [each for each in branch.own_commits if (each.id in included) is wanted] for wanted in (True, False)
     )
@@ -136,7 +138,7 @@ class DependencyConflict:
 
 
 @dataclass(frozen=True, slots=True)
-class OwnConflict:
+class TaskChangeConflict:
     """The task's change, or a person's ``commit`` on top of it, conflicts with the base branch or a dependency."""
 
     commit: str
@@ -145,20 +147,21 @@ class OwnConflict:
 
 @dataclass(frozen=True, slots=True)
 class TaskFailure:
-    """Says that a task's own work keeps it from getting a pull request, for example because the work fails the
-    check while the base branch with its dependencies passes.
+    """Says that a task cannot get a pull request because of its own work.
+
+    For example, the work fails the check, while the base branch with the task's dependencies passes.
     """
 
     reason: str
 
 
-DeliveryObstacle = DependencyConflict | OwnConflict | TaskFailure | HumanCommitObstacle
+DeliveryObstacle = DependencyConflict | TaskChangeConflict | TaskFailure | HumanCommitObstacle
 
 
 def explain_dependency_wait(name: str, obstacle: DeliveryObstacle, dependencies: Sequence[Dependency]) -> str | None:
-    """Return a message that says for which dependency the task ``name`` must wait before it can get its pull request.
+    """Say which dependency the task ``name`` must wait for before it can get its pull request.
 
-    Return None if no dependency is the cause, so that the task goes back to an agent, who can resolve ``obstacle``.
+    Return None if ``obstacle`` is not caused by a dependency. The task then goes back to an agent, who can resolve it.
     """
     if isinstance(obstacle, DependencyConflict):
         return (
@@ -177,7 +180,7 @@ def explain_dependency_wait(name: str, obstacle: DeliveryObstacle, dependencies:
 # --- signing ----------------------------------------------------------------------------------------------------------
 
 
-class SignatureRule(Enum):
+class SignedCommitRequirement(Enum):
     """Says whether the forge accepts only signed commits into the base branch."""
 
     REQUIRED = auto()
@@ -196,7 +199,7 @@ class CommitSigningMode(Enum):
     YES = auto()
 
 
-def choose_signing_mode(rule: SignatureRule, settings: SigningSettings) -> CommitSigningMode:
+def choose_signing_mode(rule: SignedCommitRequirement, settings: CommitSigningSettings) -> CommitSigningMode:
     """Decide whether SWOOSH signs the commits of a pull request.
 
     Signing may need a person to touch a hardware key or type a passphrase, and nobody may be there. So git's setting
@@ -204,17 +207,18 @@ def choose_signing_mode(rule: SignatureRule, settings: SigningSettings) -> Commi
     """
     if settings.asked is not None:
         return CommitSigningMode.YES if settings.asked else CommitSigningMode.NO
-    if rule is SignatureRule.UNKNOWN and settings.signs_own_commits:
+    if rule is SignedCommitRequirement.UNKNOWN and settings.signs_own_commits:
         return CommitSigningMode.IF_POSSIBLE
-    return CommitSigningMode.YES if rule is SignatureRule.REQUIRED else CommitSigningMode.NO
+    return CommitSigningMode.YES if rule is SignedCommitRequirement.REQUIRED else CommitSigningMode.NO
 
 
 # --- after the merge --------------------------------------------------------------------------------------------------
 
 
 class MergeCompleteness(Enum):
-    """Says whether the base branch has a task's change whole, altered or not at all, once the forge reports its
-    pull request as merged.
+    """Says how much of a task's change the base branch has after the forge has merged its pull request.
+
+    The change may be whole, altered or missing.
     """
 
     WHOLE = auto()
@@ -222,7 +226,7 @@ class MergeCompleteness(Enum):
     MISSING = auto()
 
 
-class ReapplyResult(NamedTuple):
+class ReappliedChangeResult(NamedTuple):
     """Holds the result of applying a task's change again to the base branch after the forge has merged its pull
     request.
 
@@ -235,7 +239,9 @@ class ReapplyResult(NamedTuple):
     conflicts: frozenset[str] = frozenset()
 
 
-def classify_merge_completeness(remainder: ReapplyResult, *, has_merge: bool, has_additions: bool) -> MergeCompleteness:
+def classify_merge_completeness(
+    remainder: ReappliedChangeResult, *, has_merge: bool, has_additions: bool
+) -> MergeCompleteness:
     """Classify whether the forge has merged a task's change whole, altered or not at all.
 
     ``remainder`` is the result of applying the change again. ``has_merge`` means that the base branch contains the

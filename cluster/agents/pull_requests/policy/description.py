@@ -21,7 +21,7 @@ from cluster.agents.policy.status.result import list_review_concerns
 from cluster.agents.policy.status.task_status import EndedWithQuestion, StuckUntilRetry, derive_awaiting_input_status
 from cluster.agents.policy.submissions import findings
 from cluster.agents.policy.submissions.approvals import get_real_review_verdicts
-from cluster.agents.policy.tasks.source_issue import match_source_issue
+from cluster.agents.policy.tasks.source_issue import parse_source_issue_url
 from cluster.agents.policy.tasks.unmerged_dependencies import has_closed_pull_request
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line, to_short_line
 from swoosh.state import BoardTask, PullRequest, WaitCause
@@ -44,7 +44,7 @@ _FEEDBACK_INSTRUCTIONS = (
 )
 
 
-class DeliveryEvidence(NamedTuple):
+class ReviewAndCheckSummary(NamedTuple):
     """Describes how a submission was reviewed and checked before it got its pull request.
 
     Attributes:
@@ -60,8 +60,11 @@ class DeliveryEvidence(NamedTuple):
     receipt: str
 
 
-class SignedMerge(NamedTuple):
-    """Holds the ``message``, with a receipt, for merging a pull request's commit ``head`` into the commit ``base``."""
+class MergeWithReceipt(NamedTuple):
+    """Describes the merge of a pull request's commit ``head`` into the commit ``base``.
+
+    ``message`` is its commit message, which contains a receipt.
+    """
 
     base: str
     head: str
@@ -86,12 +89,13 @@ def build_pull_title(task: BoardTask) -> str:
 def build_description_section(
     name: str,
     task: BoardTask,
-    evidence: DeliveryEvidence,
+    evidence: ReviewAndCheckSummary,
     dependencies: Mapping[str, BoardTask],
-    merge: SignedMerge | None,
+    merge: MergeWithReceipt | None,
 ) -> str:
-    """Build SWOOSH's section of a pull request's description, which describes the task's accepted submission and
-    lists its unmerged ``dependencies``.
+    """Build SWOOSH's section of a pull request's description.
+
+    The section describes the task's accepted submission, and lists its unmerged ``dependencies``.
     """
     start = [
         _SECTION_BEGIN_MARKER.format(name=name),
@@ -124,14 +128,14 @@ def is_description_for_task(name: str, description: str) -> bool:
     return f"<!-- swoosh:task {name} " in description or f"Task: {name}" in description.splitlines()
 
 
-def lists_dependencies(description: str) -> bool:
+def has_dependencies_section(description: str) -> bool:
     """Return whether a pull request's ``description`` has SWOOSH's list of other pull requests that must be merged
     first.
     """
     return _DEPENDENCIES_HEADING in description.splitlines()
 
 
-def build_update_notice(task: BoardTask) -> PullNotice:
+def build_new_submission_notice(task: BoardTask) -> PullNotice:
     """Build the comment that announces a new submission on a pull request.
 
     The comment quotes the agent's summary, which may answer the reviewers' questions.
@@ -143,9 +147,10 @@ def build_update_notice(task: BoardTask) -> PullNotice:
     )
 
 
-def build_folded_commits_notice(commits: Sequence[str], branch: str) -> PullNotice:
-    """Build the comment for a pull request that was rebuilt without some commits by people, whose changes are in
-    the new submission.
+def build_absorbed_commits_notice(commits: Sequence[str], branch: str) -> PullNotice:
+    """Build the comment which says that a rebuilt pull request no longer has some ``commits`` that people had pushed.
+
+    Their changes are part of the new submission.
     """
     text = (
         f"SWOOSH has rebuilt this branch. These commits no longer apply by themselves: {', '.join(commits)}. The agent "
@@ -154,7 +159,7 @@ def build_folded_commits_notice(commits: Sequence[str], branch: str) -> PullNoti
     return PullNotice(f"folded {commits[-1]}", text)
 
 
-def build_stuck_notice(task: BoardTask) -> PullNotice:
+def build_stuck_task_notice(task: BoardTask) -> PullNotice:
     """Build the comment for an open pull request whose task waits for a person."""
     marker, status = f"stuck {task.since_ms}", derive_awaiting_input_status(task)
     if isinstance(status, EndedWithQuestion):
@@ -172,7 +177,7 @@ def build_stuck_notice(task: BoardTask) -> PullNotice:
     )
 
 
-def build_drop_notice(task: BoardTask) -> PullNotice:
+def build_dropped_task_notice(task: BoardTask) -> PullNotice:
     """Build the comment for a pull request that is about to be closed because its task was dropped."""
     why = f"\n\n{format_safe_block_quote(_truncate_text(task.note, _REASON_CHARS))}" if task.note.strip() else ""
     return PullNotice(
@@ -192,14 +197,15 @@ def build_already_merged_notice(task: BoardTask) -> PullNotice:
     return PullNotice(f"merged {task.merged}", text)
 
 
-def build_duplicate_notice(recorded: PullRequest) -> PullNotice:
+def build_duplicate_pull_notice(recorded: PullRequest) -> PullNotice:
     """Build the comment for closing a second pull request of the same task."""
     return PullNotice("duplicate", f"SWOOSH has closed this request, because it duplicates {recorded.url}")
 
 
-def build_stranger_notice() -> PullNotice:
-    """Build the comment with which SWOOSH closes a pull request that somebody without write access has opened from
-    a task's branch.
+def build_stranger_pull_notice() -> PullNotice:
+    """Build the comment with which SWOOSH closes a stranger's pull request from a task's branch.
+
+    A stranger is somebody without write access to the repository.
     """
     return PullNotice("stranger", "SWOOSH has closed this request, because it opens the one for this branch itself.")
 
@@ -226,18 +232,20 @@ def _format_dependency_line(task: BoardTask) -> str:
     return "no open request, left out here"
 
 
-def _iter_description_paragraphs(name: str, task: BoardTask, evidence: DeliveryEvidence) -> Iterator[str]:
+def _iter_description_paragraphs(name: str, task: BoardTask, evidence: ReviewAndCheckSummary) -> Iterator[str]:
     if task.note.strip():
         yield from ("### Summary", format_safe_block_quote(task.note))
     yield f"### Task `{name}`"
     yield format_safe_block_quote(_truncate_text(f"{to_one_line(task.title)}\n\n{task.text}", _TASK_CHARS))
-    if match_source_issue(task):
+    if parse_source_issue_url(task):
         yield f"Closes {task.source}"
     yield "### Review and check"
     yield f"{_format_agent_name(task)} has submitted {task.commit[:SHORT_COMMIT_DIGITS]}."
     verdicts = get_real_review_verdicts(task)
     for who, verdict in verdicts.items():
-        yield f"{_escape_name(evidence.names[who])} has approved it{':' if verdict.reason.strip() else '.'}"
+        yield (
+            f"{_escape_name_for_markdown(evidence.names[who])} has approved it{':' if verdict.reason.strip() else '.'}"
+        )
         if verdict.reason.strip():
             yield format_safe_block_quote(_truncate_text(verdict.reason, _REASON_CHARS))
     if not verdicts:
@@ -249,7 +257,7 @@ def _iter_description_paragraphs(name: str, task: BoardTask, evidence: DeliveryE
         )
     if task.runs:
         yield "These runs were made before the review:"
-        yield format_safe_block_quote("\n".join(f"- {each}" for each in findings.format_evidence_runs(task.runs)))
+        yield format_safe_block_quote("\n".join(f"- {each}" for each in findings.format_test_runs(task.runs)))
     if evidence.command is None:
         yield "The project has no check in SWOOSH."
     else:
@@ -260,7 +268,7 @@ def _iter_description_paragraphs(name: str, task: BoardTask, evidence: DeliveryE
     yield "To verify this in a clone, before or after the merge, type `swoosh receipts fetch` and `swoosh audit`."
 
 
-def _format_receipt_section(merge: SignedMerge | None) -> Iterator[str]:
+def _format_receipt_section(merge: MergeWithReceipt | None) -> Iterator[str]:
     """Yield the paragraphs of a pull request's description that contain the receipt, for programs to read.
 
     The receipt is indented, so that it does not count as a receipt line if the forge uses the description as the
@@ -273,10 +281,10 @@ def _format_receipt_section(merge: SignedMerge | None) -> Iterator[str]:
 
 
 def _format_agent_name(task: BoardTask) -> str:
-    return _escape_name(task.agent or "An agent")
+    return _escape_name_for_markdown(task.agent or "An agent")
 
 
-def _escape_name(name: str) -> str:
+def _escape_name_for_markdown(name: str) -> str:
     return sanitize_forge_markdown(
         to_short_line(name.replace("`", "'").replace("~", "-"), 80)
     )  # they could begin a code block

@@ -19,7 +19,9 @@ _THREAD_INTRODUCTION = "This replies to the following. It shows what is meant, a
 C = TypeVar("C", bound=ForgeComment | ReviewComment)
 
 
-def pair_with_earlier_comments(comments: Sequence[C], is_new: Callable[[C], bool]) -> Iterator[tuple[C, list[C]]]:
+def pair_new_comments_with_thread_context(
+    comments: Sequence[C], is_new: Callable[[C], bool]
+) -> Iterator[tuple[C, list[C]]]:
     """Yield each comment for which ``is_new`` is true, together with the earlier comments of its thread as context.
 
     An earlier comment is attached only to the first new comment that follows it.
@@ -54,18 +56,17 @@ def format_thread_context(
             )
     if left_out := len(earlier) - len(kept):
         parts.insert(1, (f"({left_out} comments are left out.)", ""))
-    share = _compute_length_limit(
+    share = _compute_fair_truncation_length(
         [len(text) for _, text in parts], chars - len(_THREAD_INTRODUCTION) - sum(len(x) + 3 for x, _ in parts)
     )
     lines = (line for who, text in parts for line in (who, text if len(text) <= share else f"{text[:share]}…"))
     return "\n".join(filter(None, (_THREAD_INTRODUCTION, *lines)))[:chars]
 
 
-def _compute_length_limit(lengths: list[int], room: int) -> int:
-    """Return the greatest length at which texts with the given ``lengths`` can be cut so that together they fit into
-    ``room`` characters.
+def _compute_fair_truncation_length(lengths: list[int], room: int) -> int:
+    """Return the greatest length to which texts can be cut so that together they fit into ``room`` characters.
 
-    Texts that are shorter than this limit leave their unused room to the longer texts.
+    ``lengths`` holds the texts' full lengths. Shorter texts leave their unused room to the longer ones.
     """
     for done, length in enumerate(sorted(lengths)):
         if length > (share := max(room, 0) // (len(lengths) - done)):

@@ -10,7 +10,7 @@ from cluster.agents.policy.text import format_name_list, to_one_line
 from swoosh.state import BoardTask, MergeQueue, TaskRules, TaskState
 
 
-class OfferedMerge(NamedTuple):
+class MergeCandidate(NamedTuple):
     """Describes a task's merge that the user's branch lacks, and that `swoosh take` could apply.
 
     ``doubt``, if set, says why the user may not want the merge.
@@ -21,24 +21,24 @@ class OfferedMerge(NamedTuple):
 
 
 class MergeSelection(NamedTuple):
-    """Holds the positions of the merges that `swoosh take` has selected from the offered merges, in order, and
-    notes for the user.
+    """Holds the merges that `swoosh take` has selected, and notes for the user.
+
+    ``positions`` lists their indexes among the candidate merges, in order.
     """
 
     positions: list[int]
     notes: list[str]
 
 
-def select_merges(
-    offers: Sequence[OfferedMerge], tasks: Mapping[str, BoardTask], named: Sequence[str]
+def select_merges_to_take(
+    offers: Sequence[MergeCandidate], tasks: Mapping[str, BoardTask], named: Sequence[str]
 ) -> MergeSelection:
-    """Select the merges that `swoosh take` applies: those of the ``named`` tasks and their dependencies, or all
-    ``offers`` if no task is named.
+    """Select the merges that `swoosh take` applies.
 
-    An offer with a ``doubt``, which the user may not want, is selected only if its task is named.
+    These are the merges of the ``named`` tasks and their dependencies, or all ``offers`` if no task is named. An offer
+    with a ``doubt``, which the user may not want, is selected only if its task is named.
 
-    Raises:
-        ValueError: A named task does not exist, or is not merged.
+    Raise ``ValueError`` if a named task does not exist, or is not merged.
     """
     offered, needs = dict.fromkeys(each.task for each in offers), _build_dependency_graph(offers, tasks)
     for name in named:
@@ -49,10 +49,10 @@ def select_merges(
     for name in offered:  # reverted work is taken without its revert only if it is named
         if (reverted := get_reverted_task_id(tasks[name])) in needs and reverted not in named:
             needs[reverted].append(name)
-    wanted = _find_reachable(named, needs) if named else set(offered)
+    wanted = _find_reachable_nodes(named, needs) if named else set(offered)
     newest = {each.task: position for position, each in enumerate(offers)}
     doubts = {name: doubt for name, at in newest.items() if (doubt := offers[at].doubt) and name in wanted - {*named}}
-    blocked = (_find_reachable(doubts, _reverse_edges(needs)) & wanted) - {*named}
+    blocked = (_find_reachable_nodes(doubts, _reverse_edges(needs)) & wanted) - {*named}
     positions = [
         position
         for position, each in enumerate(offers)
@@ -76,7 +76,7 @@ def select_merges(
     return MergeSelection(positions, [f"{text}: {format_name_list(names)}." for text, names in notes.items() if names])
 
 
-def find_reverted_pairs(names: Sequence[str], tasks: Mapping[str, BoardTask]) -> list[tuple[int, int]]:
+def pair_tasks_with_their_reverts(names: Sequence[str], tasks: Mapping[str, BoardTask]) -> list[tuple[int, int]]:
     """Return the position of each reverted task in ``names``, paired with the position of its revert."""
     latest, pairs = dict[str | None, int](), []
     for position, name in enumerate(names):
@@ -87,7 +87,7 @@ def find_reverted_pairs(names: Sequence[str], tasks: Mapping[str, BoardTask]) ->
     return pairs
 
 
-def _build_dependency_graph(offers: Sequence[OfferedMerge], tasks: Mapping[str, BoardTask]) -> dict[str, list[str]]:
+def _build_dependency_graph(offers: Sequence[MergeCandidate], tasks: Mapping[str, BoardTask]) -> dict[str, list[str]]:
     """Map each task to the tasks that `swoosh take` must apply together with it.
 
     Each task needs its dependencies. In addition, a goal needs its tasks, a revert needs the task that it reverts, and
@@ -116,7 +116,7 @@ def _reverse_edges(edges: Mapping[str, Iterable[str]]) -> dict[str, list[str]]:
     return reversed_edges
 
 
-def _find_reachable(names: Collection[str], edges: Mapping[str, Iterable[str]]) -> set[str]:
+def _find_reachable_nodes(names: Collection[str], edges: Mapping[str, Iterable[str]]) -> set[str]:
     visited, waiting = set(names), list(names)
     while waiting:
         new = set(edges.get(waiting.pop(), ())) - visited
@@ -125,7 +125,7 @@ def _find_reachable(names: Collection[str], edges: Mapping[str, Iterable[str]]) 
     return visited
 
 
-def has_passed_check(tree: str, rules: TaskRules, queue: MergeQueue, tasks: Mapping[str, BoardTask]) -> bool:
+def has_tree_passed_check(tree: str, rules: TaskRules, queue: MergeQueue, tasks: Mapping[str, BoardTask]) -> bool:
     """Return whether the latest run of the project's current check on the git ``tree`` has passed.
 
     Return False if the tree was never checked.

@@ -28,7 +28,7 @@ def format_backup_branch_name(commit: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class ResetPlan:
+class TargetResetPlan:
     """Describes what `swoosh target reset` is about to do.
 
     Attributes:
@@ -55,7 +55,7 @@ class ResetPlan:
     reverts: tuple[str, ...]
 
     @property
-    def backups(self) -> dict[str, str]:
+    def backup_tips_by_branch(self) -> dict[str, str]:
         """This maps the name of each backup branch to the discarded tip that it preserves.
 
         Tips that the repository lacks are left out.
@@ -66,12 +66,19 @@ class ResetPlan:
         """Return the reset as a dictionary for the command's JSON output."""
         tasks = {"reopened": self.reopened, "dropped": (*self.dropped, *self.reverts)}
         commits = [{"commit": each.id, "subject": each.subject} for each in self.commits]
-        return {"target": self.branch, "commit": self.commit.id, **tasks, "commits": commits, "kept": self.backups}
+        return {
+            "target": self.branch,
+            "commit": self.commit.id,
+            **tasks,
+            "commits": commits,
+            "kept": self.backup_tips_by_branch,
+        }
 
 
 def select_tasks_to_drop(lost: list[str], tasks: Mapping[str, BoardTask], *, drop: bool) -> set[str]:
-    """Return which of the ``lost`` tasks, whose work a reset of the target branch discards, are dropped instead of
-    reopened.
+    """Select the ``lost`` tasks that are dropped instead of reopened.
+
+    A task is lost if a reset of the target branch discards its work.
 
     With ``drop``, all lost tasks are dropped. Otherwise drop only the reverts of other lost tasks, and the tasks that
     were removed after the retention period, which no agent could do again.
@@ -83,9 +90,11 @@ def select_tasks_to_drop(lost: list[str], tasks: Mapping[str, BoardTask], *, dro
 
 
 def find_unfinished_reverts(lost: list[str], tasks: Mapping[str, BoardTask]) -> list[str]:
-    """Return the unfinished tasks that are to revert one of the ``lost`` tasks, whose work a reset discards.
+    """Return the unfinished tasks that would revert one of the ``lost`` tasks.
 
-    Such a revert must be dropped, or it would undo the task's work once that has been done again.
+    A task is lost if a reset discards its work.
+
+    Such a revert must be dropped. Otherwise it would undo the task's work once that has been done again.
     """
     names = set(lost)
     return [
@@ -95,7 +104,7 @@ def find_unfinished_reverts(lost: list[str], tasks: Mapping[str, BoardTask]) -> 
     ]
 
 
-def describe_reset(reset: ResetPlan, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
+def describe_reset(reset: TargetResetPlan, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
     """Yield the lines that tell the user what the reset will do."""
     verb = "stays at" if reset.tip == reset.commit.id else "goes back to"
     yield (
@@ -118,7 +127,7 @@ def describe_reset(reset: ResetPlan, tasks: Mapping[str, BoardTask]) -> Iterator
     yield from _describe_consequences(reset, tasks)
 
 
-def _describe_consequences(reset: ResetPlan, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
+def _describe_consequences(reset: TargetResetPlan, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
     if reset.reverts:
         yield f"These reverts are no longer needed, and are dropped: {format_name_list(reset.reverts, _TASKS_NAMED)}."
     lost = {*reset.reopened, *reset.dropped, *reset.reverts}

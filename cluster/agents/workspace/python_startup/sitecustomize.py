@@ -12,7 +12,7 @@ from importlib.machinery import PathFinder
 from importlib.util import module_from_spec
 
 
-def _map_to_workspace(path: str, *, may_be_gone: bool = False) -> str:
+def _map_checkout_path_to_workspace(path: str, *, may_be_gone: bool = False) -> str:
     """Return the path in the workspace that corresponds to ``path`` in the user's checkout.
 
     Return ``path`` unchanged if it is in a Python environment, or in an ignored folder that the workspace lacks.
@@ -30,18 +30,18 @@ def _map_to_workspace(path: str, *, may_be_gone: bool = False) -> str:
 
 
 def _redirect_imports_to_workspace() -> None:
-    sys.path[:] = dict.fromkeys(map(_map_to_workspace, sys.path))
+    sys.path[:] = dict.fromkeys(map(_map_checkout_path_to_workspace, sys.path))
     for name, module in list(sys.modules.items()):
         if name.startswith("__editable__"):  # the import hook of setuptools
-            _redirect_modules(getattr(module, "MAPPING", {}))
+            _redirect_module_paths(getattr(module, "MAPPING", {}))
             for folders in getattr(module, "NAMESPACES", {}).values():
-                folders[:] = map(_map_to_workspace, folders)
+                folders[:] = map(_map_checkout_path_to_workspace, folders)
         elif name == "editables.redirector":  # that of hatch and pdm
-            _redirect_modules(getattr(getattr(module, "RedirectingFinder", None), "_redirections", {}))
+            _redirect_module_paths(getattr(getattr(module, "RedirectingFinder", None), "_redirections", {}))
 
 
-def _redirect_modules(paths: dict[str, str]) -> None:
-    paths.update({name: _map_to_workspace(path, may_be_gone=True) for name, path in paths.items()})
+def _redirect_module_paths(paths: dict[str, str]) -> None:
+    paths.update({name: _map_checkout_path_to_workspace(path, may_be_gone=True) for name, path in paths.items()})
 
 
 def _run_shadowed_sitecustomize() -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.agents.councils.policy.cycle import SETUP_RETRY_MS, RunSetupTrial, TakeIngestionStep, WaitInCycle
+from cluster.agents.councils.policy.cycle import SETUP_RETRY_MS, RunSetupTrial, TakeIngestionStep, WaitForBoardChange
 from cluster.agents.policy.scheduling import scheduler
 from swoosh import limits, submission, wal
 from swoosh.state import DEFAULT_PHASE_DURATION_MS, DeliveredWork
@@ -21,8 +21,8 @@ def test_a_project_without_tasks_is_prepared_and_then_rests():
     assert story.decide(is_content_current=False) == TakeIngestionStep()
     steps = ["ENVIRONMENT_TRIAL_RECORDED", "COUNCIL_TOOLING_SYNCED", "ENVIRONMENT_HEALTHY", "EXECUTION_BEGUN"]
     assert story.advance() == steps
-    assert story.decide() == WaitInCycle("a task that can begin")
-    assert scheduler.only_a_person_can_help(story.board)
+    assert story.decide() == WaitForBoardChange("a task that can begin")
+    assert scheduler.is_automatic_work_exhausted(story.board)
 
 
 def test_independent_tasks_take_one_cycle_and_a_dependent_one_the_next():
@@ -34,7 +34,7 @@ def test_independent_tasks_take_one_cycle_and_a_dependent_one_the_next():
     assert story.advance() == TO_REVERB
     story.merge("api")
     assert story.advance() == []
-    assert not scheduler.only_a_person_can_help(story.board)
+    assert not scheduler.is_automatic_work_exhausted(story.board)
     story.merge("db")
     assert story.advance() == ["CYCLE_SUBMITTED", "CYCLE_ENDED", "CYCLE_PLAN_LOCKED"]
     assert story.council.plan.tasks == ("ui",)
@@ -117,7 +117,7 @@ def test_a_council_of_one_is_reviewed_by_a_person():
     story = story_with("api", seats={"lead": "alice"})
     story.submit("alice", "api")
     assert story.advance() == [*TO_REVERB, "CYCLE_ENDED"]
-    assert scheduler.only_a_person_can_help(story.board)
+    assert scheduler.is_automatic_work_exhausted(story.board)
     story.judge("op", "api")
     assert story.advance() == ["CYCLE_PLAN_LOCKED", *TO_REVERB]
     assert story.regions.tasks.entries["api"].state == "ACCEPTED"
@@ -148,7 +148,7 @@ def test_a_replacement_ends_the_cycle_and_loses_nothing():
     story.announce("bob", lease_ms=0)
     story.announce("dave")
     story.does("dave", "COUNCIL_SEAT_CLAIMED", role="build", agent="dave")
-    assert story.decide() == WaitInCycle("the election of its council")
+    assert story.decide() == WaitForBoardChange("the election of its council")
     story.elect()
     assert story.advance() == ["CYCLE_INTERRUPTED", "COUNCIL_TOOLING_SYNCED", "CYCLE_PLAN_LOCKED"]
     assert set(story.council.plan.tasks) == {"api", "db", "spec"}
@@ -160,8 +160,8 @@ def test_a_failed_setup_is_tried_again_only_when_that_may_help():
     story = BoardCouncilStory()
     story.add("brief", goal=True)
     story.does("pam", "ENVIRONMENT_TRIAL_RECORDED", passed=False, output="no network")
-    assert story.decide() == WaitInCycle("a setup that works", SETUP_RETRY_MS / 1000)
-    assert scheduler.only_a_person_can_help(story.board) and not story.claimable_by("alice")
+    assert story.decide() == WaitForBoardChange("a setup that works", SETUP_RETRY_MS / 1000)
+    assert scheduler.is_automatic_work_exhausted(story.board) and not story.claimable_by("alice")
     story.solo.tick(SETUP_RETRY_MS)
     assert story.decide() == RunSetupTrial("")
     story.advance()

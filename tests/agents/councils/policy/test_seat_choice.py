@@ -1,11 +1,17 @@
 """Agents claim only seats that the guards let them have."""
 
-from cluster.agents.councils.policy.seats import ABSENT_MEMBER_WAIT_SECONDS, ClaimSeat, Seated, Standby, choose_seat
+from cluster.agents.councils.policy.seats import (
+    ABSENT_MEMBER_WAIT_SECONDS,
+    ClaimSeat,
+    NoSeatAvailable,
+    SeatHeldOrClaimed,
+    decide_seat_action,
+)
 from tests.helpers.board_council import BoardCouncilStory
 
 
 def choose(story, name, role=None):
-    return choose_seat(story.council, story.solo.principals[name], name, role)
+    return decide_seat_action(story.council, story.solo.principals[name], name, role)
 
 
 def take_seat(story, name, role=None):
@@ -17,24 +23,24 @@ def take_seat(story, name, role=None):
 
 def test_required_roles_are_claimed_first_and_an_optional_one_also_after_the_election():
     story = BoardCouncilStory(seats={"lead": "alice"}, roles=("lead", "build"), optional=("docs",))
-    assert isinstance(choose(story, "bob", "lead"), Standby)
+    assert isinstance(choose(story, "bob", "lead"), NoSeatAvailable)
     assert "lead, build, docs" in choose(story, "bob", "boss").reason
     take_seat(story, "bob")
-    assert choose(story, "bob") == Seated("build")
+    assert choose(story, "bob") == SeatHeldOrClaimed("build")
     story.elect()
     assert take_seat(story, "carol").patience_seconds == 0
-    assert choose(story, "carol") == Seated("docs")
+    assert choose(story, "carol") == SeatHeldOrClaimed("docs")
 
 
 def test_a_seat_is_offered_once_its_members_report_has_expired():
     story = BoardCouncilStory()
     story.solo.fact("agent", story.solo.principals["bob"], {"name": "bob"}, expires_at=story.solo.now_ms + 180_000)
     story.announce("bob", lease_ms=0)
-    assert isinstance(choose(story, "dave"), Standby), "a member that has just left may come back"
+    assert isinstance(choose(story, "dave"), NoSeatAvailable), "a member that has just left may come back"
     story.solo.tick(180_000)
     assert take_seat(story, "dave").patience_seconds == ABSENT_MEMBER_WAIT_SECONDS
-    assert choose(story, "dave") == Seated("build")
-    assert isinstance(choose(story, "bob", "build"), Standby)
+    assert choose(story, "dave") == SeatHeldOrClaimed("build")
+    assert isinstance(choose(story, "bob", "build"), NoSeatAvailable)
 
 
 def test_an_ejected_member_does_not_claim_its_role_again():
@@ -47,4 +53,4 @@ def test_an_ejected_member_does_not_claim_its_role_again():
 def test_a_council_with_its_own_electors_offers_no_seat():
     story = BoardCouncilStory(formed=False)
     story.announce("bob", lease_ms=0)
-    assert isinstance(choose(story, "dave"), Standby)
+    assert isinstance(choose(story, "dave"), NoSeatAvailable)

@@ -8,10 +8,10 @@ from cluster.agents.policy.attempts import outcomes
 from cluster.agents.policy.attempts.availability import (
     ERRORS_BEFORE_BLAMING_TASK,
     LIMIT_RESET_MARGIN_MS,
-    CommandAvailability,
+    AgentCommandAvailability,
 )
 from cluster.agents.policy.attempts.outcomes import AttemptCircumstances, ReadyForSubmissionGate
-from cluster.agents.policy.attempts.pool import PoolPresence, decide_pool_presence
+from cluster.agents.policy.attempts.pool import PoolPresenceStatus, decide_pool_presence
 from cluster.agents.policy.attempts.replies import ReviewerApproval, ReviewerRejection
 from cluster.agents.policy.runs import AgentUnavailability, CommandEndCause, CommandExit, FinishedAgentRun
 from swoosh.client.tasks import BoardSnapshot, Ending
@@ -29,7 +29,7 @@ def run(reply="", code=0, seconds=60.0, stop=CommandEndCause.EXITED, **more):
 
 def of_work(run, changed=True, slept=False):
     board = BoardSnapshot(TaskRules(), {"a": BoardTask("Do it", state="CLAIMED")})
-    return outcomes.decide_work_outcome(run, AttemptCircumstances("a", board, 0, changed, slept))
+    return outcomes.decide_worker_run_outcome(run, AttemptCircumstances("a", board, 0, changed, slept))
 
 
 @pytest.mark.parametrize(
@@ -93,16 +93,16 @@ def test_the_outcome_of_work(ran, how, expected):
     ],
 )
 def test_the_outcome_of_a_review(ran, conversational, expected):
-    assert outcomes.decide_review_outcome(ran, conversational=conversational, slept=False) == expected
+    assert outcomes.decide_reviewer_run_outcome(ran, conversational=conversational, slept=False) == expected
 
 
 def test_a_test_suite_that_fails_after_the_machine_slept_rejects_nothing():
-    assert outcomes.decide_review_outcome(run("timeout", 1), conversational=False, slept=True) == SLEPT
+    assert outcomes.decide_reviewer_run_outcome(run("timeout", 1), conversational=False, slept=True) == SLEPT
 
 
 def pauses(why, times):
     """The seconds of each pause, if every run fails as soon as the pause before it is over."""
-    availability, now, seconds = CommandAvailability(), 0, []
+    availability, now, seconds = AgentCommandAvailability(), 0, []
     for _ in range(times):
         availability.record_unavailable_run("a", why, now, now + 1)
         seconds.append((availability.cooldown.until_ms - now) // 1000)
@@ -123,21 +123,21 @@ def test_only_a_person_can_help_with_a_login_but_a_limit_ends_by_itself():
 def test_a_member_that_waits_for_a_login_is_available_after_each_cooldown():
     cooldown = pauses(LOGIN, 3)[1]
     at = partial(decide_pool_presence, 1, cooldown, None)
-    assert at(cooldown.until_ms - 1, is_member=True) is at(cooldown.until_ms) is PoolPresence.GONE
-    assert at(cooldown.until_ms, is_member=True) is PoolPresence.AVAILABLE
+    assert at(cooldown.until_ms - 1, is_member=True) is at(cooldown.until_ms) is PoolPresenceStatus.GONE
+    assert at(cooldown.until_ms, is_member=True) is PoolPresenceStatus.AVAILABLE
 
 
 @pytest.mark.parametrize(
     ("reset", "until"), [(7_200_000, 7_200_000 + LIMIT_RESET_MARGIN_MS), (0, 11_000), (10**12, 11_000)]
 )
 def test_agents_wait_for_a_reset_that_can_be_true(reset, until):
-    availability = CommandAvailability()
+    availability = AgentCommandAvailability()
     availability.record_unavailable_run("a", AgentUnavailability(AttemptCause.LIMIT, "limit", reset), 0, 1_000)
     assert availability.cooldown.until_ms == until
 
 
 def test_a_limit_that_is_always_said_to_end_in_a_second_is_tried_less_and_less_often():
-    availability, now, seconds = CommandAvailability(), 0, []
+    availability, now, seconds = AgentCommandAvailability(), 0, []
     for _ in range(8):
         availability.record_unavailable_run(
             "a", AgentUnavailability(AttemptCause.LIMIT, "limit", now + 1_000), now, now
@@ -148,74 +148,76 @@ def test_a_limit_that_is_always_said_to_end_in_a_second_is_tried_less_and_less_o
 
 
 def test_runs_that_began_before_a_pause_neither_double_it_nor_end_it():
-    availability = CommandAvailability()
+    availability = AgentCommandAvailability()
     for task in "abcdefgh":
         availability.record_unavailable_run(task, LIMIT, 0, 1_000)
-    availability.record_started_run("i", 500, succeeded=True)
+    availability.record_available_run("i", 500, succeeded=True)
     assert (availability.cooldown.number, availability.cooldown.until_ms) == (1, 11_000)
-    availability.record_started_run("a", 11_000)
+    availability.record_available_run("a", 11_000)
     assert availability.cooldown is None
 
 
 def test_an_unexplained_error_is_the_fault_of_a_task_once_the_command_works_with_others():
-    availability = CommandAvailability()
+    availability = AgentCommandAvailability()
     for _ in range(2 * ERRORS_BEFORE_BLAMING_TASK):
-        assert not availability.is_task_at_fault("bad", UNKNOWN)
+        assert not availability.is_error_caused_by_task("bad", UNKNOWN)
         availability.record_unavailable_run("bad", UNKNOWN, 0, 0)
     assert list(availability.order_problem_tasks_last(["bad", "good"])) == ["good", "bad"]
-    availability.record_started_run("good", 0, succeeded=True)
-    assert availability.is_task_at_fault("bad", UNKNOWN)
-    assert not availability.is_task_at_fault("bad", LIMIT) and not availability.is_task_at_fault("new", UNKNOWN)
+    availability.record_available_run("good", 0, succeeded=True)
+    assert availability.is_error_caused_by_task("bad", UNKNOWN)
+    assert not availability.is_error_caused_by_task("bad", LIMIT) and not availability.is_error_caused_by_task(
+        "new", UNKNOWN
+    )
 
 
 def test_a_run_that_began_before_the_first_error_does_not_blame_the_task():
-    availability = CommandAvailability()
+    availability = AgentCommandAvailability()
     availability.record_unavailable_run("a", UNKNOWN, 1_000, 2_000)
-    availability.record_started_run("good", 0, succeeded=True)
-    assert not availability.is_task_at_fault("a", UNKNOWN)
+    availability.record_available_run("good", 0, succeeded=True)
+    assert not availability.is_error_caused_by_task("a", UNKNOWN)
 
 
 def test_a_run_that_gets_going_with_a_task_clears_its_errors_also_if_it_fails():
-    availability = CommandAvailability()
+    availability = AgentCommandAvailability()
     availability.record_unavailable_run("a", UNKNOWN, 0, 0)
-    availability.record_started_run("good", 1, succeeded=True)
-    availability.record_started_run("a", 2, failed=True, blamed=True)
-    assert availability.is_task_at_fault("a", UNKNOWN)
-    availability.record_started_run("a", 3, failed=True)
-    assert not availability.is_task_at_fault("a", UNKNOWN)
+    availability.record_available_run("good", 1, succeeded=True)
+    availability.record_available_run("a", 2, failed=True, blamed=True)
+    assert availability.is_error_caused_by_task("a", UNKNOWN)
+    availability.record_available_run("a", 3, failed=True)
+    assert not availability.is_error_caused_by_task("a", UNKNOWN)
 
 
 def test_errors_end_also_if_the_command_has_only_worked_with_a_task_that_now_has_errors_too():
-    availability = CommandAvailability()
-    availability.record_started_run("a", 0)
+    availability = AgentCommandAvailability()
+    availability.record_available_run("a", 0)
     for task in "ab" * ERRORS_BEFORE_BLAMING_TASK:
         availability.record_unavailable_run(task, UNKNOWN, 1, 1)
-    assert availability.is_task_at_fault("a", UNKNOWN) and availability.is_task_at_fault("b", UNKNOWN)
+    assert availability.is_error_caused_by_task("a", UNKNOWN) and availability.is_error_caused_by_task("b", UNKNOWN)
 
 
 def test_a_command_that_has_stopped_working_is_not_taken_for_two_bad_tasks_at_once():
-    availability = CommandAvailability()
-    availability.record_started_run("good", 0, succeeded=True)
+    availability = AgentCommandAvailability()
+    availability.record_available_run("good", 0, succeeded=True)
     for _ in range(ERRORS_BEFORE_BLAMING_TASK):
         for task in "ab":
-            assert not availability.is_task_at_fault(task, UNKNOWN)
+            assert not availability.is_error_caused_by_task(task, UNKNOWN)
             availability.record_unavailable_run(task, UNKNOWN, 0, 0)
-    assert availability.is_task_at_fault("a", UNKNOWN)
+    assert availability.is_error_caused_by_task("a", UNKNOWN)
 
 
 def test_agents_stop_only_if_their_command_has_failed_with_several_tasks_and_succeeded_with_none():
-    availability = CommandAvailability()
+    availability = AgentCommandAvailability()
     for task in "aaab":
-        availability.record_started_run(task, 0, failed=True)
+        availability.record_available_run(task, 0, failed=True)
     assert not availability.is_command_broken(1)
-    availability.record_started_run("c", 0, failed=True)
+    availability.record_available_run("c", 0, failed=True)
     assert availability.is_command_broken(1) and not availability.is_command_broken(2)
-    availability.record_started_run("d", 0, succeeded=True)
+    availability.record_available_run("d", 0, succeeded=True)
     assert not availability.is_command_broken(1)
 
 
 def test_a_task_that_always_seems_to_meet_an_outage_lets_others_go_first():
-    availability, outage = CommandAvailability(), AgentUnavailability(AttemptCause.OUTAGE, "HTTP 500")
+    availability, outage = AgentCommandAvailability(), AgentUnavailability(AttemptCause.OUTAGE, "HTTP 500")
     availability.record_unavailable_run("bad", outage, 0, 0)
     assert list(availability.order_problem_tasks_last(["bad", "good"])) == ["bad", "good"]
     availability.record_unavailable_run("bad", outage, 10_000, 10_000)
@@ -228,16 +230,16 @@ def test_an_agent_with_events_is_not_said_to_have_printed_nothing():
 
 
 def test_a_command_that_has_begun_to_fail_with_every_task_runs_less_and_less_often():
-    availability, now, seconds = CommandAvailability(), 0, []
-    availability.record_started_run("first", now, succeeded=True)
+    availability, now, seconds = AgentCommandAvailability(), 0, []
+    availability.record_available_run("first", now, succeeded=True)
     for task in "aabcdef":
-        availability.record_started_run(task, now, failed=True)
-        availability.back_off_after_failure(1, now)
+        availability.record_available_run(task, now, failed=True)
+        availability.start_cooldown_if_failing_repeatedly(1, now)
         until = availability.cooldown.until_ms if availability.cooldown else now
         seconds.append((until - now) // 1000)
         now = until
     assert seconds == [0, 0, 0, 20, 40, 80, 160] and not availability.cooldown.is_waiting_futile
-    availability.record_started_run("g", now, succeeded=True)
-    availability.record_started_run("h", now, failed=True)
-    availability.back_off_after_failure(1, now)
+    availability.record_available_run("g", now, succeeded=True)
+    availability.record_available_run("h", now, failed=True)
+    availability.start_cooldown_if_failing_repeatedly(1, now)
     assert availability.cooldown is None

@@ -5,19 +5,19 @@ from math import inf
 import pytest
 
 from cluster.agents.policy.attempts import pool
-from cluster.agents.policy.attempts.availability import CommandAvailability
+from cluster.agents.policy.attempts.availability import AgentCommandAvailability
 from cluster.agents.policy.attempts.pool import (
-    AgentSituation,
-    AgentWait,
+    AgentDecisionInputs,
     FinishWorking,
     QuitEarly,
     StayIdle,
     TakeTask,
+    WaitAndRetry,
     WaitForMemory,
 )
-from cluster.agents.policy.attempts.supervision import WorkHold
+from cluster.agents.policy.attempts.supervision import PauseOrBudgetHold
 from cluster.agents.policy.runs import AgentUnavailability
-from cluster.agents.policy.scheduling.routing import PresentWorkers, build_own_worker_pool
+from cluster.agents.policy.scheduling.routing import PresentWorkerPools, build_local_worker_pool
 from swoosh import budgets
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.state import (
@@ -34,19 +34,19 @@ from swoosh.state import (
 
 USUAL, PAUSED, SPENT = TaskRules(), TaskRules(paused=AgentPause(0)), TaskRules(day_budget=Budget(100))
 LOGIN, LIMIT = AttemptCause.LOGIN, AttemptCause.LIMIT
-RUN_SPENT = WorkHold(AttemptCause.BUDGET, "spent")
+RUN_SPENT = PauseOrBudgetHold(AttemptCause.BUDGET, "spent")
 
 
 def decide(state="OPEN", rules=USUAL, errors=(), delay="", **how):
-    availability = CommandAvailability()
+    availability = AgentCommandAvailability()
     for cause in errors:
         availability.record_unavailable_run("a", AgentUnavailability(cause, "why"), 0, 0)
     board = BoardSnapshot(rules, {"a": BoardTask("Do it", state=state, commit="c" * 40, delay=delay)})
     snapshot = FullBoardSnapshot(board, MergeQueue(), usage=budgets.with_use(ProjectUsage(), UsageTotal(Usage(100)), 0))
     how = {"now_ms": 0, "wanted": (), "shortage": None, "once": False, "until_done": False} | how
-    workers = PresentWorkers.from_announced_pools({}, 0, build_own_worker_pool(()))
+    workers = PresentWorkerPools.from_announced_pools({}, 0, build_local_worker_pool(()))
     return pool.decide_agent_action(
-        AgentSituation(
+        AgentDecisionInputs(
             snapshot=snapshot, workers=workers, availability=availability, agents=1, candidates=board.ready, **how
         )
     )
@@ -57,7 +57,7 @@ def decide(state="OPEN", rules=USUAL, errors=(), delay="", **how):
     [
         ({}, TakeTask(["a"])),
         ({"no_room": "full", "once": True}, WaitForMemory("full")),
-        ({"run_hold": RUN_SPENT, "now_ms": budgets.DAY_MS}, AgentWait(AttemptCause.BUDGET, "spent", inf)),
+        ({"run_hold": RUN_SPENT, "now_ms": budgets.DAY_MS}, WaitAndRetry(AttemptCause.BUDGET, "spent", inf)),
         ({"run_hold": RUN_SPENT, "until_done": True}, FinishWorking(hold=RUN_SPENT)),
         ({"errors": [LIMIT], "now_ms": 10_000}, TakeTask(["a"])),
         ({"state": "STUCK", "errors": [LIMIT], "once": True}, StayIdle()),
@@ -89,7 +89,7 @@ def test_decisions(situation, expected):
 )
 def test_why_and_how_long_an_agent_waits(situation, cause, seconds):
     wait = decide(**situation)
-    assert isinstance(wait, AgentWait) and (wait.cause, wait.seconds) == (cause, seconds)
+    assert isinstance(wait, WaitAndRetry) and (wait.cause, wait.seconds) == (cause, seconds)
 
 
 def test_an_agent_that_finishes_because_of_the_budget_says_so():

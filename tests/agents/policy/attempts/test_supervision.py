@@ -42,15 +42,18 @@ def orders(snapshot, tokens=None, now_ms=NOON, **more):
 
 def test_a_spent_day_holds_everything_until_midnight():
     spent = board(today=100, day_budget=Budget(100))
-    assert supervision.find_work_hold(spent, NOON).until_ms == budgets.DAY_MS
+    assert supervision.find_pause_or_budget_hold(spent, NOON).until_ms == budgets.DAY_MS
     assert orders(spent).cause == "budget"
-    assert supervision.find_work_hold(spent, budgets.DAY_MS) is None and orders(spent, now_ms=budgets.DAY_MS) is None
+    assert (
+        supervision.find_pause_or_budget_hold(spent, budgets.DAY_MS) is None
+        and orders(spent, now_ms=budgets.DAY_MS) is None
+    )
 
 
 @pytest.mark.parametrize("now", [False, True])
 def test_a_pause_stops_running_attempts_only_with_now(now):
     paused = board(paused=AgentPause(0, now))
-    assert supervision.find_work_hold(paused, NOON).cause == "pause"
+    assert supervision.find_pause_or_budget_hold(paused, NOON).cause == "pause"
     assert bool(orders(paused)) == now
 
 
@@ -81,7 +84,7 @@ def test_an_attempt_learns_of_its_stop_also_after_a_quick_retry():
 def test_the_next_attempt_waits_only_for_an_agent_that_may_still_be_saving():
     def waits(last=STOPPED, who="bob", now_ms=NOON, authors=("ada",)):
         task = replace(CLAIMED, claims=3, owner=who, attempts=(last,), authors=dict.fromkeys(authors, 1))
-        return supervision.must_wait_for_stopped_work(task, who, now_ms)
+        return supervision.must_wait_for_previous_agent_to_save(task, who, now_ms)
 
     assert waits()
     assert not waits(replace(STOPPED, base="b" * 40)) and not waits(replace(STOPPED, cause="lease"))
@@ -105,7 +108,7 @@ def test_usage_is_reported_sooner_the_less_is_left(today, others, unreported, is
 def test_a_review_stops_for_its_own_usage_and_when_it_is_not_needed():
     def stop(task, tokens=0):
         snapshot = board(task, task_budget=Budget(100))
-        return supervision.decide_review_stop(snapshot, RunningAttempt("it", 2, Usage(tokens)), "bob", NOON)
+        return supervision.decide_whether_to_stop_review(snapshot, RunningAttempt("it", 2, Usage(tokens)), "bob", NOON)
 
     assert stop(SUBMITTED, 99) is None and stop(SUBMITTED, 100).cause == "budget"
     assert stop(replace(SUBMITTED, state="DROPPED")).reason == "the task was dropped"
@@ -114,7 +117,7 @@ def test_a_review_stops_for_its_own_usage_and_when_it_is_not_needed():
 
 def test_a_submission_without_a_budget_for_its_review_needs_a_person():
     seen = board(replace(SUBMITTED, used=UsageTotal(Usage(100))), task_budget=Budget(100)).board
-    assert scheduler.list_reviewable_submissions(seen, "bob") == [] and scheduler.only_a_person_can_help(seen)
+    assert scheduler.list_reviewable_submissions(seen, "bob") == [] and scheduler.is_automatic_work_exhausted(seen)
 
 
 @pytest.mark.parametrize("cause", ["stopped", "budget"])
@@ -122,16 +125,16 @@ def test_a_task_that_needs_a_stopped_one_waits_without_losing_a_try(cause):
     seen = BoardSnapshot(
         TaskRules(), {"it": CLAIMED, "first": BoardTask("Begin", state="STUCK", wait=Wait(cause, "why"))}
     )
-    assert scheduler.can_other_tasks_help(seen, "it", 0)
+    assert scheduler.can_other_tasks_unblock_task(seen, "it", 0)
 
 
 def test_a_request_is_cleaned_and_says_if_it_is_cut():
     secret = "AKIA" + "Q7ZP4N2WK9RJ5TXB"
     choices = (Choice("x" * 500, "", allows=True), Choice("no", f"No {secret}"))
     request = AgentInputRequest(1, "permission", "\x1b[31m", f"key={secret}\n{'y' * 9_000}", choices)
-    first = next(agent_requests.iter_redacted_requests(request))
+    first = next(agent_requests.iter_redacted_request_versions(request))
     assert secret not in repr(first) and first.text and all(each.label for each in first.choices)
     assert len(first.detail) == limits.TEXT_CHARS_MAX and "cut off" in first.detail
-    for shown in agent_requests.iter_redacted_requests(request):
-        assert agent_requests.translate_answer_for_agent(request, shown, shown.choices[0].id) == "x" * 500
+    for shown in agent_requests.iter_redacted_request_versions(request):
+        assert agent_requests.map_answer_to_original_choice(request, shown, shown.choices[0].id) == "x" * 500
     assert agent_requests.choose_unattended_answer(request) == "no"

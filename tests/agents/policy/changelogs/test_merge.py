@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.agents.policy.changelogs.merge import is_changelog, merge_changelog
+from cluster.agents.policy.changelogs.merge import is_changelog_path, merge_changelog
 
 OLD = "## 1.0\n\n### Fixed\n\n- old\n"
 CASES = {
@@ -96,8 +96,12 @@ def test_anything_else_stays_a_conflict(ours, theirs):
 
 
 def test_only_changelogs_count():
-    assert all(map(is_changelog, ["CHANGELOG", "doc/History.rst", "a/b/news.txt", "RELEASE-NOTES.adoc", "ChangeLog"]))
-    assert not any(map(is_changelog, ["history.py", "changelog.ts", "news/index.md", "no-changes.md", "NEWS.md.sh"]))
+    assert all(
+        map(is_changelog_path, ["CHANGELOG", "doc/History.rst", "a/b/news.txt", "RELEASE-NOTES.adoc", "ChangeLog"])
+    )
+    assert not any(
+        map(is_changelog_path, ["history.py", "changelog.ts", "news/index.md", "no-changes.md", "NEWS.md.sh"])
+    )
 
 
 LINES = st.sampled_from([b"", b"# A", b"## B", b"## C", b"### D", b"- x", b"- y", b"  z", b"w", b"---", b"```", b"E:"])

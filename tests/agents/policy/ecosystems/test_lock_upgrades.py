@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from cluster.agents.policy.ecosystems.lock_upgrades import is_upgrade_lost
+from cluster.agents.policy.ecosystems.lock_upgrades import is_package_upgrade_lost
 
 
 def lock(packages):
@@ -28,4 +28,4 @@ def lock(packages):
     ],
 )
 def test_only_a_missing_upgrade_counts(start, other, result, is_lost):
-    assert is_upgrade_lost(*map(lock, ("a1 b1", start, other, result))) is is_lost
+    assert is_package_upgrade_lost(*map(lock, ("a1 b1", start, other, result))) is is_lost

@@ -7,10 +7,10 @@ import pytest
 from cluster.agents.policy.commits.model import CommitterKind, HistoryCommit
 from cluster.agents.policy.merging.target import (
     BranchDrift,
-    DriftRemedy,
+    BranchDriftRemedy,
     choose_drift_remedy,
-    find_checked_merge,
-    find_foreign_commits,
+    find_commits_bypassing_merge_queue,
+    find_verified_merge_commit,
 )
 from swoosh.state import BoardTask, Check
 
@@ -23,7 +23,10 @@ def merge(name, tree, second="work", committer=CommitterKind.MERGER):
 
 
 def test_a_task_has_landed_if_a_later_commit_of_its_batch_has_the_checked_tree():
-    assert find_checked_merge("a", TASK, [merge("a", "tree-a"), merge("b", "tree-b", "other")]) == ("merge-a", PASSED)
+    assert find_verified_merge_commit("a", TASK, [merge("a", "tree-a"), merge("b", "tree-b", "other")]) == (
+        "merge-a",
+        PASSED,
+    )
 
 
 @pytest.mark.parametrize(
@@ -37,7 +40,7 @@ def test_a_task_has_landed_if_a_later_commit_of_its_batch_has_the_checked_tree()
     ids=["its tree has failed", "the checked tree lies before it", "another submission", "merged by hand"],
 )
 def test_being_on_the_target_is_not_enough(commits):
-    assert find_checked_merge("a", TASK, commits) is None
+    assert find_verified_merge_commit("a", TASK, commits) is None
 
 
 def test_commits_of_others_and_unchecked_ones_are_foreign_whatever_they_call_themselves():
@@ -46,7 +49,7 @@ def test_commits_of_others_and_unchecked_ones_are_foreign_whatever_they_call_the
         merge("b", "x", committer=CommitterKind.PERSON),
         merge("c", "tree-c"),
     )
-    assert find_foreign_commits([by_hand, own, unchecked], {"tree-b"}) == [by_hand, unchecked]
+    assert find_commits_bypassing_merge_queue([by_hand, own, unchecked], {"tree-b"}) == [by_hand, unchecked]
 
 
 def test_only_a_trailer_names_a_task():
@@ -54,8 +57,8 @@ def test_only_a_trailer_names_a_task():
 
 
 def test_only_lost_merges_are_restored():
-    assert [choose_drift_remedy(drift, []) for drift in BranchDrift] == [DriftRemedy.RECORD] * 3
+    assert [choose_drift_remedy(drift, []) for drift in BranchDrift] == [BranchDriftRemedy.RECORD] * 3
     assert (choose_drift_remedy(BranchDrift.REWOUND, ["a"]), choose_drift_remedy(BranchDrift.DIVERGED, ["a"])) == (
-        DriftRemedy.FAST_FORWARD,
-        DriftRemedy.MERGE,
+        BranchDriftRemedy.FAST_FORWARD,
+        BranchDriftRemedy.MERGE,
     )

@@ -6,7 +6,7 @@ import pytest
 
 from cluster.agents.plans.proposal_notation import format_proposal_checklist, parse_proposal_checklist
 from cluster.agents.policy.plans.goals import NewGoal
-from cluster.agents.policy.plans.proposal_text import format_proposal
+from cluster.agents.policy.plans.proposal_text import format_proposed_tasks
 from cluster.agents.policy.plans.proposals import (
     EXAMPLE_PROPOSED_TASK,
     PROPOSAL_FILE_BYTES_MAX,
@@ -137,7 +137,7 @@ def test_the_terminal_gets_a_list_and_layers():
         ProposedTask("ui", "Show it"),
     ]
     assert find_proposal_errors(tasks, BOARD) == []
-    assert format_proposal(tasks).splitlines() == [
+    assert format_proposed_tasks(tasks).splitlines() == [
         " 1. docs: Describe it",
         "    after: api, ui",
         "",

@@ -7,9 +7,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from cluster.agents.policy.plans.model import ItemGroup, ItemState, PlanError
-from cluster.agents.policy.plans.sync import SyncChangeKind, SyncedPlanCheckout, decide_add_only_sync, decide_plan_sync
-from cluster.agents.policy.plans.sync_steps import assign_order_values, build_sync_steps, find_cycle_closing_edges
+from cluster.agents.policy.plans.model import JointlyMergedItems, PlanError, PlanItemState
+from cluster.agents.policy.plans.sync import PlanSourceCheckout, SyncChangeKind, decide_add_only_sync, decide_plan_sync
+from cluster.agents.policy.plans.sync_steps import (
+    build_sync_steps,
+    compute_changed_order_values,
+    find_cycle_closing_edges,
+)
 from swoosh import canonical, limits
 from swoosh.state import TASK_ORDER_SPACING
 from swoosh.task_ids import derive_task_id
@@ -107,7 +111,7 @@ def test_another_id_has_finished_work_done_again(desk):
     ("edited", "is_named"),
     [
         (["Use"], True),
-        ([item("Parser", state=ItemState.CANCELLED), item("Use", "parser")], True),
+        ([item("Parser", state=PlanItemState.CANCELLED), item("Use", "parser")], True),
         ([item("Parser", state=DONE), item("Use", "parser")], False),
         (["Walrus", item("Use", "walrus")], False),
     ],
@@ -203,7 +207,7 @@ def test_moving_one_item_revises_one_task(desk):
 @given(st.lists(st.none() | st.integers(1, 6) | st.integers(1, 4 * TASK_ORDER_SPACING), max_size=12))
 def test_there_is_always_room_for_the_order(places):
     names, old = [str(each) for each in range(len(places))], {str(n): at for n, at in enumerate(places) if at}
-    orders = old | assign_order_values(names, old, TASK_ORDER_SPACING)
+    orders = old | compute_changed_order_values(names, old, TASK_ORDER_SPACING)
     assert all(low < high for low, high in pairwise([0, *(orders[name] for name in names)]))
 
 
@@ -237,7 +241,7 @@ def plans(draw):
     names, items = draw(st.lists(NAMES, min_size=1, unique=True)), []
     for position, name in enumerate(names):
         after = draw(st.lists(st.sampled_from(names[:position]), unique=True)) if position else []
-        state = draw(st.sampled_from([ItemState.OPEN, ItemState.OPEN, DONE]))
+        state = draw(st.sampled_from([PlanItemState.OPEN, PlanItemState.OPEN, DONE]))
         items.append(item(name + draw(st.sampled_from("12")), *after, id=name, state=state))
     return draw(st.permutations(items))
 
@@ -310,10 +314,10 @@ def test_an_acceptance_command_follows_the_file_until_work_begins(desk):
 def test_tasks_that_wait_for_their_failing_tests_are_joined_with_them(desk):
     items = item("Test"), item("Code", "test"), item("Docs", "test", "code")
     desk.sync(*items)
-    plan = replace(plan_of(items), groups=(ItemGroup(("test", "code"), ("test",)),))
-    sync = decide_plan_sync([plan], desk.tasks, SyncedPlanCheckout(desk.name, desk.before))
+    plan = replace(plan_of(items), groups=(JointlyMergedItems(("test", "code"), ("test",)),))
+    sync = decide_plan_sync([plan], desk.tasks, PlanSourceCheckout(desk.name, desk.before))
     for step in sync.steps:
         desk.take(step)
     assert desk.states == {"test": "DROPPED", "code": "OPEN", "docs": "OPEN"} and not sync.remarks
     assert (desk.tasks["code"].title, desk.tasks["docs"].after) == ("Code, with its tests", ("code",))
-    assert not decide_plan_sync([plan], desk.tasks, SyncedPlanCheckout(desk.name, sync.versions)).steps
+    assert not decide_plan_sync([plan], desk.tasks, PlanSourceCheckout(desk.name, sync.versions)).steps

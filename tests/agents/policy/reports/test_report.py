@@ -4,9 +4,9 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.local import records
-from cluster.agents.local.files import run_record_path
+from cluster.agents.local.files import get_run_record_path
 from cluster.agents.policy.attempts.replies import UNCHANGED_EVIDENCE_PREFIX
 from cluster.agents.policy.reports import task_list
 from cluster.agents.policy.reports.news import describe_board_changes
@@ -172,15 +172,15 @@ def test_it_says_which_merges_were_checked_and_what_came_past_the_queue():
 
 
 def test_a_large_record_is_stored_by_its_changes(tmp_path):
-    home = Home(tmp_path, tmp_path)
+    home = RepositoryHome(tmp_path, tmp_path)
     home.folder.mkdir(exist_ok=True)
     record = replace(RECORD, tasks={f"t{number}": BoardTask("Do it") for number in range(500)})
-    file, path = records.RunRecordFile(home), run_record_path(home)
-    file.store(record)
+    file, path = records.RunRecordFile(home), get_run_record_path(home)
+    file.write_record(record)
     whole = path.stat().st_size
     for number in range(400):
         record = replace(record, as_of_ms=number, tasks={**record.tasks, f"t{2 * number}": TASKS["parser"]})
-        file.store(record)
+        file.write_record(record)
         if number == 2:
             assert path.stat().st_size - whole < whole / 20
             path.write_bytes(path.read_bytes()[:-9])  # as after a power failure

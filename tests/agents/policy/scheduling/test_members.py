@@ -27,7 +27,7 @@ def test_workers_wait_for_the_work_window():
     story = story_with("api build", windows="tidal")
     story.solo.tick(45_000)
     assert story.claimable_by("bob") == []
-    assert story.offers.upcoming_deadline_ms == story.solo.now_ms + 15_000
+    assert story.offers.next_recheck_time_ms == story.solo.now_ms + 15_000
 
 
 def test_rework_stays_with_its_author_while_that_is_available():
@@ -74,6 +74,6 @@ def test_a_running_review_stops_once_the_task_is_approved():
     story, running = story_with("api build"), supervision.RunningAttempt("api", 1, Usage())
     story.submit("bob", "api")
     alice = story.solo.principals["alice"]
-    assert supervision.decide_review_stop(story.snapshot, running, alice, story.solo.now_ms) is None
+    assert supervision.decide_whether_to_stop_review(story.snapshot, running, alice, story.solo.now_ms) is None
     story.judge("op", "api")
-    assert supervision.decide_review_stop(story.snapshot, running, alice, story.solo.now_ms) is not None
+    assert supervision.decide_whether_to_stop_review(story.snapshot, running, alice, story.solo.now_ms) is not None

@@ -116,7 +116,7 @@ def test_nobody_reviews_what_they_wrote_or_judged_or_what_is_held():
     ],
 )
 def test_agents_are_done_when_only_a_person_can_help(tasks, is_over):
-    assert scheduler.only_a_person_can_help(tasks) == is_over
+    assert scheduler.is_automatic_work_exhausted(tasks) == is_over
 
 
 # --- conflicts --------------------------------------------------------------------------------------------------------
@@ -143,7 +143,7 @@ def test_tasks_that_conflicted_in_the_same_file_are_redone_one_after_the_other()
 def test_a_conflicted_task_waits_for_one_that_is_under_way(other):
     tasks = board(a=conflicted("x"), b=replace(other, conflicts=("x",)))
     assert (scheduler.list_claimable_tasks(tasks), scheduler.find_task_to_redo_first(tasks, "a")) == ([], "b")
-    assert not scheduler.only_a_person_can_help(tasks)
+    assert not scheduler.is_automatic_work_exhausted(tasks)
 
 
 @pytest.mark.parametrize(

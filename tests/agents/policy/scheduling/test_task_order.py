@@ -7,12 +7,12 @@ from msgspec.structs import replace
 
 from cluster.agents.policy.reports.report import RunRecord, RunState
 from cluster.agents.policy.scheduling import scheduler
-from cluster.agents.policy.scheduling.file_hints import ExpectedFiles
-from cluster.agents.policy.scheduling.routing import HANDOVER_TIMEOUT_MS, PresentWorkers, build_own_worker_pool
+from cluster.agents.policy.scheduling.file_hints import FilesExpectedToChange
+from cluster.agents.policy.scheduling.routing import HANDOVER_TIMEOUT_MS, PresentWorkerPools, build_local_worker_pool
 from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.views.agents import build_agent_rows
-from cluster.agents.policy.views.needs import BoardNeeds
-from cluster.agents.policy.views.source import AgentActivity, BoardViewSource, LocalAgent
+from cluster.agents.policy.views.needs import BoardNeedsCollector
+from cluster.agents.policy.views.source import AgentActivity, BoardViewInputs, LocalAgent
 from swoosh.client import task_order
 from swoosh.client.task_index import IndexedTasks, TaskGroup, get_task_index, list_first_tasks_in_state
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
@@ -38,7 +38,7 @@ def attempts(outcome, *kinds):
 
 def offered(seen, pool=CLAUDE, *others, chosen=(), now=NOW):
     return "".join(
-        scheduler.AvailableWork(seen, PresentWorkers([pool, *others], now)).iter_tasks_for_pool(pool, chosen)
+        scheduler.AvailableWork(seen, PresentWorkerPools([pool, *others], now)).iter_tasks_for_pool(pool, chosen)
     )
 
 
@@ -81,8 +81,10 @@ def test_the_kept_order_equals_a_new_one_after_any_change():
 
 
 def test_working_through_a_long_chain_computes_the_order_once(monkeypatch):
-    calls, ranks = [], task_order.rank_tasks
-    monkeypatch.setattr(task_order, "rank_tasks", lambda *arguments: calls.append(1) or ranks(*arguments))
+    calls, ranks = [], task_order.compute_start_order_ranks
+    monkeypatch.setattr(
+        task_order, "compute_start_order_ranks", lambda *arguments: calls.append(1) or ranks(*arguments)
+    )
     tasks = board(**{f"t{number}": task(after=[f"t{number - 1}"][:number]) for number in range(3_000)}).tasks
     for name in ("t0", "t1", "t2"):
         assert (
@@ -97,8 +99,8 @@ def test_working_through_a_long_chain_computes_the_order_once(monkeypatch):
 
 def taken(seen, idle=1, now=NOW, has_reviewers=False, size=5):
     pool = replace(CLAUDE, size=size)
-    offers = scheduler.AvailableWork(seen, PresentWorkers([pool], now), has_reviewers=has_reviewers)
-    return "".join(offers.limit_tasks_to_keep_workers_free(offers.iter_tasks_for_pool(pool), pool, idle))
+    offers = scheduler.AvailableWork(seen, PresentWorkerPools([pool], now), has_reviewers=has_reviewers)
+    return "".join(offers.reserve_workers_for_upcoming_tasks(offers.iter_tasks_for_pool(pool), pool, idle))
 
 
 def test_one_worker_stays_free_for_the_next_task_of_a_long_chain_but_not_for_long():
@@ -137,7 +139,7 @@ def test_one_worker_stays_free_for_the_next_task_of_a_long_chain_but_not_for_lon
 )
 def test_hints_are_paths_folders_or_patterns(one, other, overlap):
     for first, second in ((one, other), (other, one)):
-        assert ExpectedFiles([task(files=(first,))]).overlaps_task(task(files=(second,))) == overlap
+        assert FilesExpectedToChange([task(files=(first,))]).overlaps_files_of_task(task(files=(second,))) == overlap
 
 
 @pytest.mark.parametrize(
@@ -163,9 +165,11 @@ def test_a_worker_needs_all_labels_of_a_task(labels, names):
 
 
 def test_a_task_that_nobody_can_take_holds_nothing_up():
-    lonely, workers = task(labels=("gpu",), conflicts=("a.py",), wait=CONFLICT), PresentWorkers([CLAUDE], NOW)
-    assert scheduler.only_a_person_can_help(board(a=lonely, b=task(after="a")), workers)
-    assert not scheduler.only_a_person_can_help(board(a=lonely), PresentWorkers([build_own_worker_pool(["gpu"])], NOW))
+    lonely, workers = task(labels=("gpu",), conflicts=("a.py",), wait=CONFLICT), PresentWorkerPools([CLAUDE], NOW)
+    assert scheduler.is_automatic_work_exhausted(board(a=lonely, b=task(after="a")), workers)
+    assert not scheduler.is_automatic_work_exhausted(
+        board(a=lonely), PresentWorkerPools([build_local_worker_pool(["gpu"])], NOW)
+    )
     assert offered(board(a=lonely, b=task(conflicts=("a.py",), wait=CONFLICT))) == "b"
     assert offered(board(a=lonely, b=task(wait=Wait("blocked", "not yet", 5)))) == "b"
 
@@ -179,7 +183,7 @@ def test_a_failed_task_is_left_to_another_kind_for_a_while(outcome):
     seen = failed("claude", outcome=outcome)
     assert (offered(seen, CLAUDE, CODEX), offered(seen, CODEX, CLAUDE)) == ("", "a")
     assert (
-        task_wording.explain_task_wait("a", seen, workers=PresentWorkers([CLAUDE, CODEX], NOW))
+        task_wording.explain_task_wait("a", seen, workers=PresentWorkerPools([CLAUDE, CODEX], NOW))
         == "left to codex after a failure: no"
     )
     assert offered(seen, CLAUDE, CODEX, now=NOW + HANDOVER_TIMEOUT_MS) == "a"
@@ -204,28 +208,28 @@ def test_a_failed_task_is_not_left_to_a_pool_that_cannot_help(seen, other):
 
 def source(seen, *local, **pools):
     names = {principal: f"{principal}-1" for principal in pools}
-    return BoardViewSource("atlas", FullBoardSnapshot(seen, MergeQueue(), ProjectUsage(), pools), NOW, local, names)
+    return BoardViewInputs("atlas", FullBoardSnapshot(seen, MergeQueue(), ProjectUsage(), pools), NOW, local, names)
 
 
 def test_page_and_report_name_the_command_that_starts_a_missing_worker():
     command, ui = "swoosh agent --label db --label ui --agent NAME", replace(CLAUDE, labels=("ui",))
     expired = replace(CODEX, labels=("ui", "db"), until_ms=NOW)
-    (need,) = BoardNeeds(source(LABELLED, claude=ui, codex=expired))
+    (need,) = BoardNeedsCollector(source(LABELLED, claude=ui, codex=expired))
     assert (need.kind, need.task, need.command) == ("labels", "b", command)
-    assert not list(BoardNeeds(source(LABELLED)))
+    assert not list(BoardNeedsCollector(source(LABELLED)))
 
     options = ("--agent", "claude", "--label", "ui")
     record = RunRecord(project="atlas", as_of_ms=NOW, rules=TaskRules(), tasks=LABELLED.tasks, options=options)
-    (need,) = BoardNeeds(replace(record, state=RunState.STOPPED).build_view_source(NOW))
+    (need,) = BoardNeedsCollector(replace(record, state=RunState.STOPPED).build_view_source(NOW))
     assert (need.subject, need.command) == ("b", command)
     assert need.sentence.startswith("No agent that is present has the labels db and ui.")
 
 
 def test_a_submission_is_no_need_while_another_process_reviews():
     seen, reviewers = board(a=task("DONE", owner="ada", claims=1)), replace(CODEX, role="review")
-    assert not list(BoardNeeds(source(seen, codex=reviewers)))
+    assert not list(BoardNeedsCollector(source(seen, codex=reviewers)))
     for pools in ({"codex": replace(reviewers, until_ms=NOW)}, {"ada": reviewers}, {"codex": CODEX}):
-        assert [need.kind for need in BoardNeeds(source(seen, **pools))] == ["review"]
+        assert [need.kind for need in BoardNeedsCollector(source(seen, **pools))] == ["review"]
 
 
 def test_the_agents_of_other_processes_are_listed_once():

@@ -5,15 +5,15 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaos.workload.steer import drive
-from cluster.agents.local.project import store_rules
+from cluster.agents.local.project import store_project_rules
 from cluster.agents.policy.plans.goals import NewGoal
-from cluster.agents.policy.rules import RuleOptions, apply_rule_options
+from cluster.agents.policy.rules import BoardRuleOptions, apply_rule_options
 from cluster.agents.policy.startup.start import (
-    BoardOptions,
-    ChangeRulesStep,
+    ChangeWorkspaceRulesStep,
     ProjectRights,
     SetBudgetsStep,
-    build_rule_steps,
+    StartupBoardOptions,
+    build_rule_update_steps,
     decide_startup,
 )
 from swoosh.client import Accepted, Board
@@ -60,7 +60,7 @@ def start_of(options, rights, **how):
 
 
 def wanted(stored, rights=ProjectRights.COLLEAGUE, **options):
-    start = start_of(BoardOptions(RuleOptions(**options)), rights)
+    start = start_of(StartupBoardOptions(BoardRuleOptions(**options)), rights)
     return apply_rule_options(start.options.rules, stored, base="main", target="swoosh/merged")
 
 
@@ -71,7 +71,7 @@ async def boards():
     drive(world.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
     world.busy = False
     board, of_agent = (Board(sdk(world, who, SystemClientEntropy()), PROJECT) for who in ("op", "alice"))
-    await store_rules(board, ProjectRights.COLLEAGUE, TaskRules(), wanted(TaskRules(), **STORED))
+    await store_project_rules(board, ProjectRights.COLLEAGUE, TaskRules(), wanted(TaskRules(), **STORED))
     assert isinstance(await board.pause(), Accepted)
     assert isinstance(await board.share_answers([AnsweredQuestion("Which colour?", "Red.")]), Accepted)
     assert isinstance(await board.set_delivery(Delivery("gitea")), Accepted)
@@ -79,44 +79,46 @@ async def boards():
 
 
 @pytest.mark.parametrize("rights", ProjectRights)
-@pytest.mark.parametrize("rule", RuleOptions.__slots__)
+@pytest.mark.parametrize("rule", BoardRuleOptions.__slots__)
 async def test_an_option_changes_its_own_rule_if_the_key_may_and_nothing_else(boards, rights, rule):
     board, cases = boards[rights], [(CHANGED[rule], CHANGED[rule])]
     for option, result in cases + ([(REMOVED[rule], UNSET)] if rule in REMOVED else []):
         before = (await board.read()).rules
         rules = wanted(before, rights, **{rule: option})
-        assert len(build_rule_steps(rights, before, rules, before)) == rights.may_merge
-        await store_rules(board, rights, before, rules)
+        assert len(build_rule_update_steps(rights, before, rules, before)) == rights.may_merge
+        await store_project_rules(board, rights, before, rules)
         after = (await board.read()).rules
         assert after == (replace(before, **{rule: result}) if rights.may_merge else before)
-        assert not build_rule_steps(rights, after, wanted(after, rights, **{rule: option}), after)
+        assert not build_rule_update_steps(rights, after, wanted(after, rights, **{rule: option}), after)
 
 
 @pytest.mark.parametrize("rights", ProjectRights)
 @pytest.mark.parametrize("options", [{}, STORED])
 async def test_rules_that_are_stored_already_are_not_sent(boards, rights, options):
     stored = (await boards[rights].read()).rules
-    assert not build_rule_steps(rights, stored, wanted(stored, rights, **options), stored)
+    assert not build_rule_update_steps(rights, stored, wanted(stored, rights, **options), stored)
 
 
 def test_a_step_names_only_the_rules_that_change():
     stored = wanted(TaskRules(), **STORED)
-    steps = build_rule_steps(ProjectRights.COLLEAGUE, stored, wanted(stored, setup="", day_budget=Budget()), stored)
-    assert steps == [ChangeRulesStep(setup=""), SetBudgetsStep(day=Budget())]
+    steps = build_rule_update_steps(
+        ProjectRights.COLLEAGUE, stored, wanted(stored, setup="", day_budget=Budget()), stored
+    )
+    assert steps == [ChangeWorkspaceRulesStep(setup=""), SetBudgetsStep(day=Budget())]
 
 
 async def test_what_a_colleague_changes_during_the_trial_run_stays(boards):
     board = boards[ProjectRights.COLLEAGUE]
     before = (await board.read()).rules
     await board.configure(replace(before, approvals=7))
-    await store_rules(board, ProjectRights.COLLEAGUE, before, wanted(before, tries=9))
+    await store_project_rules(board, ProjectRights.COLLEAGUE, before, wanted(before, tries=9))
     assert (await board.read()).rules == replace(before, approvals=7, tries=9)
 
 
 def test_a_machine_that_only_runs_agents_gives_a_new_board_neither_branches_nor_a_check():
-    start = start_of(BoardOptions(), ProjectRights.AGENTS)
+    start = start_of(StartupBoardOptions(), ProjectRights.AGENTS)
     assert start.tries_rules and not start.finds_check and not start.merges and not start.ignores_options
-    assert not build_rule_steps(ProjectRights.AGENTS, TaskRules(), wanted(TaskRules()), TaskRules())
+    assert not build_rule_update_steps(ProjectRights.AGENTS, TaskRules(), wanted(TaskRules()), TaskRules())
 
 
 @pytest.mark.parametrize(
@@ -130,10 +132,10 @@ def test_a_machine_that_only_runs_agents_gives_a_new_board_neither_branches_nor_
 )
 def test_options_that_a_key_may_not_use_are_ignored(option):
     colleague, agents = (
-        start_of(BoardOptions(**option), rights) for rights in (ProjectRights.COLLEAGUE, ProjectRights.AGENTS)
+        start_of(StartupBoardOptions(**option), rights) for rights in (ProjectRights.COLLEAGUE, ProjectRights.AGENTS)
     )
-    assert colleague.options == BoardOptions(**option) and not colleague.ignores_options
-    assert agents.options == BoardOptions() and agents.ignores_options
+    assert colleague.options == StartupBoardOptions(**option) and not colleague.ignores_options
+    assert agents.options == StartupBoardOptions() and agents.ignores_options
 
 
 @pytest.mark.parametrize(
@@ -146,5 +148,5 @@ def test_options_that_a_key_may_not_use_are_ignored(option):
     ],
 )
 def test_what_a_run_leaves_out(how, left_out):
-    start = start_of(BoardOptions(), ProjectRights.COLLEAGUE, **how)
+    start = start_of(StartupBoardOptions(), ProjectRights.COLLEAGUE, **how)
     assert {part for part in ("merges", "tries_rules", "finds_check") if not getattr(start, part)} == left_out

@@ -4,7 +4,11 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.status.queue_status import MERGER_IDLE_THRESHOLD_MS, build_queue_status, format_task_checks
+from cluster.agents.policy.status.queue_status import (
+    MERGER_IDLE_THRESHOLD_MS,
+    build_queue_status,
+    format_task_check_history,
+)
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, Check, MergeQueue, RunningCheck, TaskRules, Wait
 
@@ -23,7 +27,7 @@ PASSED = Check(7, "batch", "a" * 40, RULES.check_hash, "passed", tasks=3, durati
 )
 def test_a_merged_task_looks_checked_only_if_a_check_command_has_passed(checks, line):
     task = BoardTask("Write it", state="MERGED", checks=tuple(checks))
-    (told,) = format_task_checks(task, lambda _: None)
+    (told,) = format_task_check_history(task, lambda _: None)
     assert told.startswith(line)
     assert ("unchecked" in task_wording.format_task_summary("a", BoardSnapshot(RULES, {"a": task}))) == (
         "unchecked" in line

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.agents.policy.reports.report import RunRecord, RunState, build_run_report, format_run_report
-from cluster.agents.policy.status.result import ChangeSize, OutstandingWork, summarize_untaken_work
+from cluster.agents.policy.status.result import ChangeSize, WorkMissingFromUserBranch, summarize_untaken_work
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, Check, EvidenceRun, Finding, TaskRules, Usage, UsageTotal
 
@@ -24,7 +24,7 @@ def merged(*findings, tests=(10, 10), **more):
 
 def untaken(tasks, taken=()):
     names = tuple(name for name, task in tasks.items() if task.state == "MERGED" and name not in taken)
-    return OutstandingWork(names, ChangeSize(len(names), 5, 1), "swoosh take")
+    return WorkMissingFromUserBranch(names, ChangeSize(len(names), 5, 1), "swoosh take")
 
 
 def result(taken=(), **tasks):

@@ -7,8 +7,8 @@ from cluster.agents.policy.submissions.gate_rules import (
     LARGE_FILE_BYTES,
     NOTHING_CHANGED_REFUSAL,
     FileChange,
-    GateContext,
-    GateInspection,
+    GateProjectFacts,
+    SubmissionGateResult,
     TreeEntryKind,
     append_task_trailer,
     apply_gate_rules,
@@ -31,10 +31,10 @@ def deletion(path):
 
 def test_ordinary_work_passes_and_no_work_does_not():
     assert (
-        apply_gate_rules([edit("parser.py", "x = 1\n"), FileChange("new"), deletion("old")], GateContext())
-        == GateInspection()
+        apply_gate_rules([edit("parser.py", "x = 1\n"), FileChange("new"), deletion("old")], GateProjectFacts())
+        == SubmissionGateResult()
     )
-    assert apply_gate_rules([], GateContext()).refusals == (NOTHING_CHANGED_REFUSAL,)
+    assert apply_gate_rules([], GateProjectFacts()).refusals == (NOTHING_CHANGED_REFUSAL,)
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def test_ordinary_work_passes_and_no_work_does_not():
 def test_a_link_stays_in_the_repository(path, link, refused):
     for old in (None, TreeEntryKind.LINK):
         assert (
-            bool(apply_gate_rules([FileChange(path, old, TreeEntryKind.LINK, link=link)], GateContext()).refusals)
+            bool(apply_gate_rules([FileChange(path, old, TreeEntryKind.LINK, link=link)], GateProjectFacts()).refusals)
             == refused
         )
 
@@ -72,7 +72,7 @@ def test_a_link_stays_in_the_repository(path, link, refused):
 )
 def test_nothing_replaces_what_the_user_has_ignored(path, ignored, refused):
     for change in (FileChange(path), edit(path, moved_from="elsewhere")):
-        refusals = apply_gate_rules([change], GateContext(ignored=[ignored])).refusals
+        refusals = apply_gate_rules([change], GateProjectFacts(ignored=[ignored])).refusals
         assert [path in each for each in refusals] == [True] * refused
 
 
@@ -81,11 +81,11 @@ def test_a_gitlink_must_be_a_submodule():
         FileChange("lib", new=TreeEntryKind.GITLINK),
         FileChange("lib", TreeEntryKind.GITLINK, TreeEntryKind.GITLINK),
     )
-    assert "git submodule add" in apply_gate_rules([new], GateContext()).refusals[0]
+    assert "git submodule add" in apply_gate_rules([new], GateProjectFacts()).refusals[0]
     assert (
-        apply_gate_rules([new], GateContext(submodules=["lib"]))
-        == apply_gate_rules([moved_on], GateContext())
-        == GateInspection()
+        apply_gate_rules([new], GateProjectFacts(submodules=["lib"]))
+        == apply_gate_rules([moved_on], GateProjectFacts())
+        == SubmissionGateResult()
     )
 
 
@@ -101,12 +101,12 @@ def test_a_gitlink_must_be_a_submodule():
     ],
 )
 def test_new_conflict_markers_are_refused(added, removed, refused):
-    assert bool(apply_gate_rules([edit("notes.md", added, removed)], GateContext()).refusals) == refused
+    assert bool(apply_gate_rules([edit("notes.md", added, removed)], GateProjectFacts()).refusals) == refused
 
 
 def test_the_parts_of_a_long_diff_add_up():
     lines = scan("", "<<<<<<< HEAD\n") + scan("<<<<<<< HEAD\n") + scan(KEY)
-    findings = apply_gate_rules([FileChange("notes", lines=lines)], GateContext())
+    findings = apply_gate_rules([FileChange("notes", lines=lines)], GateProjectFacts())
     assert (findings.refusals, len(findings.holds)) == ((), 1)
 
 
@@ -121,13 +121,13 @@ def test_the_parts_of_a_long_diff_add_up():
 )
 def test_a_secret_holds_the_submission_and_is_not_quoted(text):
     change = edit("settings.py", text)
-    findings = apply_gate_rules([change], GateContext())
+    findings = apply_gate_rules([change], GateProjectFacts())
     assert not findings.refusals
     assert [each.endswith(") to settings.py") for each in findings.holds] == [True]
     (secret,) = change.lines.secrets
     assert secret.value not in f"{findings} {change}"
-    assert apply_gate_rules([change], GateContext(known_secrets=[secret.value])) == GateInspection()
-    assert apply_gate_rules([edit("settings.py", "", text)], GateContext()) == GateInspection()
+    assert apply_gate_rules([change], GateProjectFacts(known_secrets=[secret.value])) == SubmissionGateResult()
+    assert apply_gate_rules([edit("settings.py", "", text)], GateProjectFacts()) == SubmissionGateResult()
 
 
 @pytest.mark.parametrize(
@@ -143,20 +143,22 @@ def test_a_secret_holds_the_submission_and_is_not_quoted(text):
     ],
 )
 def test_placeholders_and_code_are_no_secrets(text):
-    assert apply_gate_rules([edit("settings.py", text)], GateContext()) == GateInspection()
+    assert apply_gate_rules([edit("settings.py", text)], GateProjectFacts()) == SubmissionGateResult()
 
 
 def test_only_a_file_that_becomes_very_large_is_held():
-    (hold,) = apply_gate_rules([FileChange("dump.sql", size=3 * LARGE_FILE_BYTES)], GateContext()).holds
+    (hold,) = apply_gate_rules([FileChange("dump.sql", size=3 * LARGE_FILE_BYTES)], GateProjectFacts()).holds
     assert hold.endswith("dump.sql (30 MB)")
     assert not apply_gate_rules(
-        [edit("dump.sql", size=LARGE_FILE_BYTES + 2, old_size=LARGE_FILE_BYTES + 1)], GateContext()
+        [edit("dump.sql", size=LARGE_FILE_BYTES + 2, old_size=LARGE_FILE_BYTES + 1)], GateProjectFacts()
     ).holds
 
 
 @pytest.mark.parametrize("change", [edit("db/a.sql"), deletion("db/a.sql"), edit("a.sql", moved_from="db/a.sql")])
 def test_a_protected_path_is_held(change):
-    assert apply_gate_rules([change], GateContext(protected=["db/"])).holds == ("it changes protected paths: db/a.sql",)
+    assert apply_gate_rules([change], GateProjectFacts(protected=["db/"])).holds == (
+        "it changes protected paths: db/a.sql",
+    )
 
 
 @pytest.mark.parametrize(
@@ -197,13 +199,13 @@ def test_patterns_are_those_of_gitignore(patterns, fitting, others):
     ],
 )
 def test_the_reviewer_is_told_what_weakens_the_check(change, remark):
-    findings = apply_gate_rules([change], GateContext(check="make && ./ci/all.sh --fast"))
-    assert findings == GateInspection(remarks=(remark,) if remark else ())
+    findings = apply_gate_rules([change], GateProjectFacts(check="make && ./ci/all.sh --fast"))
+    assert findings == SubmissionGateResult(remarks=(remark,) if remark else ())
 
 
 def test_findings_are_few_and_clean():
     changes = [edit(f"\x1b[31m{number}\n{KEY}", KEY) for number in range(40)]
-    holds = apply_gate_rules(changes, GateContext(protected=["*"])).holds
+    holds = apply_gate_rules(changes, GateProjectFacts(protected=["*"])).holds
     assert len(holds) == 16 and "protected" in holds[0] and holds[-1] == "and 26 more"
     assert all(each.isprintable() and KEY not in each for each in holds)
 

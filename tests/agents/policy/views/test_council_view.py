@@ -9,13 +9,13 @@ from cluster.agents.policy.reports.report import RunRecord, RunState, build_run_
 from cluster.agents.policy.status.task_wording import explain_task_wait
 from cluster.agents.policy.views.agents import build_agent_rows
 from cluster.agents.policy.views.council import build_council_view
-from cluster.agents.policy.views.needs import BoardNeeds
+from cluster.agents.policy.views.needs import BoardNeedsCollector
 from cluster.agents.policy.views.source import AgentActivity, LocalAgent
 from tests.helpers.board_council import BoardCouncilStory, story_with
 
 
 def needs_of(story):
-    return {need.kind: need for need in BoardNeeds(story.source)}
+    return {need.kind: need for need in BoardNeedsCollector(story.source)}
 
 
 def test_the_view_shows_phase_window_and_members():
@@ -54,7 +54,7 @@ def test_each_task_says_what_it_waits_for():
         "guide": "it is for the role dcos, which no member of the council can have",
         "late": "waits for the next plan",
     }
-    needs = [(need.kind, need.task, need.command) for need in BoardNeeds(story.source)]
+    needs = [(need.kind, need.task, need.command) for need in BoardNeedsCollector(story.source)]
     assert needs == [("role", "spec", "swoosh agent --role test --agent NAME --project atlas"), ("role", "guide", None)]
 
 

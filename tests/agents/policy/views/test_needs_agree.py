@@ -15,7 +15,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from cluster.agents.home import Home
+from cluster.agents.home import RepositoryHome
 from cluster.agents.local import records
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.notices import NoticeKind, UserNotice
@@ -23,7 +23,7 @@ from cluster.agents.policy.reports import notifications
 from cluster.agents.policy.reports.report import RunRecord, build_run_report, format_run_report
 from cluster.agents.policy.views.routes import select_view_builder
 from cluster.agents.policy.views.slices import run_without_pauses
-from cluster.agents.policy.views.source import AgentActivity, BoardViewSource, LocalAgent
+from cluster.agents.policy.views.source import AgentActivity, BoardViewInputs, LocalAgent
 from cluster.cli import review
 from cluster.cli.summary import render_live_summary
 from swoosh import state
@@ -130,9 +130,9 @@ def review_output(home, snapshot):
     """What `swoosh review` prints for a user who skips everything."""
     output = io.StringIO()
     with pytest.MonkeyPatch.context() as patch, redirect_stdout(output), redirect_stderr(output):
-        patch.setattr(Home, "is_up", True)
-        patch.setattr(review.ReviewSession, "fetch_snapshot", lambda _: snapshot)
-        patch.setattr(review, "now_ms", lambda: NOW)
+        patch.setattr(RepositoryHome, "is_swoosh_up_running", True)
+        patch.setattr(review.ReviewSession, "fetch_full_board_snapshot", lambda _: snapshot)
+        patch.setattr(review, "get_unix_time_ms", lambda: NOW)
         patch.setattr("cluster.cli.plan_review.print_paged", print)
         patch.setattr("click.prompt", lambda *_: "s")
         review.ReviewSession(None, "atlas", SimpleNamespace(principal="key-user"), home).review_waiting_tasks()
@@ -150,13 +150,13 @@ def notified(source):
 @pytest.fixture(scope="module")
 def home(tmp_path_factory):
     folder = tmp_path_factory.mktemp("atlas")
-    return Home(folder, folder)
+    return RepositoryHome(folder, folder)
 
 
 @given(running_records())
 def test_all_views_agree_about_what_needs_a_person(home, record):
     snapshot = FullBoardSnapshot(record.board, record.queue, record.usage, record.pools)
-    source = BoardViewSource("atlas", snapshot, NOW, record.agents, record.names, record.notices)
+    source = BoardViewInputs("atlas", snapshot, NOW, record.agents, record.names, record.notices)
     page = msgspec.to_builtins(run_without_pauses(select_view_builder("board", {})(source)))["needs"]
     entries = [
         (need["kind"], each) for need in page for each in ([need["subject"]] if need["subject"] else need["tasks"])
@@ -167,7 +167,7 @@ def test_all_views_agree_about_what_needs_a_person(home, record):
         if (plain := replace(each, since_ms=0)) not in SOMETIMES:
             assert subjects.count(name) == (plain in ALWAYS)
 
-    records.RunRecordFile(home).store(record)
+    records.RunRecordFile(home).write_record(record)
     report = build_run_report(
         records.load_run_record(home), now_ms=NOW, cluster_answers=True, commits=0, take_over=None, log=""
     )

@@ -7,10 +7,10 @@ from msgspec.structs import replace
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.notices import NOTICE_GRACE_PERIOD_MS, NoticeKind, UserNotice
 from cluster.agents.policy.views import graph
-from cluster.agents.policy.views.needs import BoardNeeds, build_all_done_notice
+from cluster.agents.policy.views.needs import BoardNeedsCollector, build_all_done_notice
 from cluster.agents.policy.views.routes import VIEW_NAMES, select_view_builder
 from cluster.agents.policy.views.slices import run_without_pauses
-from cluster.agents.policy.views.source import AgentActivity, BoardViewSource, LocalAgent
+from cluster.agents.policy.views.source import AgentActivity, BoardViewInputs, LocalAgent
 from swoosh.client.task_index import IndexedTasks
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.state import (
@@ -57,7 +57,7 @@ def attempt(outcome="submitted", agent="ada", **members):
 
 def source(tasks, rules=NO_RULES, queue=NO_QUEUE, usage=NO_USAGE, now_ms=NOW, **more):
     numbered = {name: replace(each, number=number) for number, (name, each) in enumerate(tasks.items(), 1)}
-    return BoardViewSource(
+    return BoardViewInputs(
         "atlas",
         FullBoardSnapshot(BoardSnapshot(rules, IndexedTasks.from_tasks(numbered)), queue, usage),
         now_ms,
@@ -75,7 +75,7 @@ def cards(of, **query):
 
 
 def kinds(of):
-    return [need.kind for need in BoardNeeds(of)]
+    return [need.kind for need in BoardNeedsCollector(of)]
 
 
 # --- needs ------------------------------------------------------------------------------------------------------------
@@ -102,7 +102,7 @@ def test_needs_come_in_their_order_of_urgency():
         LocalAgent("cy", AgentActivity.STOPPED, NOW, detail="its command fails"),
         LocalAgent("di", AgentActivity.STOPPED, 0),
     ]
-    needs = BoardNeeds(
+    needs = BoardNeedsCollector(
         source(TROUBLED, **SPENT, agents=halted, notices=[UserNotice("commits", "main fails the check")])
     )
     assert [(need.kind, need.task, need.actions[:1], need.sentence[:42]) for need in needs] == [
@@ -119,7 +119,7 @@ def test_needs_come_in_their_order_of_urgency():
         ("login", None, (), "Log in with the agent's own program, and t"),
         ("agent", None, (), "Its command fails."),
     ]
-    assert len(needs) == 12 and [need.kind for need in needs.list_most_urgent(3)] == [
+    assert len(needs) == 12 and [need.kind for need in needs.list_most_urgent_needs(3)] == [
         "permission",
         "request",
         "day_budget",
@@ -129,12 +129,12 @@ def test_needs_come_in_their_order_of_urgency():
         "swoosh task answer asked 'your answer'",
         "swoosh task retry failed",
     ]
-    assert needs.list_most_urgent(1)[0].kind == "permission"
+    assert needs.list_most_urgent_needs(1)[0].kind == "permission"
 
 
 def test_a_key_stays_while_the_event_lasts_and_changes_with_the_next():
     def keys(tasks, now_ms=NOW):
-        return {need.key for need in BoardNeeds(source(tasks, now_ms=now_ms)) if need.kind != "login"}
+        return {need.key for need in BoardNeedsCollector(source(tasks, now_ms=now_ms)) if need.kind != "login"}
 
     heartbeats = {name: replace(each, expires_ms=NOW + 9, note="busy") for name, each in TROUBLED.items()}
     assert keys(TROUBLED) == keys(heartbeats, NOW + 5_000) and len(keys(TROUBLED)) == 8
@@ -169,7 +169,7 @@ def test_a_submission_needs_a_person_unless_an_agent_will_review_it(members, age
 def test_a_delay_needs_a_person_once_it_lasts_and_a_broken_target_is_told_once():
     delayed = dict.fromkeys("ab", TROUBLED["delayed"])
     assert kinds(source(delayed, now_ms=NOW - 1)) == []
-    assert [need.title for need in BoardNeeds(source(delayed))] == ["2 tasks cannot be merged"]
+    assert [need.title for need in BoardNeedsCollector(source(delayed))] == ["2 tasks cannot be merged"]
     assert kinds(source(delayed, queue=MergeQueue(target_failure="1 failed"))) == ["target"]
 
 
@@ -177,7 +177,7 @@ def test_delays_are_grouped_by_their_code_and_left_out_if_a_warning_explains_the
     delayed = {
         name: task("ACCEPTED", delay=f"{name} waits", delay_cause=MergerProblem.REPOSITORY_ERROR) for name in "ab"
     }
-    assert [need.tasks for need in BoardNeeds(source(delayed))] == [["a", "b"]]
+    assert [need.tasks for need in BoardNeedsCollector(source(delayed))] == [["a", "b"]]
     assert kinds(source(delayed, queue=MergeQueue(target_failure="1 failed"))) == ["target", "merge"]
     warned = MergeQueue(warnings=(MergeWarning(MergerProblem.REPOSITORY_ERROR, "the disk is full"),))
     assert kinds(source(delayed, queue=warned)) == ["repository_error"]
@@ -188,7 +188,9 @@ def test_outcomes_that_cost_no_try_reach_a_person_in_the_end():
         return task(wait=Wait("unavailable", "429"), attempts=(attempt("unavailable", cause="limit"),) * times)
 
     assert kinds(source({"a": limited(1)})) == []
-    stuck, outage = BoardNeeds(source({"a": limited(10), "b": task("STUCK", wait=Wait("no_progress", "it conflicts"))}))
+    stuck, outage = BoardNeedsCollector(
+        source({"a": limited(10), "b": task("STUCK", wait=Wait("no_progress", "it conflicts"))})
+    )
     assert stuck.sentence == "Too many attempts have made no progress. The last one: It conflicts."
     assert (outage.kind, outage.command) == ("outage", "swoosh task show a")
 
@@ -428,7 +430,7 @@ PULL = PullRequest(4, "https://forge.example/team/atlas/pulls/4", WORK)
 def test_open_pull_requests_are_one_need_and_a_declined_task_is_one_of_its_own():
     declined = task("STUCK", wait=Wait("declined", "grace closed it: no"), pull_request=replace(PULL, state="closed"))
     of = source({"a": task("ACCEPTED", pull_request=PULL), "b": task("ACCEPTED", pull_request=PULL), "c": declined})
-    assert [(need.kind, need.title) for need in BoardNeeds(of)] == [
+    assert [(need.kind, need.title) for need in BoardNeedsCollector(of)] == [
         ("declined", "Write it"),
         ("pull_requests", "2 pull requests are open"),
     ]
