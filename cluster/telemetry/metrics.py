@@ -146,7 +146,7 @@ class Metrics:
     def __init__(self, chart: Chart) -> None:
         self._registry = CollectorRegistry(auto_describe=False)
         self._regions = {
-            row.name: row.region for each in reversed(chart.list_all_charts()) for row in each.transitions()
+            row.name: row.region for each in reversed(chart.list_all_charts()) for row in each.iter_transitions()
         }
         self._guards = frozenset(
             name for each in chart.list_all_charts() for name in each.collect_rule_names()["guard"]

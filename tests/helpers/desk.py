@@ -148,7 +148,7 @@ class Desk:
             steps=0,
             build_status=lambda: dict(passes=0, steps=0, steps_last_pass=0, reading="", age_s=None, period_s=86_400.0),
         )
-        self.donor: Any = SimpleNamespace(loan=None, backed_up_at=self.clock.monotonic())
+        self.donor: Any = SimpleNamespace(active_download=None, backed_up_at=self.clock.monotonic())
         self.cleanup = SimpleNamespace(progress=CleanupProgress())
         self.time_observer = TimeObserver(self.machine, self.store, self.clock)
         self.installer = SimpleNamespace(progress=None)
@@ -214,7 +214,7 @@ class Desk:
 
     tally_votes_as_leader = send_vote_and_get_tally
 
-    def spawn(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
+    def spawn_task(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
         self.background.append(asyncio.ensure_future(work))
         return self.background[-1]
 
@@ -237,7 +237,7 @@ class Desk:
 
     # --- what callers write -------------------------------------------------------------------------------------------
 
-    def head(self, project: str = "default") -> str:
+    def read_project_head(self, project: str = "default") -> str:
         held = self.machine.project(project)
         return "genesis" if held is None else held.state_hash
 
@@ -364,7 +364,7 @@ class FakeSnapshots:
     def request_urgent_snapshot(self) -> None:
         self.asked += 1
 
-    def manifests(self) -> list[SnapshotManifest]:
+    def list_manifests(self) -> list[SnapshotManifest]:
         return [SnapshotManifest(7, 1, str(hlc.HLC(1, 0)), 2, "sha256-" + "a" * 64, CHART.hash)]
 
 
@@ -374,7 +374,7 @@ class FakeShelf:
     content = bytes(range(97)) * 20
 
     def list_manifests(self) -> list[SnapshotManifest]:
-        return FakeSnapshots().manifests()
+        return FakeSnapshots().list_manifests()
 
     async def list_files(self, index: int) -> tuple[SnapshotFile, ...]:
         return (SnapshotFile("000001.sst", len(self.content), compute_file_digest([self.content])),)
@@ -390,14 +390,14 @@ class FakeRaft:
         self._desk = desk
         self.role, self.term = Role.LEADER, 1
         self.leader: str | None = "n1"
-        self.clock_ok, self.clock_problem, self.log_ahead_us = True, None, 0
+        self.are_clocks_in_agreement, self.clock_problem, self.log_ahead_of_clock_us = True, None, 0
         self.suspended: str | None = None
-        self.stalled_s: float | None = None
+        self.disk_stall_seconds: float | None = None
         self.down: set[str] = set()
         self.first_index = 1
-        self.retention = SimpleNamespace(leases=dict)
+        self.retention = SimpleNamespace(list_active_leases=dict)
         self.behind = 0
-        self.rejoining = False
+        self.is_rejoining = False
 
     @property
     def applied_index(self) -> int:
@@ -411,7 +411,7 @@ class FakeRaft:
     def commit_index(self) -> int:
         return self.applied_index + self.behind
 
-    def peers(self) -> list[PeerStatus]:
+    def list_peer_statuses(self) -> list[PeerStatus]:
         up = {peer: peer not in self.down for peer in ("n2", "n3")}
         return [PeerStatus(peer, up[peer], self.applied_index, 0, 5, up[peer], False, "5c" * 16) for peer in up]
 

@@ -104,7 +104,7 @@ async def test_the_ready_probe_can_limit_the_lag(desk: Desk, ask: Caller) -> Non
 async def test_health_says_in_words_what_is_wrong(desk: Desk, ask: Caller) -> None:
     well = (await ask.get("/health")).body
     assert (well["status"], well["reason"]) == ("healthy", None)
-    desk.disk.problem, desk.raft.stalled_s = "stalled: disk; a sync has taken 0.3 s so far", 0.3
+    desk.disk.problem, desk.raft.disk_stall_seconds = "stalled: disk; a sync has taken 0.3 s so far", 0.3
     stalled = (await ask.get("/health")).body
     assert (stalled["status"], stalled["reason"]) == ("degraded", desk.disk.problem)
     assert "swoosh_disk_stalled_seconds 0.3" in (await ask.get("/metrics")).text

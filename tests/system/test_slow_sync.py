@@ -32,7 +32,7 @@ async def main():
     kv, syncer = RocksKeyValue.create(Path(sys.argv[1])), ThreadSyncer()
     batch, turns, told = KeyValueBatch(), 0, asyncio.Event()
     batch.put(ColumnFamily.LOG, b"key", b"value")
-    assert not syncer.begin(lambda: kv.write(batch, sync=True), told.set), "nothing was synced"
+    assert not syncer.start_write(lambda: kv.write(batch, sync=True), told.set), "nothing was synced"
     while not told.is_set():
         await asyncio.sleep(0.01)
         kv.get(ColumnFamily.META, b"key")

@@ -41,10 +41,10 @@ class Checker:
     def __init__(self, **results):
         self.results, self.calls = {name: list(each) for name, each in results.items()}, []
 
-    async def tree(self, commit):
+    async def read_tree_id(self, commit):
         return commit
 
-    async def combine(self, base, commit, files):
+    async def write_combined_commit(self, base, commit, files):
         return {"app.py": "new_tests", "pytest.ini": "old_settings"}.get(files.restored[0], "old_tests")
 
     async def run(self, commit, rules, command, *, alone, with_report):
