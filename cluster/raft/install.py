@@ -154,7 +154,7 @@ class SnapshotInstaller:
             if self._wanted is None:
                 continue
             try:
-                await self.install(*self._wanted, applied)
+                await self.download_snapshot_and_restart(*self._wanted, applied)
             except (UnreachableError, TimeoutError, CorruptDataError) as error:
                 _log.warning("no snapshot was installed", reason=str(error))
             finally:

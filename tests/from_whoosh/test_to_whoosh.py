@@ -263,7 +263,7 @@ async def test_without_whoosh_the_caller_learns_whether_to_repeat(serve: Serve) 
 
 async def test_a_node_that_is_cut_off_goes_by_the_flags_on_its_disk(legacy: Legacy, serve: Serve) -> None:
     desk = replacing(legacy.url, council="legacy")
-    desk.caught_up, desk.unready_reasons = False, ["no leader"]
+    desk.has_caught_up, desk.unready_reasons = False, ["no leader"]
     ask = await serve(desk)
     assert await created(ask) == "whoosh"
     desk.machine.position = Position(0, 0, 0)

@@ -97,7 +97,7 @@ class Desk:
     whoosh: WhooshSettings = DISABLED_WHOOSH_SETTINGS
     issues: IssueSettings = DEFAULT_ISSUE_SETTINGS
     unready_reasons: list[str] = field(default_factory=list)
-    caught_up: bool = True
+    has_caught_up: bool = True
     stale_s: float = 0.0
     unreadable: Unavailable | None = None
     instead: Callable[[Sequence[Item]], list[Answer]] | None = None
@@ -237,7 +237,7 @@ class Desk:
 
     # --- what callers write -------------------------------------------------------------------------------------------
 
-    def read_project_head(self, project: str = "default") -> str:
+    def head(self, project: str = "default") -> str:
         held = self.machine.project(project)
         return "genesis" if held is None else held.state_hash
 

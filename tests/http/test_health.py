@@ -68,7 +68,7 @@ async def test_the_health_of_a_missing_project_is_null(ask: Caller) -> None:
 
 
 async def test_a_cold_node_is_alive_and_says_what_is_missing(desk: Desk, ask: Caller) -> None:
-    desk.caught_up, desk.unready_reasons = False, ["catching up with the leader's commit index"]
+    desk.has_caught_up, desk.unready_reasons = False, ["catching up with the leader's commit index"]
     health = await ask.get("/health")
     assert health.status == 200 and health.body["status"] == "cold" and health.body["state_hash"] is None
     assert (await ask.get("/health/live")).status == 200

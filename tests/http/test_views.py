@@ -141,9 +141,9 @@ async def test_the_session_names_the_only_project_with_a_board(desk, ask, serve,
         "can_judge": False,
     }
     restarted = await serve(desk)
-    desk.caught_up = False
+    desk.has_caught_up = False
     assert (await restarted.get("/view/session")).body["project"] is None
-    desk.caught_up = True
+    desk.has_caught_up = True
     assert (await restarted.get("/view/session")).body["project"] == "atlas"
     desk.begins("apollo")
     desk.does("apollo", "TASKS_ADDED", dict(tasks=TASKS))
