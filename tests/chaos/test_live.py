@@ -259,10 +259,10 @@ async def test_a_node_may_serve_before_it_finds_its_damage(
         nodes=NODES, running=NODES[:2], wait_until_ready=AsyncMock(return_value="node-1"), wait_for=AsyncMock()
     )
     cluster.survey = AsyncMock(return_value=Mock(reports={"node-2": {"missing": []}}))
-    cluster.exit_code.return_value = None
+    cluster.get_node_exit_code.return_value = None
     breaker = nemesis.Nemesis(cluster, Mock())
     fault = await breaker.begin_fault(FaultStep(do=FaultKind.FLIP, to=FaultTarget.FOLLOWER, file=file))
-    cluster.exit_code.return_value, cluster.wait_for_exit = code, AsyncMock(return_value=code)
+    cluster.get_node_exit_code.return_value, cluster.wait_for_exit = code, AsyncMock(return_value=code)
     await breaker.end_fault(fault)
     assert (fault.exits, fault.wrong) == (exits, "")
     assert ("--rejoin" in cluster.start.call_args.kwargs.get("options", ())) == is_replaced

@@ -55,7 +55,7 @@ class Project:
 
     def in_terminal(self):
         for module in ("review", "steering"):
-            self.monkeypatch.setattr(f"cluster.cli.{module}.is_interactive", lambda: True)
+            self.monkeypatch.setattr(f"cluster.cli.{module}.is_interactive_terminal", lambda: True)
 
     async def page(self, name, body):
         app = create_page_app(PageContext(self.home, self.board, SystemClock(), pytest.fail))

@@ -65,7 +65,7 @@ async def test_a_change_of_members_in_progress_is_shown() -> None:
 
 
 async def test_a_read_goes_on_to_a_member_after_a_removed_node() -> None:
-    member, removed = Desk(), Desk(caught_up=False)
+    member, removed = Desk(), Desk(has_caught_up=False)
     member.begins("atlas")
     async with listening(removed) as first, listening(member) as second:
         shown = await typed("state", "--project", "atlas", "--endpoint", first, "--endpoint", second)

@@ -354,9 +354,9 @@ class Desk:
 class FakeSnapshots:
     """Makes no snapshots, and counts the orders for one."""
 
-    check_elapsed_seconds = 0.0
+    seconds_in_current_check = 0.0
 
-    newest = None
+    newest_manifest = None
 
     def __init__(self) -> None:
         self.asked = 0

@@ -21,10 +21,10 @@ class Folder:
     """As much of a workspace as a launcher uses. ``writable`` is what the latest command may write beside it."""
 
     def __init__(self, root):
-        self.folder, self.scratch, self.writable = root / "folder", root / "scratch", ()
+        self.folder, self.scratch_folder, self.writable = root / "folder", root / "scratch", ()
         self.caches, self.offline_variables, self.replaced_settings = (), {}, ()
         self.folder.mkdir(parents=True)
-        self.scratch.mkdir()
+        self.scratch_folder.mkdir()
 
     def command(self, words, *, writable=(), hidden=()):
         self.writable = writable

@@ -291,7 +291,7 @@ async def test_options_on_other_routes_work_as_before(serve: Serve) -> None:
 
 
 async def test_a_cold_node_answers_preflight_requests(serve: Serve) -> None:
-    ask = await serve_probes(serve, whoosh(), caught_up=False, unready_reasons=["behind"])
+    ask = await serve_probes(serve, whoosh(), has_caught_up=False, unready_reasons=["behind"])
     assert (await preflight(ask, "/api/v1/probe")).status == 204
     assert (await asked(ask, CI)).status == 503
 

@@ -61,7 +61,7 @@ async def test_with_read_tokens_the_page_is_open_and_its_data_is_not(serve: Serv
 
 
 async def test_a_cold_node_serves_the_page_and_its_reason(serve: Serve) -> None:
-    ask = await serve(Desk(caught_up=False, unready_reasons=["the log is being replayed"]))
+    ask = await serve(Desk(has_caught_up=False, unready_reasons=["the log is being replayed"]))
     assert (await ask.get("/", headers=BROWSER)).status == 200
     told = await ask.get("/members")
     assert (told.status, told.body["status"]) == (200, "cold")

@@ -40,7 +40,7 @@ def sh(script, *words):
 
 def claude(workspace, script):
     """The adapter of Claude Code, with a script as its program."""
-    program = workspace.scratch / "claude"
+    program = workspace.scratch_folder / "claude"
     program.write_text(f"#!/bin/sh\n{script}\n")
     program.chmod(0o755)
     return ClaudeAdapter(str(program))
@@ -62,7 +62,7 @@ async def test_a_command_gets_the_prompt_and_the_variables(workspace):
 async def test_the_prompt_can_be_an_argument_however_long_it_is(workspace):
     prompt = "a\0b" + "é" * ARGUMENT_BYTES_MAX
     await prepare(workspace, sh('printf %s "$0" > given; cat > input', "{}"), job(prompt=prompt)).run()
-    given, file = (workspace.folder / "given").read_text(), workspace.scratch / "task.md"
+    given, file = (workspace.folder / "given").read_text(), workspace.scratch_folder / "task.md"
     assert given.startswith("abé") and given.endswith(f"é\n\nThe whole text is in {file}\n")
     assert file.read_text() == prompt and (workspace.folder / "input").read_text() == ""
 
@@ -118,7 +118,7 @@ async def test_a_run_has_its_limits(workspace, option, stop):
 
 async def test_the_prompt_names_the_script_for_a_check_that_cannot_be_permitted(workspace):
     await prepare(workspace, claude(workspace, "head -n 1 > prompt"), job(check="A=1 make test")).run()
-    assert f"`sh {workspace.scratch}/check.sh`" in (workspace.folder / "prompt").read_text()
+    assert f"`sh {workspace.scratch_folder}/check.sh`" in (workspace.folder / "prompt").read_text()
 
 
 async def test_what_opencode_writes_into_its_settings_is_taken_out_again(workspace, tmp_path, monkeypatch):

@@ -174,7 +174,7 @@ class _Generator:
     def __init__(self, seed: int) -> None:
         self.rng = rng = Random(seed)
         self.subject = _SUBJECTS[seed % len(_SUBJECTS)].split()
-        self.rows = list(released_charts()[max(released_charts())].iter_transitions())
+        self.rows = list(released_charts()[max(released_charts())].transitions())
         self.regions = {row.region for row in self.rows if row.name in self.subject or row.region in self.subject}
         versions = sorted(released_charts())
         usable = [each for each in versions if each >= 3 or "tasks" not in self.regions]
@@ -276,7 +276,7 @@ class _Generator:
     def _choose(self) -> tuple[Transition, str]:
         """Choose a transition, and the task that it is about. Most choices suit the present state."""
         rng, regions = self.rng, self.solo.regions()
-        rows = list(self.solo.chart.iter_transitions())
+        rows = list(self.solo.chart.transitions())
         tasks = dict(regions.tasks.entries.entries())
         is_full = regions.tasks.unfinished_count >= self.open_tasks_max
         for row in rng.choices(rows, [self.weights[each.name] for each in rows], k=30):
@@ -322,7 +322,7 @@ class _Generator:
         """Make inputs. Careless ones are often malformed, or are those of another statechart."""
         rng, kind = self.rng, INPUTS[row.inputs]
         if is_careless and rng.random() < 0.15:
-            others = [each for chart in released_charts().values() for each in chart.iter_transitions()]
+            others = [each for chart in released_charts().values() for each in chart.transitions()]
             kind = INPUTS[rng.choice([each.inputs for each in others if each.name == row.name])]
         for _ in range(1 if is_careless and rng.random() < 0.5 else 8):
             maker = RandomInputs(self.solo, rng, row.name, task, self.detail)

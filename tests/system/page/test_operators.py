@@ -244,7 +244,7 @@ async def test_elections_a_change_of_members_and_what_ends_soon(page, context):
 
 async def test_a_cold_node_says_why(page, context, watch):
     watch.expect("status of 503")
-    async with serving(Desk(caught_up=False, unready_reasons=["the log is being replayed"]), context) as url:
+    async with serving(Desk(has_caught_up=False, unready_reasons=["the log is being replayed"]), context) as url:
         await page.goto(url)
         await shows(page, "#verdict", "This node is catching up: the log is being replayed")
 
