@@ -36,6 +36,7 @@ from cluster.agents.interfaces import AgentIdentity
 from cluster.agents.names import is_file_locked_exclusively, to_agent_name
 from cluster.agents.receipts.registry import propose_with_certificate, read_identities, register_identity
 from cluster.runtime.durable import replace_file_atomically
+from cluster.runtime.user import get_user_home_folder
 from cluster.security.secret_files import write_private_file
 from swoosh import delegation, state, text
 from swoosh.client import Accepted, Client, Key, Policy, Refused, Unavailable
@@ -68,7 +69,7 @@ class ClusterMembershipFile(msgspec.Struct, frozen=True, forbid_unknown_fields=T
         """
         stored = msgspec.convert(text.parse_toml(text.decode_text_file(path.read_bytes())), cls)
         key, token_file = (
-            str(path.parent / Path(each).expanduser()) if each else "" for each in (stored.key, stored.token_file)
+            str(path.parent / os.path.expanduser(each)) if each else "" for each in (stored.key, stored.token_file)
         )
         return cls(stored.endpoints, stored.project, key, token_file)
 
@@ -388,7 +389,7 @@ async def open_cached_clone(address: str, *, owner: str = "") -> RepositoryHome:
 
 def get_user_cache_folder() -> Path:
     """Return SWOOSH's folder in the user's cache, following the XDG Base Directory Specification."""
-    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "swoosh"
+    return Path(os.environ.get("XDG_CACHE_HOME") or get_user_home_folder() / ".cache") / "swoosh"
 
 
 def list_known_repository_folders() -> list[Path]:
@@ -405,7 +406,7 @@ def get_user_config_folder() -> Path:
 
     It holds the cluster files that ``--cluster NAME`` reads.
     """
-    return Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config") / "swoosh"
+    return Path(os.environ.get("XDG_CONFIG_HOME") or get_user_home_folder() / ".config") / "swoosh"
 
 
 def _get_repository_cache_folder(path: str, name: str) -> Path:

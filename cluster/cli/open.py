@@ -5,7 +5,6 @@ For any other cluster, the command itself serves a page for the operator.
 
 from __future__ import annotations
 
-import getpass
 import platform
 import tempfile
 from collections.abc import Callable
@@ -40,6 +39,7 @@ from cluster.cli.project_options import create_key_option
 from cluster.cli.queries import fetch_state_or_exit
 from cluster.network.ports import is_closed_local_port, is_port_in_use
 from cluster.runtime.process import catch_stop_signals
+from cluster.runtime.user import get_user_name
 from swoosh.client import Key
 from swoosh.proposal import DEFAULT_PROJECT
 
@@ -105,7 +105,7 @@ def _open_or_print_page(page: _PageLink, *, only_print: bool) -> None:
         return
     if is_remote_shell():
         port = urlsplit(page.url).port
-        forward = f"ssh -N -L {port}:{PAGE_HOST}:{port} {getpass.getuser()}@{platform.node()}"
+        forward = f"ssh -N -L {port}:{PAGE_HOST}:{port} {get_user_name()}@{platform.node()}"
         print_message(
             f"On the machine with your browser, forward the port with `{forward}`. Then open this address there:"
         )

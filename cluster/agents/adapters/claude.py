@@ -49,6 +49,7 @@ from cluster.agents.adapters.tools import build_tool_call, extract_content_text
 from cluster.agents.interfaces import AgentJob, ShellAccess
 from cluster.agents.process import CommandPipes
 from cluster.runtime import system
+from cluster.runtime.user import get_user_home_folder
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
 _CAUSES_BY_ERROR_KIND = {
@@ -85,7 +86,7 @@ class ClaudeAdapter(CodingAgent):
     @staticmethod
     def list_state_paths() -> tuple[Path, ...]:
         """Return the paths where Claude Code keeps its login and its sessions."""
-        return ensure_agent_state_folder("CLAUDE_CONFIG_DIR", ".claude"), Path.home() / ".claude.json"
+        return ensure_agent_state_folder("CLAUDE_CONFIG_DIR", ".claude"), get_user_home_folder() / ".claude.json"
 
     def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
         """Return the ``offered`` shell access, unless the user's flags for Claude Code allow or forbid all shell

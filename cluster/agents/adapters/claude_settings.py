@@ -17,6 +17,7 @@ from pathlib import Path
 from cluster.agents.adapters.base import BillingAccount
 from cluster.agents.adapters.settings import SettingsValue, list_checkout_trust_paths
 from cluster.agents.policy.attempts.permissions import CloudProvider
+from cluster.runtime.user import get_user_home_folder
 
 _API_KEY_VARIABLE = "ANTHROPIC_API_KEY"
 _KEY_SUFFIX_CHARS = 20
@@ -38,8 +39,8 @@ class ClaudeSettings:
 
     def __init__(self, checkout: Path | None) -> None:
         named, self._checkout = os.environ.get("CLAUDE_CONFIG_DIR"), checkout
-        self._folder = Path(named or Path.home() / ".claude")
-        self._state = SettingsValue.read(Path(named or Path.home()) / ".claude.json")
+        self._folder = Path(named or get_user_home_folder() / ".claude")
+        self._state = SettingsValue.read(Path(named or get_user_home_folder()) / ".claude.json")
         self._user = SettingsValue.read(self._folder / "settings.json")
         self._shared = SettingsValue.read(checkout / ".claude" / "settings.json") if checkout else SettingsValue()
         self._local = SettingsValue.read(checkout / ".claude" / "settings.local.json") if checkout else SettingsValue()
@@ -150,6 +151,8 @@ class ClaudeSettings:
         """
         if self._checkout is None:
             return rule
-        spelled = re.sub(r"^(?!Bash)(\w+\()~(?=/)", lambda found: f"{found[1]}/{Path.home().resolve()}", rule)
+        spelled = re.sub(
+            r"^(?!Bash)(\w+\()~(?=/)", lambda found: f"{found[1]}/{get_user_home_folder().resolve()}", rule
+        )
         moved = re.sub(rf"{re.escape(str(self._checkout))}(?=[/) ])", lambda _: str(workspace), spelled)
         return rule if moved == spelled else moved

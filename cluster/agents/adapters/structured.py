@@ -36,6 +36,7 @@ from cluster.agents.adapters.events import (
 from cluster.agents.interfaces import AgentJob, ShellAccess
 from cluster.agents.policy import text
 from cluster.agents.policy.runs import CommandEndCause, CommandExit, FinishedAgentRun
+from cluster.runtime.user import get_user_home_folder
 from swoosh.state import AttemptCause, Usage
 
 LOGIN_FAILURES_MAX = 3
@@ -387,7 +388,7 @@ def ensure_agent_state_folder(variable: str, default: str, below: str = "") -> P
 
     It is created here because the agent could not do that in a strict sandbox.
     """
-    folder = Path(os.environ.get(variable) or Path.home() / default).absolute() / below
+    folder = Path(os.environ.get(variable) or get_user_home_folder() / default).absolute() / below
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     return folder
 

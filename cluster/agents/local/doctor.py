@@ -31,6 +31,7 @@ from cluster.agents.workspace import ports, resources, sandbox
 from cluster.network.ports import is_port_in_use
 from cluster.runtime import system
 from cluster.runtime.clock import Clock
+from cluster.runtime.user import get_user_home_folder
 from swoosh.client import ClientError, Policy
 
 GIT_VERSION_MIN = (2, 34)
@@ -277,7 +278,7 @@ def _check_workspace_ports() -> DoctorFinding:
 
 
 def _check_machine_resources(folder: Path) -> Iterator[DoctorFinding]:
-    if why := resources.describe_disk_shortage([folder, Path.home()]):
+    if why := resources.describe_disk_shortage([folder, get_user_home_folder()]):
         yield DoctorFinding("resources", DoctorSeverity.PROBLEM, why)
     elif (available := system.measure_available_memory()) < memory.DEFAULT_ATTEMPT_BYTES:
         text = f"only {memory.format_memory_size(available)} of memory are free, so agents may have to take turns"

@@ -13,13 +13,18 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from cluster.agents.names import try_lock_file, wait_for_file_lock
+from cluster.runtime.user import get_user_home_folder
 
 _PREFIX, _LOCK, _NODES = "throwaway-", "lock", "nodes"
 
 
 def get_command_state_folder(command: str) -> Path:
     """Return the XDG state folder for the files that a command may leave behind when it is killed."""
-    return Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state").resolve() / "swoosh" / command
+    return (
+        Path(os.environ.get("XDG_STATE_HOME") or get_user_home_folder() / ".local" / "state").resolve()
+        / "swoosh"
+        / command
+    )
 
 
 @contextmanager

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from cluster.agents.home import get_user_config_folder
 from cluster.agents.policy.attempts.permissions import CloudProvider
+from cluster.runtime.user import get_user_home_folder
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,11 +83,11 @@ def list_credential_paths_to_hide(kept: Collection[CloudProvider]) -> Iterator[P
     for folder in ("/run", "/var/run", os.environ.get("XDG_RUNTIME_DIR") or f"/run/user/{os.getuid()}"):
         yield from (Path(folder, name) for name in _CONTAINER_RUNTIME_PATHS)
     for each in _select_hidden_credentials(kept):
-        yield from (Path.home() / name for name in each.in_home)
+        yield from (get_user_home_folder() / name for name in each.in_home)
         yield from (get_user_config_folder().parent / name for name in each.in_config)
         for value in (os.environ.get(name, "").removeprefix("unix://") for name in each.pointers):
             named = [] if "://" in value else [Path(part).absolute() for part in value.split(os.pathsep) if part]
-            yield from (path for path in named if not Path.home().is_relative_to(path))
+            yield from (path for path in named if not get_user_home_folder().is_relative_to(path))
 
 
 def _select_hidden_credentials(kept: Collection[CloudProvider]) -> list[_CredentialLocations]:

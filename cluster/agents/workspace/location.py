@@ -13,6 +13,7 @@ from pathlib import Path
 
 from cluster.agents.home import RepositoryHome, get_user_cache_folder
 from cluster.agents.interfaces import RepositoryError
+from cluster.runtime.user import get_user_home_folder
 
 IN_CHECKOUT_WORKSPACES_FOLDER = ".swoosh"
 """Names a folder for workspaces inside the user's checkout.
@@ -27,7 +28,10 @@ def list_workspace_roots() -> list[Path]:
     """Return the folders that may contain workspaces of any repository, with the preferred one first."""
     named = [get_user_cache_folder()] if os.environ.get("XDG_CACHE_HOME") else []
     temporary = [each / f"swoosh-workspaces-{os.getuid()}" for each in TEMPORARY_FOLDERS]
-    return [each.resolve() for each in (*named, Path.home() / "swoosh-workspaces", *temporary, get_user_cache_folder())]
+    return [
+        each.resolve()
+        for each in (*named, get_user_home_folder() / "swoosh-workspaces", *temporary, get_user_cache_folder())
+    ]
 
 
 def choose_workspace_root(home: RepositoryHome) -> Path:

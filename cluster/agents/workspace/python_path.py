@@ -14,6 +14,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from cluster.runtime.user import get_user_home_folder
+
 PYTHON_STARTUP_FOLDER = Path(__file__).with_name("python_startup")
 _EDITABLE_HOOK_GLOBS = ("__editable__*_finder.py", "_editable_impl_*.py", "__editables_*.py")
 """Matches the import hooks that setuptools, hatch and pdm write where a plain folder on the search path is not
@@ -57,10 +59,10 @@ def _list_python_environments(checkout: Path, workspace: Path) -> list[Path]:
     found = [top / name for top in (workspace, checkout) for name in _USUAL_VENV_NAMES]
     found += [Path(python).parent.parent for name in ("python3", "python") if (python := shutil.which(name))]
     found += [Path(os.environ[name]) for name in ("VIRTUAL_ENV", "CONDA_PREFIX") if os.environ.get(name)]
-    pyenv = Path(os.environ.get("PYENV_ROOT") or Path.home() / ".pyenv")
+    pyenv = Path(os.environ.get("PYENV_ROOT") or get_user_home_folder() / ".pyenv")
     if pyenv in found:  # its programs only choose among these
         found += sorted(pyenv.glob("versions/*"))
-    return list(dict.fromkeys([*found, Path.home() / ".local"]))
+    return list(dict.fromkeys([*found, get_user_home_folder() / ".local"]))
 
 
 def _list_editable_install_folders(environment: Path) -> Iterator[str]:

@@ -36,6 +36,7 @@ from cluster.agents.workspace.records import WorkspaceRecord, WorkspaceRecordSto
 from cluster.agents.workspace.source import SourceRepository
 from cluster.runtime import system
 from cluster.runtime.children import ChildProcess, ProcessGroupMode, StdioTarget
+from cluster.runtime.user import get_user_home_folder
 from swoosh.hashing import compute_hex_digest
 
 FORGE_CREDENTIAL_VARIABLES = (*TOKEN_VARIABLES, "SSH_AUTH_SOCK", "SSH_ASKPASS", "GIT_ASKPASS")
@@ -287,7 +288,7 @@ class Sandbox:
         Create missing files, since only existing files can be made read-only. Do not create ``~/.gitconfig`` if
         ``~/.config/git/config`` exists, because `git config --global` would then stop using the existing file.
         """
-        folder, file = get_user_config_folder().with_name("git"), Path.home() / ".gitconfig"
+        folder, file = get_user_config_folder().with_name("git"), get_user_home_folder() / ".gitconfig"
         named = [Path(each) for each in [os.environ.get("GIT_CONFIG_GLOBAL")] if each]
         with suppress(OSError):
             folder.mkdir(parents=True, exist_ok=True)
@@ -336,7 +337,7 @@ def _list_browser_profiles() -> Iterator[Path]:
 
     The sandbox hides them, because the site data in them includes the access token of SWOOSH's web page.
     """
-    yield from (Path.home() / name for name in (*_BROWSER_PROFILES_IN_HOME, *_PACKAGED_BROWSER_PROFILES))
+    yield from (get_user_home_folder() / name for name in (*_BROWSER_PROFILES_IN_HOME, *_PACKAGED_BROWSER_PROFILES))
     yield from (get_user_config_folder().parent / name for name in _BROWSER_PROFILES_IN_CONFIG)
 
 
@@ -373,7 +374,7 @@ def _list_forge_login_paths() -> Iterator[Path]:
 
 def _list_git_login_paths() -> list[Path]:
     return [
-        *(Path.home() / name for name in _CREDENTIAL_PATHS_IN_HOME),
+        *(get_user_home_folder() / name for name in _CREDENTIAL_PATHS_IN_HOME),
         get_user_config_folder().parent / "git" / "credentials",
     ]
 
@@ -387,7 +388,12 @@ def _list_needed_temporary_paths(programs: Sequence[str]) -> list[Path]:
     replace with an empty folder. Candidates are ``programs``, the folders on the PATH, the home folder and Python's
     folders.
     """
-    places = (*map(Path, (*programs, *os.get_exec_path())), Path.home(), Path(sys.prefix), PYTHON_STARTUP_FOLDER)
+    places = (
+        *map(Path, (*programs, *os.get_exec_path())),
+        get_user_home_folder(),
+        Path(sys.prefix),
+        PYTHON_STARTUP_FOLDER,
+    )
     found = _resolve_existing_paths(*(each for each in places if each.is_absolute()))
     return [path for path in found if _is_below_any(path.parent, TEMPORARY_FOLDERS)]
 

@@ -24,6 +24,7 @@ from cluster.agents.workspace.prepared import SetupCacheEntry
 from cluster.agents.workspace.records import WorkspaceRecord
 from cluster.agents.workspace.snapshot import write_working_files_as_tree
 from cluster.runtime.clock import Clock
+from cluster.runtime.user import get_user_home_folder
 from swoosh.hashing import compute_hex_digest
 
 SETUP_CACHE_HIT_NOTE = (
@@ -143,7 +144,7 @@ class SetupRun:
                 for name, value in build_inherited_environment().items()
                 if name.upper().startswith(prefixes)
             ),
-            [_read_file_start(Path.home() / name) for name in settings]
+            [_read_file_start(get_user_home_folder() / name) for name in settings]
             + [_read_file_start(record.folder / _VERSION_MANAGER_FILES[0])],
         )
         return compute_hex_digest("prepared", ascii(parts).encode())[:32]

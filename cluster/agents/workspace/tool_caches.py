@@ -17,6 +17,7 @@ from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.ecosystems.files import select_ecosystems_to_configure
 from cluster.agents.policy.ecosystems.model import Ecosystem, ToolCache
 from cluster.agents.workspace.source import SourceRepository
+from cluster.runtime.user import get_user_home_folder
 
 TOOL_CACHES_FOLDER_NAME = "_packages"
 """Names the folder that holds the caches of package managers and build tools.
@@ -115,7 +116,7 @@ def _get_user_configured_path(cache: ToolCache) -> str | None:
 
 
 def _get_user_cache_folder(cache: ToolCache) -> Path:
-    return Path.home() / (_get_user_configured_path(cache) or cache.usual)
+    return get_user_home_folder() / (_get_user_configured_path(cache) or cache.usual)
 
 
 def _list_folder_or_empty(folder: Path) -> list[str]:
