@@ -56,11 +56,13 @@ class PeerCheckRequest(msgspec.Struct, frozen=True):
 class PeerCheckResponse(msgspec.Struct, frozen=True):
     """Holds the response to a peer's check.
 
-    It lists the members that the responding node cannot reach, and the settings in which the two nodes differ.
+    It lists the members that the responding node cannot reach, and the settings in which the two nodes differ. It also
+    says whether that node's disk is nearly full, which older releases leave out.
     """
 
     unreachable: tuple[str, ...]
     differing: tuple[str, ...]
+    is_disk_low: bool = False
 
 
 PEER_CHECK_CALL = PeerCall[PeerCheckRequest, PeerCheckResponse](
@@ -80,6 +82,7 @@ class _PeerStatus:
     unreachable: Collection[str] = ()
     reported_at: float = float("-inf")
     differing: tuple[str, ...] = ()
+    is_disk_low: bool = False
 
 
 class PeerConnectivityChecker:
@@ -96,7 +99,9 @@ class PeerConnectivityChecker:
         clock: Clock,
         entropy: Entropy,
         spawn: Callable[[Coroutine[Any, Any, None]], object],
+        is_disk_low: Callable[[], bool],
     ) -> None:
+        self._is_disk_low = is_disk_low
         self._me, self._peers, self._clock, self._spawn = config.node_id, peers, clock, spawn
         self._answer_seconds = CHECK_ELECTION_TIMEOUTS * config.timing.election_max
         self._key = entropy.generate_token_bytes(DIGEST_KEY_BYTES)
@@ -148,6 +153,7 @@ class PeerConnectivityChecker:
                 _log.warning("member unreachable for forwarding", peer=name, reason=peer.failure)
         else:
             self._record_peer_report(name, answer.unreachable, answer.differing)
+            peer.is_disk_low = answer.is_disk_low
         peer.is_asked = False
         peer.due_at = began if peer.failures else began + EVERY_SECONDS
 
@@ -158,7 +164,7 @@ class PeerConnectivityChecker:
         """
         differing = self._digests.find_differing_settings(check.key, check.digests)
         self._record_peer_report(name, check.unreachable, differing)
-        return PeerCheckResponse(tuple(self.unreachable), differing)
+        return PeerCheckResponse(tuple(self.unreachable), differing, self._is_disk_low())
 
     def _record_peer_report(self, name: str, unreachable: Collection[str], differing: tuple[str, ...]) -> None:
         if (peer := self._statuses.get(name)) is None:
@@ -168,6 +174,10 @@ class PeerConnectivityChecker:
         elif peer.differing and not differing:
             _log.info("settings are equal again", peer=name)
         peer.unreachable, peer.differing, peer.reported_at = unreachable, differing, self._clock.monotonic()
+
+    def list_members_with_low_disk(self) -> list[str]:
+        """Return the other members whose last response has said that their disk is nearly full."""
+        return [name for name, peer in self._statuses.items() if peer.is_disk_low and not peer.failures]
 
     # --- who can forward to whom --------------------------------------------------------------------------------------
 

@@ -2,7 +2,7 @@
 
 The leader's disk may be full or slow, or the leader may be unable to get a license. In these cases it does not know
 which member would do better, so it picks the next member by name, and each member gets its turn. If no member gets a
-license, the turns become longer.
+license, the turns become longer. A full disk is no reason to hand over to a member that reports a full disk too.
 
 Other members may also be unable to forward proposals to the leader. In that case the leader knows which member is
 easier to reach (peer_checks.py), and keeps leading if no member is.
@@ -72,16 +72,21 @@ class LeaderFitnessMonitor:
         if not is_leader:
             return None
         now = self._clock.monotonic()
-        is_low = self._disk.is_low and now >= self._handed_at + FULL_DISK_RETRY_SECONDS
+        with_room: list[str] = []
+        if self._disk.is_low and now >= self._handed_at + FULL_DISK_RETRY_SECONDS:
+            also_low = self._checks.list_members_with_low_disk()
+            with_room = [member for member in candidates() if member not in also_low]
         is_slow = self._disk.is_stalled and now >= self._handed_at + SLOW_DISK_RETRY_SECONDS
         is_unlicensed = now >= self._led_since + self._license_timeout and self._is_license_source_failing()
-        if not (is_low or is_slow or is_unlicensed):
+        if not (with_room or is_slow or is_unlicensed):
             return self._choose_more_reachable_member(candidates)
-        successor = min(candidates(), key=lambda member: (member <= self._last_successor, member), default=None)
+        successor = min(
+            with_room or candidates(), key=lambda member: (member <= self._last_successor, member), default=None
+        )
         if successor is None:
             return None
         self._handed_at, self._led_since, self._last_successor = now, now, successor
-        if is_low:
+        if with_room:
             _log.warning("disk low, handing over", to=successor)
         elif is_slow:
             _log.warning("disk slow, handing over", to=successor)

@@ -17,7 +17,7 @@ from tests.helpers.group import Group, accepted
 
 LIFE_MS = 600_000
 SOURCES = {"sources": ["ucxl://a"]}
-ALL_REACHED: Any = SimpleNamespace(find_better_leaders=list)
+ALL_REACHED: Any = SimpleNamespace(find_better_leaders=list, list_members_with_low_disk=list)
 
 
 class License:
@@ -115,3 +115,20 @@ def test_the_next_member_is_asked_if_one_cannot_take_over() -> None:
         asked.append(unfit.choose_successor(True, lambda: ["n2", "n3"]))
         clock.advance(unfit_leader.FULL_DISK_RETRY_SECONDS)
     assert asked == ["n2", "n3", "n2"]
+
+
+def test_leadership_stays_while_all_disks_are_low_and_moves_to_the_first_with_room(monkeypatch):
+    monkeypatch.setattr(unfit_leader, "FULL_DISK_RETRY_SECONDS", 1.0)
+    with Group(1) as group:
+        room = group.leading().free_bytes
+        for host in group.live():
+            host.free_bytes = 0
+        group.run(4.0)
+        leader = group.leader()
+        term = leader.node.raft.term
+        group.run(4.0)
+        assert leader.node.raft.term == term
+
+        enlarged = group.others(leader)[-1]
+        enlarged.free_bytes = room
+        group.run_until(lambda: group.leader() is enlarged, 5.0)
