@@ -17,6 +17,8 @@ from typing import NamedTuple
 from swoosh import limits
 from swoosh.chart import Chart
 from swoosh.entry import ObservedTimeItem, TimeGap
+from swoosh.hlc import duration_text
+from swoosh.settings import DAY_MS
 
 GAPS_ACCEPTED_TRANSITION = "TIME_GAPS_ACCEPTED"
 CLOCK_JITTER_MS = 10
@@ -29,6 +31,8 @@ TOLERATED_GAP_DIVISOR = 10
 
 The limit is the retention period divided by this number.
 """
+FUTURE_GAP_MARGIN_MS = 60_000
+"""A gap may end this far ahead of a node's clock and still be real, because the nodes' clocks differ a little."""
 
 
 class RetentionCutoff(NamedTuple):
@@ -86,3 +90,13 @@ def compute_retention_cutoff(observed: ObservedTimeItem, period_ms: int) -> Rete
             before_ms -= gap.length_ms
             uncounted.insert(0, gap)
     return RetentionCutoff(before_ms, tuple(uncounted))
+
+
+def is_gap_in_future(gap: TimeGap, clock_ms: int) -> bool:
+    """Return whether ``gap`` ends after the wall clock's time ``clock_ms``, so that it cannot have passed."""
+    return gap.end_ms > clock_ms + FUTURE_GAP_MARGIN_MS
+
+
+def format_gap_length(length_ms: int) -> str:
+    """Format the length of a gap for people. Days are rounded to the nearest, so that 40 days and a reboot are 40."""
+    return duration_text(length_ms if length_ms < 2 * DAY_MS else (length_ms + DAY_MS // 2) // DAY_MS * DAY_MS)

@@ -17,13 +17,15 @@ from cluster.cli.propose import ProposalToSign, register_proposal_command
 from cluster.cli.queries import fetch_active_chart, fetch_state_or_exit
 from swoosh import limits
 from swoosh.client import Client
-from swoosh.hlc import duration_text, format_timestamp
-from swoosh.observed_time import GAPS_ACCEPTED_TRANSITION
+from swoosh.entry import TimeGap
+from swoosh.hlc import format_timestamp
+from swoosh.observed_time import GAPS_ACCEPTED_TRANSITION, format_gap_length, is_gap_in_future
 from swoosh.proposal import CLUSTER
 from swoosh.retention import KEEP_EVERYTHING
 from swoosh.state import RetentionPolicy, RetentionRegion, SettingsRegion
 
 FOREVER = "forever"
+_GAP_ADVICE = "Short gaps need no action. If a gap keeps old records longer, `swoosh status` says what to do."
 _MS_PER_UNIT = {"y": 365 * 86_400_000, "w": 7 * 86_400_000, "d": 86_400_000, "h": 3_600_000, "min": 60_000, "s": 1_000}
 _PERIOD_PATTERN = re.compile(rf"([0-9]{{1,9}})({'|'.join(_MS_PER_UNIT)})")
 
@@ -83,7 +85,8 @@ def show(connection: CommandConnection, project: str | None) -> None:
     )
     gaps = _fetch_time_gaps(connection)
     document = {"cluster": policy, "project": own if project else None, "time_gaps": gaps}
-    connection.show(document, ("OF", "KEPT"), rows, "\n".join(filter(None, (last, *map(_describe_time_gap, gaps)))))
+    notes = (last, *map(_describe_time_gap, gaps), _GAP_ADVICE if gaps else "")
+    connection.show(document, ("OF", "KEPT"), rows, "\n".join(filter(None, notes)))
 
 
 @register_proposal_command(retention, "An admin's key", epilog="Example: swoosh retention accept --key admin.pem")
@@ -105,9 +108,10 @@ def accept(connection: CommandConnection, starts: tuple[str, ...], yes: bool) ->
         exit_with_error(
             f"no gap begins at {unknown[0]}, and nothing was accepted; the gaps begin at {', '.join(known)}"
         )
+    gaps = [gap for start, gap in known.items() if start in starts or not starts]
+    _exit_if_gap_is_in_future(connection, gaps)
     if yes and not starts:
         exit_with_error(f"--yes needs the gaps that you have checked: swoosh retention accept --yes {' '.join(known)}")
-    gaps = [gap for start, gap in known.items() if start in starts or not starts]
     for gap in gaps:
         print_message(_describe_time_gap(gap))
     print_message(
@@ -118,6 +122,18 @@ def accept(connection: CommandConnection, starts: tuple[str, ...], yes: bool) ->
     return ProposalToSign(GAPS_ACCEPTED_TRANSITION, {"gaps": gaps})
 
 
+def _exit_if_gap_is_in_future(connection: CommandConnection, gaps: list[dict[str, int]]) -> None:
+    clock_ms = connection.run_with_client(lambda client: client.health())["consensus"]["clock_ms"]
+    for gap in gaps:
+        if is_gap_in_future(TimeGap(gap["start_ms"], gap["end_ms"]), clock_ms):
+            exit_with_error(
+                f"nothing was accepted, because the gap from {format_timestamp(gap['start_ms'])} has not passed: "
+                f"it ends at {format_timestamp(gap['end_ms'])}, and the node's clock shows "
+                f"{format_timestamp(clock_ms)}. If that clock is right, leave this gap, and the records leave after "
+                "their period. To accept other gaps, name their starts"
+            )
+
+
 def _fetch_time_gaps(connection: CommandConnection) -> list[dict[str, int]]:
     gaps: list[dict[str, int]] = connection.run_with_client(lambda client: client.health()).get("time_gaps", [])
     return gaps
@@ -126,7 +142,7 @@ def _fetch_time_gaps(connection: CommandConnection) -> list[dict[str, int]]:
 def _describe_time_gap(gap: dict[str, int]) -> str:
     start_ms, end_ms = gap["start_ms"], gap["end_ms"]
     span = f"from {format_timestamp(start_ms)} to {format_timestamp(end_ms)}"
-    return f"No leader has lived through the time {span} ({duration_text(end_ms - start_ms)})."
+    return f"No leader has lived through the time {span} ({format_gap_length(end_ms - start_ms)})."
 
 
 @register_proposal_command(retention, "An admin's key", epilog="Example: swoosh retention set 90d --key admin.pem")

@@ -31,7 +31,7 @@ from cluster.storage.oldest_records import iterate_oldest_steps
 from cluster.storage.store import Store
 from swoosh import limits, observed_time, retention, state, wal
 from swoosh.entry import ProposalItem, TimeGap
-from swoosh.hlc import HLC, duration_text, format_timestamp
+from swoosh.hlc import HLC, format_timestamp
 from swoosh.machine import Applied, Machine
 from swoosh.outcome import Accepted, Answer, Refused
 from swoosh.proposal import CLUSTER, STEWARD_KEY, encode_for_log
@@ -100,6 +100,8 @@ class ExpiredDataRemover:
         self._blocked_reasons: dict[str, str] = {}
         self._uncounted: dict[str, tuple[TimeGap, ...]] = {}
         """The gaps in the log's time that delay the removal from each project."""
+        self._clock_ms = 0
+        """What the wall clock showed when such gaps were last found."""
         self._watched: set[str] = set()
         """The projects that may have a retention period. The others cost nothing until a step gives them one."""
         self._next_checks: dict[str, _NextExpiryCheck] = {}
@@ -118,11 +120,16 @@ class ExpiredDataRemover:
             problems = [f"nothing is removed from {_format_project_names(self._blocked_reasons)}: {reason}"]
         if self._uncounted:
             gaps = next(iter(self._uncounted.values()))
+            advice = (
+                "that time is still ahead of the clocks, so do not accept it if they are right"
+                if all(observed_time.is_gap_in_future(gap, self._clock_ms) for gap in gaps)
+                else "if that time has really passed, run `swoosh retention accept`"
+            )
             problems.append(
                 f"old records of {_format_project_names(self._uncounted)} stay longer, "
                 "because no leader has lived through "
-                f"{duration_text(sum(gap.length_ms for gap in gaps))} of the log's time since "
-                f"{format_timestamp(gaps[0].start_ms)}; if that time has really passed, run `swoosh retention accept`"
+                f"{observed_time.format_gap_length(sum(gap.length_ms for gap in gaps))} of the log's time since "
+                f"{format_timestamp(gaps[0].start_ms)}; {advice}"
             )
         return "; ".join(filter(None, problems)) or None
 
@@ -224,7 +231,7 @@ class ExpiredDataRemover:
                 observer.measure_observed_time(leadership.now_ms), policy.period_ms
             )
         if sum(gap.length_ms for gap in expiry.uncounted) >= REPORTED_GAP_MS_MIN:
-            self._uncounted[project_id] = expiry.uncounted
+            self._uncounted[project_id], self._clock_ms = expiry.uncounted, leadership.clock.wall_us() // 1000
         else:
             self._uncounted.pop(project_id, None)
         return expiry.before_ms
@@ -351,7 +358,7 @@ def _get_time_observer(leadership: LeaderTermContext) -> TimeObserver | None:
 
 def _format_project_names(projects: Collection[str]) -> str:
     first = next(iter(projects))
-    return f"{len(projects)} projects, such as {first}" if len(projects) > 1 else first
+    return f"{len(projects)} projects (such as {first})" if len(projects) > 1 else first
 
 
 def _get_project(leadership: LeaderTermContext, project_id: str) -> Project:

@@ -117,6 +117,7 @@ def test_a_clock_that_is_corrected_after_a_wrong_boot_removes_nothing_and_writes
     single.write()
     single.group.run(3.0)
     assert not single.has_removed
+    assert "do not accept it" in single.problem and "retention accept" not in single.problem
     single.group.run_until(lambda: single.has_removed, 3 * PERIOD)
 
 

@@ -133,6 +133,19 @@ async def test_a_cluster_that_is_restored_with_a_later_clock_removes_nothing_unt
     assert "no gap begins at" in (await command(restored, "retention", "accept", "--yes", "2020-01-01")).output
     blind = await command(restored, "retention", "accept", "--yes")
     assert blind.exit_code == 1 and (await logged(restored))[0][0] == 1
-    done = await command(restored, "retention", "accept", "--yes", *blind.output.rpartition("--yes")[2].split())
+    assert "(40 days)" in (await command(restored, "retention", "show", key="")).output
+    accept = ("retention", "accept", "--yes", *blind.output.rpartition("--yes")[2].split())
+
+    async def restart(ahead_days):
+        restored.stop("node-1")
+        (tmp_path / "offset").write_text(str(ahead_days * 86_400_000))
+        restored.start(environment={"SWOOSH_CLOCK_OFFSET_FILE": str(tmp_path / "offset")})
+
+    await restart(0)
+    early = await command(restored, *accept, "--timeout", "60")
+    assert early.exit_code == 1 and "has not passed" in early.output
+    await restart(40)
+    await restored.wait_until_ready()
+    done = await command(restored, *accept)
     assert done.exit_code == 0, done.output
     await removed(restored, seq)
