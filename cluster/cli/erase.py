@@ -133,7 +133,8 @@ def erase(connection: CommandConnection, project: str, yes: bool, again: bool, w
         print_json({"project": project, "index": index, "done": not pending, "nodes": nodes})
     if pending:
         exit_with_error(
-            f"{', '.join(pending)} may still hold the data. `swoosh erase {project}` shows the progress",
+            f"{', '.join(pending)} may still hold the data. `swoosh erase {project}` shows the progress. "
+            "If a node will not return, wipe its disk, and take it out with `swoosh member change`",
             UNKNOWN_OUTCOME_EXIT_CODE,
         )
     print_message(f"All nodes are done: none holds anything that {project} had before index {index}.")

@@ -413,6 +413,7 @@ class MemberChangeCommand:
             f"[members] is up to date in each swoosh.toml in {self.files.path}. Copy that table to nodes on other "
             "machines, which need it if they ever lose their store. No restart is needed."
         )
+        print_message("Update the nodes' addresses in SWOOSH_ENDPOINTS, your monitoring and your backups.")
 
     def _print_secrets_to_rotate(self, nodes: Iterable[str]) -> None:
         """Print the shared secrets that the operator should change because ``nodes`` knew them.
