@@ -44,11 +44,11 @@ A heading mark, an emoji, bold and italics are allowed, but indentation, a bulle
 _VERDICT_LABEL_PATTERN = r"(?i:verdict|decision|conclusion|recommendation|answer)(?: is)?[^\w\n]+"
 _OPTIONAL_VERDICT_LABEL_PATTERN = rf"(?:(?:\w++ ){{0,2}}{_VERDICT_LABEL_PATTERN})?"
 _NOT_A_TABLE_CELL_PATTERN = r"\b(?!\t|  +\S)"
-_REASON_SEPARATOR_PATTERN = r"[^\w|]*"
+_REASON_SEPARATOR_PATTERN = r"(?:[^\w|\s]*+_*+(?=\s|$)|[^\w|\s`]*+)(?:[ \t]++(?:[-–—:*]++|`)(?=\s|$))*\s*"
 """Matches the punctuation between a keyword such as REJECT and the reason that follows it.
 
-The match stops at a vertical bar, because a reason may begin with a code block, and code blocks are masked with bars
-during matching.
+Punctuation that begins the reason is not matched, such as the backtick of inline code or the dashes of an option.
+Neither is a vertical bar, because a reason may begin with a code block, and code blocks are masked with bars.
 """
 _NOT_FOLLOWED_BY_NONE_PATTERN = r"(?![*_`: ]*+(?i:none|n/a)[*_`. ]*+$)"
 """Prevents a keyword from matching if only "none" or "n/a" follows it.
@@ -66,7 +66,9 @@ _GIVING_UP_PATTERN = re.compile(
     re.MULTILINE,
 )
 _QUESTION_PATTERN = re.compile(
-    rf"^{_KEYWORD_DECORATION_PATTERN}`?QUESTION{_NOT_FOLLOWED_BY_NONE_PATTERN}[*_`]*+(?::|$)[*_`\s]*", re.MULTILINE
+    rf"^{_KEYWORD_DECORATION_PATTERN}`?QUESTION{_NOT_FOLLOWED_BY_NONE_PATTERN}[*_`]*+(?=:|$)"
+    rf"{_REASON_SEPARATOR_PATTERN}",
+    re.MULTILINE,
 )
 _COMPLETE_PATTERN = re.compile(rf"^{_KEYWORD_DECORATION_PATTERN}`?COMPLETE[*_`.! \t]*$", re.MULTILINE)
 _SUBJECT_PATTERN = re.compile(
