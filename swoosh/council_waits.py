@@ -280,7 +280,7 @@ class CouncilWaitReasonFinder:
                     self._format_command("tasks"),
                 )
                 yield WaitReason(
-                    f"another role for {count}, since no member can be {role}",
+                    f"another role for {count}, since no member can have the role {role}",
                     ResponsibleParty.OPERATOR,
                     "TASKS_REVISED",
                     (see,),

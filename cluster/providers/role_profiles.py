@@ -142,6 +142,8 @@ def _find_role_errors(roles: Mapping[Any, Any]) -> Iterator[str]:
         try:
             if not isinstance(name, str):
                 raise ValueError("the name of a role is text; write it in quotes")
+            if " " in name:
+                raise ValueError("the name of a role has no spaces; use hyphens, and put this name into `display_name`")
             check_names("the name of a role", name)
             _parse_role_file_entry(body)
         except (ValueError, msgspec.ValidationError) as error:

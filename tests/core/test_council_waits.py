@@ -64,7 +64,10 @@ def test_a_task_for_a_role_that_nobody_holds():
 
 def test_a_task_for_a_role_that_the_council_lacks():
     story = story_with("guide dcos")
-    assert only_wait(story)[:2] == ("another role for 1 task, since no member can be dcos", ResponsibleParty.OPERATOR)
+    assert only_wait(story)[:2] == (
+        "another role for 1 task, since no member can have the role dcos",
+        ResponsibleParty.OPERATOR,
+    )
     assert "lead, build, test" in story.waits[0].remedies[0].purpose
 
 

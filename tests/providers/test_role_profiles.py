@@ -68,7 +68,7 @@ def test_a_role_is_described_in_the_format_of_whoosh() -> None:
         ("roles: {" + ", ".join(f"r{number}: " for number in range(65)) + "}", "roles: expected 1 to 64 names"),
         ("roles: {a: tester}", "roles.a: Expected `object`, got `str`"),
         ("roles: {a: 0}", "roles.a: Expected `object`, got `int`"),
-        ("roles: {a b: }", "roles.a b: the name of a role: expected 1 to 128 printable"),
+        ("roles: {a b: }", "roles.a b: the name of a role has no spaces; use hyphens"),
         ("roles: {7: }", "roles.7: the name of a role is text"),
         ("roles: {a: {colour: red}}", "roles.a: Object contains unknown field `colour`"),
         ("roles: {a: {core: 1}}", "roles.a: Expected `bool`, got `int` - at `$.core`"),

@@ -35,10 +35,12 @@ async def build_ready_message(
     forge: str | None = None,
     *,
     detached: bool,
+    runs_nodes: bool,
 ) -> list[str]:
     """Return lines that say where the work goes, and which commands the user needs next.
 
     ``page`` is the page's URL. ``forge`` is the repository's URL at its forge, if this machine uses one.
+    ``runs_nodes`` is false if the board is on a cluster that this command does not run, and cannot vouch for.
     """
     membership, rules, ready = home.read_membership(), board.rules, len(board.ready)
     checked = f" after `{rules.check}`" if rules.check else ""
@@ -78,7 +80,8 @@ async def build_ready_message(
     if detached:
         lines.append(f"Log:          {get_up_log_path(home)}")
         return [*lines, f"It goes on in the background. In {home.top}, type `swoosh report` or `swoosh stop`."]
-    return [*lines, f"Type the commands in {home.top}, in another terminal. Ctrl-C stops everything; nothing is lost."]
+    stop = "Ctrl-C stops everything; nothing is lost." if runs_nodes else "Ctrl-C stops it."
+    return [*lines, f"Type the commands in {home.top}, in another terminal. {stop}"]
 
 
 def _format_council_lines(

@@ -274,7 +274,15 @@ class _SwooshUpRun:
         url = build_page_url(self.page_port)
         with_token = build_page_url(self.page_port, load_or_create_token(home)) if self.request.on_terminal else url
         lines = await build_ready_message(
-            home, seen, queue, agents, self.sandbox, url, self.forge.url, detached=self.request.detached
+            home,
+            seen,
+            queue,
+            agents,
+            self.sandbox,
+            url,
+            self.forge.url,
+            detached=self.request.detached,
+            runs_nodes=bool(self.nodes),
         )
         for line in () if self.request.plan_only else lines:
             say(line, shown=line.replace(url, with_token))

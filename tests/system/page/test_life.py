@@ -27,7 +27,7 @@ async def test_the_page_shows_members_cycles_and_what_the_project_waits_for(own_
         await expect(life.get_by_label("Phases of the cycle").locator("[aria-current]")).to_have_text("PLAN")
         await expect(life).to_contain_text("Windows are always open")
         await expect(life.locator(".life-seats strong")).to_have_text(["architect", "developer", "tester"])
-        await expect(life.locator(".life-waits")).to_contain_text("no member can be artist")
+        await expect(life.locator(".life-waits")).to_contain_text("no member can have the role artist")
         await expect(life.locator(".life-work a")).to_have_text(["parser", "lexer"])
         await expect(life.locator(".life-work code").first).to_have_text(merge[:10])
     await life.get_by_role("link", name="lexer").click()
