@@ -129,6 +129,8 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         pending: lists, while there is no plan, the accepted tasks that the next cycle will submit.
         deadline_ms: is the time from which ``phase`` may end although work is left. It is 0 without a plan.
         is_formed: says whether the nodes elect the council, as opposed to the council's own electors.
+        may_share_repository: says whether a webhook or a request has created the project. Each design brief for a
+            repository then has a project of its own.
         has_pins: says whether the content, members and environment are still those on which the plan was locked.
         has_new_members: says whether an election has seated other members since the plan was locked.
         openings: maps each time class to its window. ``next_window`` is the window in which the cycle can end.
@@ -151,6 +153,7 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
     has_election_begun: bool = True
     is_elected: bool = True
     is_formed: bool = True
+    may_share_repository: bool = False
     has_pins: bool = True
     has_new_members: bool = False
     is_ingested: bool = True

@@ -37,6 +37,7 @@ def build_board_council(regions: ProjectRegions, registry: SharedRegistry, now_m
         has_election_begun=council.phase != "PLAN_ROLES",
         is_elected=bool(council.members),
         is_formed=council.formation is not None,
+        may_share_repository=regions.meta.formation is not None,
         has_pins=plan is None or pins == (plan.content_hash, plan.member_set_hash, plan.environment_hash),
         has_new_members=plan is not None and council.member_set_hash not in ("", plan.member_set_hash),
         is_ingested=ingestion.phase == "READY",

@@ -188,10 +188,10 @@ class Helper:
         last_problem, remind_at = "", 0.0
         while True:
             try:
-                home = await _open_project_repository(self.client, board.project)
                 if service is HelperService.MERGING:
-                    await self._run_merger(board, home)
+                    await self._run_merger(board, await self._open_merger_repository(board))
                 else:
+                    home = await _open_project_repository(self.client, board.project)
                     opening = partial(self._open_project_content, board, home)
                     await CouncilService(
                         self.client, board, home.folder / "content", self.clock, board.print_project_message, opening
@@ -202,6 +202,15 @@ class Helper:
                     last_problem, remind_at = problem, self.clock.monotonic() + FAILURE_REMINDER_SECONDS
                     board.print_project_message(problem)
                 await self.clock.sleep(SERVICE_RETRY_SECONDS)
+
+    async def _open_merger_repository(self, board: _SharedStreamBoard) -> RepositoryHome:
+        """Return the repository in which the project's merger works.
+
+        Only one merger at a time works in a clone. So a project that opens pull requests for a design brief gets a
+        clone of its own, and does not wait for the other projects of its repository.
+        """
+        has_own_clone = self.settings.forge is not None and await _is_project_made_for_brief(board)
+        return await _open_project_repository(self.client, board.project, owner=board.project if has_own_clone else "")
 
     async def _open_project_content(self, board: _SharedStreamBoard, home: RepositoryHome) -> CouncilRepository:
         """Open the project's repository, so that a council that works on the task board can read its files.
@@ -281,8 +290,10 @@ async def _is_project_made_for_brief(board: _SharedStreamBoard) -> bool:
     return bool(state and state.projection["Meta"].get("Formation") and state.projection["Council"].get("Board"))
 
 
-async def _open_project_repository(client: Client, project: str) -> RepositoryHome:
+async def _open_project_repository(client: Client, project: str, *, owner: str = "") -> RepositoryHome:
     """Return the project's repository if it is on this machine, and otherwise a cached clone of the repository.
+
+    Each ``owner`` has a separate clone.
 
     Raises:
         GitError: The repository cannot be reached.
@@ -297,5 +308,5 @@ async def _open_project_repository(client: Client, project: str) -> RepositoryHo
     return (
         await find_repository_home(Path(unquote(parts.path)))
         if parts.scheme == "file"
-        else await open_cached_clone(address)
+        else await open_cached_clone(address, owner=owner)
     )

@@ -6,6 +6,7 @@ import shutil
 import pytest
 
 from chaos.live import find_free_port
+from swoosh.task_ids import qualify_task_id_by_project
 from tests.docs.pages import blocks
 from tests.helpers.gitea import needs_gitea, shared_gitea
 from tests.helpers.machines import machine, until
@@ -61,7 +62,9 @@ async def test_a_design_brief_ends_as_pull_requests(found, machine, tmp_path):
 
     atlas.open_issue("ada", "Another issue", labels=["swoosh"])
     number = atlas.open_issue("ada", "Design Brief: a parser", "Parse dates, and describe that.", ["chorus-entrypoint"])
-    project = f"--project {atlas.path.replace('/', '.')}-{number}"
+    project_id = f"{atlas.path.replace('/', '.')}-{number}"
+    project = f"--project {project_id}"
+    parser, manual = (qualify_task_id_by_project(each["id"], project_id) for each in PLAN)
 
     def waiting_plan():
         listed = admin.tries(f"swoosh tasks {project} -o json")
@@ -75,11 +78,19 @@ async def test_a_design_brief_ends_as_pull_requests(found, machine, tmp_path):
         assert await review.ends() == 0
 
     until("both pull requests", lambda: len(atlas.pulls()) == 2, *everybody)
-    assert [pull["head"]["label"] for pull in atlas.pulls()] == ["swoosh/tasks/parser", "swoosh/tasks/manual"]
+    assert [pull["head"]["label"] for pull in atlas.pulls()] == [f"swoosh/tasks/{parser}", f"swoosh/tasks/{manual}"]
     assert "in the role `lead`" in (tmp_path / f"prompt-{goal}").read_text()
-    assert "> Writes the manual." in (tmp_path / "prompt-manual").read_text()
+    assert "> Writes the manual." in (tmp_path / f"prompt-{manual}").read_text()
     until("both submissions", lambda: admin.sh(f"swoosh log {project}").count("CYCLE_SUBMITTED") == 2, *everybody)
     assert "issue-1" not in admin.sh(f"swoosh tasks --all {project}")
+
+    checklist = "- [ ] Write another parser {#parser}\n"  # with the id of a task whose pull request is still open
+    number = atlas.open_issue("ada", "Design Brief: another parser", checklist, ["chorus-entrypoint"])
+    until("the second brief's pull request", lambda: len(atlas.pulls()) == 3, *everybody)
+    other = qualify_task_id_by_project("parser", f"{atlas.path.replace('/', '.')}-{number}")
+    assert {pull["head"]["label"] for pull in atlas.pulls()} == {
+        f"swoosh/tasks/{each}" for each in (parser, manual, other)
+    }
 
 
 def test_the_council_of_swoosh_up_opens_pull_requests(machine, tmp_path):

@@ -4,6 +4,9 @@ goal.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
 from msgspec.structs import replace
 
 from cluster.agents.plans.markdown import MarkdownDocument
@@ -13,6 +16,7 @@ from cluster.agents.policy.plans.model import Plan
 from cluster.agents.policy.plans.sync import decide_add_only_sync
 from cluster.agents.policy.plans.sync_steps import PlanSyncStep, SyncStepKind
 from cluster.agents.policy.text import format_as_quotation
+from swoosh.task_ids import qualify_task_id_by_project
 
 _QUOTED_BRIEF_CHARS_MAX = 4_000
 _EMPTY_BRIEF_ADVICE = "Describe what you want in plain words, or write a line like `- [ ] Do this` for each task"
@@ -33,11 +37,12 @@ def parse_design_brief(text: str, name: str, *, auto_accept: bool = False) -> Ne
     return NewGoal.from_text(text, auto_accept=auto_accept)
 
 
-def build_steps_from_design_brief(text: str) -> list[PlanSyncStep]:
-    """Build the steps that add a design brief's tasks or goal to an empty board.
+def build_steps_from_design_brief(text: str, project: str) -> list[PlanSyncStep]:
+    """Build the steps that add a design brief's tasks or goal to the empty board of ``project``.
 
     The brief comes from a webhook or a request. The log does not say who wrote it, so its tasks count as written by an
-    outsider. Tasks from a checklist quote the brief, because it is not in the repository.
+    outsider. Tasks from a checklist quote the brief, because it is not in the repository. Their ids are qualified by
+    the project, because other briefs for the repository may use the same ones.
 
     Raises:
         ValueError: ``parse_design_brief`` refuses the brief, or the checklist has no open item.
@@ -53,4 +58,12 @@ def build_steps_from_design_brief(text: str) -> list[PlanSyncStep]:
     steps = decide_add_only_sync([replace(work, items=items)], {}).steps
     if not steps:
         raise ValueError("every item of the brief's checklist is ticked")
-    return [PlanSyncStep(kind, [{**task, "outside": True} for task in tasks]) for kind, tasks in steps]
+    return [PlanSyncStep(kind, [_adapt_task_inputs(task, project) for task in tasks]) for kind, tasks in steps]
+
+
+def _adapt_task_inputs(task: Mapping[str, Any], project: str) -> dict[str, Any]:
+    """Mark a checklist's task as an outsider's, and qualify its id and those of its dependencies by ``project``."""
+    adapted = {**task, "id": qualify_task_id_by_project(task["id"], project), "outside": True}
+    if after := task.get("after"):
+        adapted["after"] = [qualify_task_id_by_project(each, project) for each in after]
+    return adapted

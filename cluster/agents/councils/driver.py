@@ -148,7 +148,8 @@ class CouncilDriver:
         meta = state.projection["Meta"] if state else {}
         if meta.get("Formation") and not snapshot.board.tasks:
             try:
-                if failure := await apply_sync_steps(self._board, build_steps_from_design_brief(meta["Brief"])):
+                steps = build_steps_from_design_brief(meta["Brief"], self._board.project)
+                if failure := await apply_sync_steps(self._board, steps):
                     return self._report_refusal_and_choose_wait(failure)
             except ValueError as error:
                 advice = f"Add one: swoosh task add --project {self._board.project} 'TITLE'"

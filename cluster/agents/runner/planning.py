@@ -115,7 +115,7 @@ class PlanningAttempt(TaskAttempt):
             self._proposal = ParsedProposal((), [])
             return result
         labels = proposals.list_pool_label_sets(snapshot, self._connection.now_ms)
-        self._proposal = proposals.parse_agent_proposal(data, snapshot.board, labels)
+        self._proposal = proposals.parse_agent_proposal(data, snapshot.board, labels, self._connection.board.project)
         if not self._proposal.faults:
             return Submission(commit="", size=f"a plan of {format_count_with_noun(len(self._proposal.tasks), 'task')}")
         self._faulty += 1

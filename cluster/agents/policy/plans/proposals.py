@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.agents.policy.plans.goals import contains_secret, normalize_board_text
 from cluster.agents.policy.rules import is_inside_repository
@@ -25,6 +26,7 @@ from swoosh.merkle import MerkleMap
 from swoosh.regions.board.adding import describe_new_task_problems
 from swoosh.regions.board.goals import TaskDraft
 from swoosh.state import PRIORITY_NORMAL, BoardTask, ProposedTask, Tasks
+from swoosh.task_ids import qualify_task_id_by_project, slugify
 
 PROPOSAL_JSON_FILE = "swoosh-plan.json"
 """An agent that plans a goal writes its proposed tasks to this file in its workspace."""
@@ -74,11 +76,12 @@ class _AgentTaskJson(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def parse_agent_proposal(
-    data: bytes | None, board: BoardSnapshot, label_sets: Sequence[Collection[str]] = ()
+    data: bytes | None, board: BoardSnapshot, label_sets: Sequence[Collection[str]] = (), project: str = ""
 ) -> ParsedProposal:
     """Parse and validate the file in which an agent has proposed tasks for a goal.
 
     ``data`` is the file's content, or None if there is no file. ``label_sets`` holds the labels of each worker pool.
+    If other projects may work on the same repository, the tasks' ids are qualified by ``project``.
     """
     try:
         items = _parse_task_list(data)
@@ -94,7 +97,10 @@ def parse_agent_proposal(
         return ParsedProposal(
             (), [*misshapen, f"a task has only these members: {', '.join(_AgentTaskJson.__struct_fields__)}"]
         )
+    written = [_correct_role_spelling(each, board.council) for each in written]
     tasks = tuple(map(_convert_to_proposed_task, written))
+    if board.council and board.council.may_share_repository:
+        tasks = tuple(_qualify_task_ids(each, board, project) for each in tasks)
     own_faults = (
         fault for each in written for fault in _find_errors_under_agent_rules(each, label_sets, board.council)
     )
@@ -117,6 +123,20 @@ def _parse_task_list(data: bytes | None) -> list[Any]:
             return items
         case _:
             raise ValueError(f'{PROPOSAL_JSON_FILE} must have one object with a list of tasks: {{"tasks": [...]}}')
+
+
+def _correct_role_spelling(task: _AgentTaskJson, council: BoardCouncil | None) -> _AgentTaskJson:
+    """Replace the task's role by the one member's role that differs from it only in case, spaces or punctuation."""
+    if not (task.role and council):
+        return task
+    matches = [seat.role for seat in council.members if slugify(seat.role) == slugify(task.role)]
+    return replace(task, role=matches[0]) if len(matches) == 1 else task
+
+
+def _qualify_task_ids(task: ProposedTask, board: BoardSnapshot, project: str) -> ProposedTask:
+    """Qualify the task's id by ``project``, and also the ids of those dependencies that are not on the board."""
+    after = (each if each in board.tasks else qualify_task_id_by_project(each, project) for each in task.after)
+    return replace(task, id=qualify_task_id_by_project(task.id, project), after=tuple(dict.fromkeys(after)))
 
 
 def _convert_to_proposed_task(task: _AgentTaskJson) -> ProposedTask:

@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.agents.plans.proposal_notation import format_proposal_checklist, parse_proposal_checklist
 from cluster.agents.policy.plans.goals import NewGoal
@@ -52,6 +53,19 @@ def test_a_task_may_be_for_a_role_that_a_member_holds():
     assert json.loads(format_proposal_json(tasks))["tasks"][0]["role"] == "build"
     assert "the role artist, which nobody holds; choose one of lead, build, test" in read_for("artist", board).faults[0]
     assert "leave it out" in read_for("build", BOARD).faults[0]
+    for spelling in ("Build", " BUILD ", "`build`", "['build']"):
+        assert read_for(spelling, board) == (tasks, [])
+
+
+def test_projects_that_may_share_a_repository_get_different_ids_for_the_same_plan():
+    council = replace(BoardCouncilStory().board.council, may_share_repository=True)
+    board = BoardSnapshot(*BOARD, council)
+    plan = json.dumps([task("parser", after=["lexer"]), task("x" * 64, after=["parser"])]).encode()
+    first, second = (parse_agent_proposal(plan, board, (), project) for project in ("ada.atlas-1", "ada.atlas-2"))
+    assert first.faults == second.faults == []
+    assert not {each.id for each in first.tasks} & {each.id for each in second.tasks}
+    assert [each.after for each in first.tasks] == [("lexer",), (first.tasks[0].id,)]
+    assert parse_agent_proposal(format_proposal_json(first.tasks).encode(), board, (), "ada.atlas-1") == first
 
 
 def test_the_example_in_the_prompt_is_valid():
