@@ -43,7 +43,7 @@ async def test_trouble_of_any_kind_is_told_again_after_an_hour(
 ) -> None:
     clock = LeapClock()
 
-    async def broken(*_: object) -> None:
+    async def broken(*_: object, **__: object) -> None:
         if clock.now > FAILURE_REMINDER_SECONDS + SERVICE_RETRY_SECONDS:
             raise asyncio.CancelledError
         raise RuntimeError if clock.now else LookupError("first")
