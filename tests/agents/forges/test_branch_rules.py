@@ -47,7 +47,7 @@ async def test_a_private_repository_on_the_free_plan_has_no_rules_and_marks_draf
     server.has_free_plan, forge = True, server.client()
     assert await forge.read_branch_rules("main") == BranchRules()
     server.commit("ada", "work")
-    pull = await forge.open_pull("work", "main", "Title", "", is_draft=True)
+    pull = await forge.open_pull_request("work", "main", "Title", "", is_draft=True)
     assert (pull.is_draft, pull.title) == (True, "[Draft] Title")
     for is_draft, title in ((False, "Title"), (True, "[Draft] Title")):
         await forge.set_pull_draft_state(pull.number, is_draft=is_draft)
