@@ -258,7 +258,7 @@ async def test_a_node_may_serve_before_it_finds_its_damage(
     cluster = Mock(
         nodes=NODES, running=NODES[:2], wait_until_ready=AsyncMock(return_value="node-1"), wait_for=AsyncMock()
     )
-    cluster.survey = AsyncMock(return_value=Mock(reports={"node-2": {"missing": []}}))
+    cluster.fetch_all_status_reports = AsyncMock(return_value=Mock(reports={"node-2": {"missing": []}}))
     cluster.get_node_exit_code.return_value = None
     breaker = nemesis.Nemesis(cluster, Mock())
     fault = await breaker.begin_fault(FaultStep(do=FaultKind.FLIP, to=FaultTarget.FOLLOWER, file=file))

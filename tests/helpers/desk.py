@@ -214,7 +214,7 @@ class Desk:
 
     tally_votes_as_leader = send_vote_and_get_tally
 
-    def spawn_task(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
+    def spawn(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
         self.background.append(asyncio.ensure_future(work))
         return self.background[-1]
 

@@ -138,7 +138,7 @@ nodes = st.fixed_dictionaries(
         "trusted_proxies": st.sampled_from([("192.0.2.0/24",), ()]),
         "rate_per_ip": st.sampled_from([0, 2]),
         "rate_per_signer": st.sampled_from([0, 1]),
-        "caught_up": rarely(st.just(False), True),
+        "has_caught_up": rarely(st.just(False), True),
         "stopping": rarely(st.just(True), False),
         "crowded": rarely(st.just(build_not_admitted_response(Code.OVERLOADED, "2,000 wait")), None),
         "unreadable": rarely(st.just(build_not_admitted_response(Code.NO_QUORUM, "two of three are gone")), None),

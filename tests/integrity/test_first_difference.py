@@ -89,7 +89,7 @@ async def test_a_transition_that_only_one_side_accepted_is_a_difference() -> Non
 
         async def read_record_fields(self, project: str, seq: int) -> RecordFields | None:
             _, ends = await self.read_project_heads()
-            return await super().record(project, seq) if seq <= ends[project].seq else None
+            return await super().read_record_fields(project, seq) if seq <= ends[project].seq else None
 
     whole = recorded(MemoryKeyValue())
     found = await compare_state_copies(Lacks(whole), StoredStateReader(whole))

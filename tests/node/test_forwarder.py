@@ -451,7 +451,7 @@ class Leader(Desk):
         self.asked: list[tuple[list[bytes], bool]] = []
         self.turns = 0
 
-    async def submit_forwarded(
+    async def recheck_and_submit_forwarded(
         self, items: Sequence[Item], deadline: float, *, dry_run: bool = False, in_turn: bool = False
     ) -> list[Answer]:
         assert 0 < deadline - self.clock.monotonic() < 60
@@ -477,10 +477,12 @@ async def test_a_proposal_is_forwarded_over_mutual_tls(papers: Papers) -> None:
 
 async def test_callers_that_wait_for_their_turn_do_not_hold_up_others(papers: Papers) -> None:
     class Busy(Leader):
-        async def submit_forwarded(self, items: Sequence[Item], deadline: float, **how: Any) -> list[Answer]:
+        async def recheck_and_submit_forwarded(
+            self, items: Sequence[Item], deadline: float, **how: Any
+        ) -> list[Answer]:
             if how.get("in_turn"):
                 await turn.wait()
-            return await super().submit_forwarded(items, deadline, **how)
+            return await super().recheck_and_submit_forwarded(items, deadline, **how)
 
     leader, clock, turn = Busy(), SystemClock(), asyncio.Event()
     async with reached(leader, papers) as way:
