@@ -1,6 +1,6 @@
 """The measurements of ``make bench-agents``. Each takes its sizes as arguments, and an empty folder.
 
-Each raises ``Trouble`` if SWOOSH stops merging, or merges the wrong work: a figure of such a run would mislead.
+Each raises ``ExpectationFailed`` if SWOOSH stops merging, or merges the wrong work: a figure of such a run would mislead.
 """
 
 from __future__ import annotations

@@ -422,7 +422,7 @@ class Repository(Protocol):
         Return its branch, or None if the commit is on another machine.
 
         Raises:
-            PushNotCompleted: for the same reasons as in ``publish``.
+            PushNotCompleted: for the same reasons as in ``publish_work_on_branch``.
         """
         ...
 

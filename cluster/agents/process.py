@@ -3,7 +3,7 @@
 The output goes straight to a file. So it is complete whatever happens to this process, and a command never waits for a
 reader. The command runs in its own session: Ctrl-C in a terminal does not reach it, and it cannot ask questions there.
 When it ends, so do all processes that it has started in its folder, even servers in other sessions. If this process is
-killed, a watchdog ends them. A command that reads input while it runs gets ``Pipes``.
+killed, a watchdog ends them. A command that reads input while it runs gets ``CommandPipes``.
 """
 
 from __future__ import annotations

@@ -43,7 +43,7 @@ def get_selected_cluster(ctx: click.Context) -> ClusterMembershipFile:
 
     Without that option, use the current repository's cluster.
 
-    Return an empty ``Membership`` if there is no such cluster. Also return an empty one if ``--cluster`` is missing and
+    Return an empty ``ClusterMembershipFile`` if there is no such cluster. Also return an empty one if ``--cluster`` is missing and
     --endpoint names a cluster other than the repository's.
     """
     found: ClusterMembershipFile = ctx.meta.get(_META, ClusterMembershipFile())
@@ -121,7 +121,7 @@ def _load_cluster_option(ctx: click.Context, _: click.Parameter, name: str | Non
 
 def _find_implicit_cluster() -> ClusterMembershipFile:
     """Return the cluster to use if ``--cluster`` is not given: the cluster of the agent's workspace, or of the
-    current repository. An empty ``Membership`` means that SWOOSH_ENDPOINTS or the default endpoint applies.
+    current repository. An empty ``ClusterMembershipFile`` means that SWOOSH_ENDPOINTS or the default endpoint applies.
     """
     own, has_variable = _read_workspace_membership(), bool(_read_endpoints_variable())
     if own is None:
@@ -169,7 +169,7 @@ def _read_workspace_membership() -> ClusterMembershipFile | None:
 def _read_repository_membership() -> ClusterMembershipFile:
     """Return the cluster settings that `swoosh up` has stored for the git repository that contains the current folder.
 
-    Return an empty ``Membership`` if there are no such settings.
+    Return an empty ``ClusterMembershipFile`` if there are no such settings.
     """
     try:
         return asyncio.run(find_repository_home(Path.cwd())).read_membership()

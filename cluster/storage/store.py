@@ -138,7 +138,7 @@ class Store:
 
         Args:
             rows: the rows of every project that exists at the start, from ``genesis.initial_rows``.
-            position: the position of that state; ``ORIGIN`` for a new cluster.
+            position: the position of that state; ``INITIAL_POSITION`` for a new cluster.
             meta: documents kept beside the state; ``genesis`` is needed to verify the store by itself.
         """
         if kv.get(ColumnFamily.META, layout.APPLIED_POSITION_KEY) is not None:

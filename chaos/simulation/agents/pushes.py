@@ -1,6 +1,6 @@
 """Runs in which the remote refuses pushes for a while, and work with a secret stays on its machine.
 
-The real ``Attempt`` and ``Pusher`` act on a repository that withholds and refuses as the real one does. The checks look
+The real ``Attempt`` and ``SubmissionPusher`` act on a repository that withholds and refuses as the real one does. The checks look
 at the remote's branches themselves, whoever has moved them.
 """
 

@@ -45,7 +45,7 @@ class Conversation(ABC):
 
     @abstractmethod
     async def exchange_messages(self, context: ConversationContext) -> None:
-        """Exchange messages with the program while it runs. Return soon after ``handle_exit`` is called."""
+        """Exchange messages with the program while it runs. Return soon after ``handle_program_exit`` is called."""
 
     def handle_program_exit(self) -> None:
         """Close the pipes. This is called once the agent's program has exited and all its output has been read."""

@@ -64,7 +64,7 @@ class LoginProbe(NamedTuple):
 
     Attributes:
         variables: environment variables with a key.
-        files: files in the first folder of the agent's ``state_paths``.
+        files: files in the first folder of the agent's ``list_state_paths``.
         arguments: make the agent's program report its login status.
         answer: a regular expression for what it then prints if it is logged in.
     """

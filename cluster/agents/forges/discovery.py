@@ -36,7 +36,7 @@ class GitRemote:
 
     @property
     def branches(self) -> SharedBranches:
-        """Return the ``Branches`` object that reads and moves the branches of this remote."""
+        """Return the ``SharedBranches`` object that reads and moves the branches of this remote."""
         return SharedBranches(self.git_folder, self.name)
 
     async def url(self) -> str:

@@ -109,7 +109,7 @@ class ResponseCache:
 class ForgeHttpClient:
     """Sends the API requests for one repository at a forge.
 
-    A ``path`` is relative to the repository's URL in the API, unless it is a full URL from ``api_url``.
+    A ``path`` is relative to the repository's URL in the API, unless it is a full URL from ``build_api_url``.
 
     Attributes:
         now_ms: the forge's time at its latest response.
@@ -155,7 +155,7 @@ class ForgeHttpClient:
     async def list_all_items(
         self, path: str, query: Query | None = None, *, member: str | None = None
     ) -> list[LenientJson]:
-        """Return the items from all pages of a list. See ``list_pages``."""
+        """Return the items from all pages of a list. See ``iterate_pages``."""
         return [item async for page in self.iterate_pages(path, query, member=member) for item in page]
 
     async def iterate_pages(

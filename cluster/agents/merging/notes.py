@@ -25,7 +25,7 @@ class MergerReporter:
         self.warnings, self.notify, self._reports_events = warnings, notify, reports_events
         self._delays: dict[str, MergeWarning] = {}
         self._printed: dict[str, MergeWarning] = {}
-        """``_delays`` and ``_convert_raw_output_to_entries`` are both keyed by ``MergeWarning.task``."""
+        """``_delays`` and ``_printed`` are both keyed by ``MergeWarning.task``."""
 
     def begin_pass(self) -> None:
         """Forget the delays of the last pass. Those that still apply will be found again."""

@@ -1,6 +1,6 @@
 """Serves what the work on a task changes: first the list of files, then the lines of those that come into view.
 
-``GET local/diff?task=&commit=&since=``: a ``Diff``. Without ``commit`` it is about the latest work. ``since`` is the
+``GET local/diff?task=&commit=&since=``: a ``DiffResponse``. Without ``commit`` it is about the latest work. ``since`` is the
 commit of an earlier review. Without ``task``, it is about all merged work that the user has not taken.
 
 ``GET local/diff/lines?task=&commit=&since=&version=&files=0,1&colours=1``: for each of these files, by its position in

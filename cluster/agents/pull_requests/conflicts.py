@@ -78,7 +78,7 @@ class PullConflictDetector:
         """Return whether the base branch has had all changes of the task's open pull request for at least
         ``EMPTY_PULL_GRACE_SECONDS``.
 
-        The answer relies on earlier calls of ``has_conflict``.
+        The answer relies on earlier calls of ``has_merge_conflict``.
         """
         if not (task.is_delivered and task.pull_request and name in self._empty):
             return False

@@ -35,7 +35,7 @@ class PullEventRecorder:
     """Records events at pull requests on the board for one merger.
 
     Each method returns whether the cluster accepted its proposal. A refusal means that another merger recorded the
-    event first. Every method may raise ``NotRecorded`` and ``Unavailable``.
+    event first. Every method may raise ``MergerStepNotRecorded`` and ``Unavailable``.
     """
 
     def __init__(self, board: Board, clock: Clock) -> None:

@@ -26,7 +26,7 @@ class IdleAgentQueue(Generic[AgentT]):
         self._timer: TimerHandle | None = None
         self._due = inf
         self._needs_a_read = False
-        """Whether ``wake_first`` was called, and no agent has begun to read the board since."""
+        """Whether ``wake_longest_idle_agent`` was called, and no agent has begun to read the board since."""
 
     @property
     def agents(self) -> list[AgentT]:

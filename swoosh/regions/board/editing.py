@@ -95,7 +95,7 @@ class TaskRevision(Inputs, frozen=True):
         """Return whether this revision drops the task or changes its instructions, so that an attempt that has
         already begun would be wrong or useless.
 
-        The retired ``Revision`` has a property of the same name, since ``revisions_fit`` judges both.
+        The retired ``TaskRevision`` has a property of the same name, since ``revisions_fit`` judges both.
         """
         instructions = (self.title, self.text, self.after, self.acceptance)
         return bool(self.drop) or any(each is not UNSET for each in instructions)

@@ -123,7 +123,7 @@ class PlanSyncDecision:
         remarks: They describe anything else that may surprise the user.
         waiting: The changes to these tasks are postponed until the tasks are open again.
         outdated: These waiting tasks should get no further attempt before they are changed.
-        versions: These hashes of the items become ``SyncedPlanCheckout.before`` of the next sync.
+        versions: These hashes of the items become ``PlanSourceCheckout.before`` of the next sync.
     """
 
     items: list[PlanItem]

@@ -222,7 +222,7 @@ def _build_need(
     """Build a "Needs you" entry of the given ``kind``.
 
     ``event`` becomes part of the entry's key, and distinguishes the entry from other entries of that kind. ``more``
-    holds further fields of ``Need``.
+    holds further fields of ``NeedForPerson``.
     """
     return NeedForPerson(
         key=f"{kind.code}:{event}",
