@@ -108,7 +108,7 @@ def task_spent(rules: TaskRules, task: BoardTask) -> str | None:
     return spent and f"the task has used {spent}"
 
 
-def describe_spent_day_budget(rules: TaskRules, usage: ProjectUsage | UnsetType, now_ms: int) -> str | None:
+def day_spent(rules: TaskRules, usage: ProjectUsage | UnsetType, now_ms: int) -> str | None:
     """Return a message saying that today's budget is used up, or None if it is not."""
     spent = _describe_spent_budget(rules.day_budget, get_day_usage(usage, now_ms).usage) if rules.day_budget else None
     return spent and f"today the agents have used {spent}"

@@ -1,6 +1,7 @@
 """The measurements of ``make bench-agents``. Each takes its sizes as arguments, and an empty folder.
 
-Each raises ``ExpectationFailed`` if SWOOSH stops merging, or merges the wrong work: a figure of such a run would mislead.
+Each raises ``ExpectationFailed`` if SWOOSH stops merging, or merges the wrong work: a figure of such a run would
+mislead.
 """
 
 from __future__ import annotations
@@ -60,7 +61,7 @@ async def changelog_conflicts(folder: Path, tasks: int, agents: int, work_second
         project.agents(agents, f"{work}; {WRITE}")
         await project.until_none_is(TaskState.OPEN, TaskState.CLAIMED, TaskState.DONE, TaskState.ACCEPTED)
         async with project.board() as board:
-            merged = (await board.read()).list_in_states(TaskState.MERGED)
+            merged = (await board.read()).in_state(TaskState.MERGED)
         lines = git(project.top, "show", f"{DEFAULT_TARGET_BRANCH}:{CHANGELOG}").decode().splitlines()[1:]
         if sorted(lines) != sorted(merged):
             raise project.trouble(f"the changelog should have one line for each of {merged}, but has {lines}")

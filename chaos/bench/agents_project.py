@@ -184,7 +184,7 @@ class Project:
         """Wait until no task is in one of these states. Each look costs the node a read of the board."""
         patience = _Patience()
         async with self.board() as board:
-            while left := len((await board.read()).list_in_states(*states)):
+            while left := len((await board.read()).in_state(*states)):
                 if patience.is_over(left):
                     raise self.trouble(f"{left} tasks have stayed {' or '.join(states)} for {PATIENCE_SECONDS:g} s")
                 await asyncio.sleep(5 * LOOK_SECONDS)

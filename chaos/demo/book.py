@@ -155,15 +155,13 @@ async def play(book: Book, say: Callable[[str], None], *, shown: bool = False) -
         say(f"! sleepy wakes up; it has lost {task}")
 
         # Nothing is merged without the editor. So both changes of the cover rest on the same line, and must conflict.
-        await until(
-            "both changes of the cover", lambda seen: seen if set(seen.list_in_states("DONE")) >= COVER else None
-        )
+        await until("both changes of the cover", lambda seen: seen if set(seen.in_state("DONE")) >= COVER else None)
         book.agents("--review", "--name", "editor")
         return await until("the book", lambda seen: seen if all(t.is_finished for t in seen.tasks.values()) else None)
 
 
 def _held_by(agent: str, seen: BoardSnapshot) -> str | None:
-    return next((name for name in seen.list_in_states("CLAIMED") if seen.tasks[name].agent.startswith(agent)), None)
+    return next((name for name in seen.in_state("CLAIMED") if seen.tasks[name].agent.startswith(agent)), None)
 
 
 async def _leader(nodes: LiveCluster) -> str | None:

@@ -48,7 +48,7 @@ class Camera:
 
 
 async def _wait_for_state(board: Board, task: str, state: TaskState) -> None:
-    await _wait_until(board, f"{task} to be {state}", lambda seen: task in seen.list_in_states(state))
+    await _wait_until(board, f"{task} to be {state}", lambda seen: task in seen.in_state(state))
 
 
 async def _wait_until(board: Board, what: str, holds: Callable[[BoardSnapshot], object]) -> None:

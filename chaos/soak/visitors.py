@@ -138,7 +138,7 @@ async def _plan(cluster: LiveCluster, journal: HistoryJournal) -> None:
 async def _supply(board: Board) -> None:
     """Record a check of the accepted work, report it as merged, and open one more task."""
     seen, queue = await board.read_with_queue()
-    if batch := {task: seen.tasks[task].commit for task in seen.list_in_states("ACCEPTED")}:
+    if batch := {task: seen.tasks[task].commit for task in seen.in_state("ACCEPTED")}:
         tip = max(batch.values())
         await board.start_check("batch", list(batch), seconds=ANSWER_SECONDS)
         await board.finish_check(FinishedCheck("batch", tip, "passed", "", "", batch))
@@ -147,7 +147,7 @@ async def _supply(board: Board) -> None:
             await board.merged(task, commit, tip)
     if len(seen.tasks) < TASKS:
         await board.add([{"id": f"task-{len(seen.tasks)}", "title": "Write a page"}])
-    elif finished := seen.list_in_states("MERGED", "STUCK"):
+    elif finished := seen.in_state("MERGED", "STUCK"):
         await board.reopen(finished[0], "once more")
 
 
@@ -157,7 +157,7 @@ async def _work(cluster: LiveCluster, journal: HistoryJournal, name: str, served
         board = RecordedBoard(client, journal, next(iter(cluster.nodes)))
         while True:
             seen = await board.read()
-            for task in seen.list_in_states("DONE"):
+            for task in seen.in_state("DONE"):
                 await board.judge(task, seen.tasks[task].commit, "approve")
             for task in seen.ready[:1]:
                 if isinstance(await board.claim(task, agent=name, seconds=30), Accepted):

@@ -20,7 +20,7 @@ from cluster.cli.dev_folder import DEV_NODE_COUNT
 from cluster.cli.dev_sample import DevSampleProject
 from cluster.cli.errors import run_async_command
 from cluster.cli.init import MAX_PORT, PEER_PORT_OFFSET
-from cluster.cli.known_clusters import DEFAULT_ENDPOINT, is_default_endpoint_used_by_other
+from cluster.cli.known_clusters import DEFAULT_ENDPOINT, is_default_endpoint_used_by_another_program
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import catch_stop_signals
@@ -126,7 +126,7 @@ def _print_greeting(cluster: DevCluster, sample: DevSampleProject | None, *, is_
         name=DEV_CLUSTER_NAME,
     )
     click.echo(text)
-    if is_default_endpoint_used_by_other(cluster.endpoints):
+    if is_default_endpoint_used_by_another_program(cluster.endpoints):
         print_message(
             f"Another program listens at {DEFAULT_ENDPOINT}, so commands need `--cluster {DEV_CLUSTER_NAME}` for now."
         )

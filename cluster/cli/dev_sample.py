@@ -83,7 +83,7 @@ class DevSampleProject:
         async for event in board.client.watch("*", after=RESYNC_EVENT_ID):  # the project may not exist yet
             with suppress(Unavailable, Rejected):
                 if event.transition in ("", "CYCLE_ENDED") and _is_sample_finished(seen := await board.read()):
-                    merged = format_count_with_noun(seen.count_in_states(TaskState.MERGED), "task")
+                    merged = format_count_with_noun(seen.count_in(TaskState.MERGED), "task")
                     self.say(
                         _SAMPLE_FINISHED_MESSAGE.format(
                             merged=merged, top=shlex.quote(str(top)), target=DEFAULT_TARGET_BRANCH
@@ -94,6 +94,4 @@ class DevSampleProject:
 
 
 def _is_sample_finished(board: BoardSnapshot) -> bool:
-    return bool(
-        board.count_in_states(TaskState.MERGED) and not board.unfinished and board.council and not board.council.plan
-    )
+    return bool(board.count_in(TaskState.MERGED) and not board.unfinished and board.council and not board.council.plan)

@@ -43,8 +43,8 @@ def get_selected_cluster(ctx: click.Context) -> ClusterMembershipFile:
 
     Without that option, use the current repository's cluster.
 
-    Return an empty ``ClusterMembershipFile`` if there is no such cluster. Also return an empty one if ``--cluster`` is missing and
-    --endpoint names a cluster other than the repository's.
+    Return an empty ``ClusterMembershipFile`` if there is no such cluster. Also return an empty one if ``--cluster`` is
+    missing and --endpoint names a cluster other than the repository's.
     """
     found: ClusterMembershipFile = ctx.meta.get(_META, ClusterMembershipFile())
     if ctx.get_parameter_source("cluster") is ParameterSource.COMMANDLINE:
@@ -97,7 +97,7 @@ def _load_cluster_option(ctx: click.Context, _: click.Parameter, name: str | Non
         dev = ctx.meta[_DEV] = None if find_calling_agent_workspace() else dev_record.find_running_dev_cluster()
         found = _find_implicit_cluster()
         if dev and not (
-            found.endpoints or _read_endpoints_variable() or is_default_endpoint_used_by_other(dev.endpoints)
+            found.endpoints or _read_endpoints_variable() or is_default_endpoint_used_by_another_program(dev.endpoints)
         ):
             found = dev
         ctx.meta[_META] = found
@@ -132,7 +132,7 @@ def _find_implicit_cluster() -> ClusterMembershipFile:
     return ClusterMembershipFile() if has_variable else here
 
 
-def is_default_endpoint_used_by_other(own: Collection[str]) -> bool:
+def is_default_endpoint_used_by_another_program(own: Collection[str]) -> bool:
     """Return whether a program other than the nodes at ``own`` listens at the default endpoint."""
     return DEFAULT_ENDPOINT not in own and not is_closed_local_port(DEFAULT_ENDPOINT)
 

@@ -41,7 +41,7 @@ def queue(connection: CommandConnection, project: str) -> None:
     async def read(client: Client) -> MergeQueueStatus:
         board = Board(client, project)
         seen, _, recorded, *_ = await board.excerpt(each=TASKS_FETCHED_PER_STATE)
-        if seen.count_in_states(TaskState.ACCEPTED) > TASKS_FETCHED_PER_STATE:
+        if seen.count_in(TaskState.ACCEPTED) > TASKS_FETCHED_PER_STATE:
             seen, recorded = await board.read_with_queue()
         if not await does_chart_record_merges(client, recorded):
             print_message(f"Only the waiting tasks are shown: {OLD_STATECHART_MESSAGE}.")

@@ -164,7 +164,7 @@ class ReviewSession:
             if needs
             else "Nothing waits for you."
         )
-        has_merges = source.board.count_in_states(TaskState.MERGED) or source.board.totals.removed
+        has_merges = source.board.count_in(TaskState.MERGED) or source.board.totals.removed
         if has_merges and (merged := self._summarize_untaken_work(source.snapshot).tasks):
             print_message(
                 f"To go through the {format_count_with_noun(len(merged), 'merged task')} that your branch lacks: "
@@ -379,7 +379,7 @@ def _list_waiting_tasks(board: BoardSnapshot, needs: BoardNeedsCollector, user: 
 
     Leave out submissions that the principal ``user`` has already judged.
     """
-    submitted = board.list_in_states(TaskState.DONE)
+    submitted = board.in_state(TaskState.DONE)
     in_review = [name for name in submitted if not isinstance(derive_task_status(name, board), ApprovedByCouncil)]
     judged = {name for name in in_review if user in board.tasks[name].verdicts}
     urgent = [need.task for need in needs if need.task and need.actions and not need.subject]

@@ -139,7 +139,7 @@ async def scan_projects_with_boards(app: web.Application) -> BoardProjectTracker
 
 def count_tasks_by_state(board: BoardSnapshot) -> dict[str, int]:
     """Count the board's tasks in each state."""
-    return {each: board.count_in_states(each) for each in STATE_DISPLAY_ORDER}
+    return {each: board.count_in(each) for each in STATE_DISPLAY_ORDER}
 
 
 def list_first_tasks_per_state(board: BoardSnapshot, each: int) -> list[str]:

@@ -32,18 +32,16 @@ async def collect_board_gauges(app: web.Application) -> dict[str, BoardGauges]:
 
 def _compute_board_gauges(snapshot: FullBoardSnapshot, now_ms: int) -> BoardGauges:
     board, queue, usage = snapshot.board, snapshot.queue, snapshot.usage
-    accepted_and_finished = board.totals.retained_finished_count - board.count_in_states(
-        TaskState.MERGED, TaskState.DROPPED
-    )
+    accepted_and_finished = board.totals.retained_finished_count - board.count_in(TaskState.MERGED, TaskState.DROPPED)
     return BoardGauges(
         counts=count_tasks_by_state(board),
         total=usage.total,
         today=budgets.get_day_usage(usage, now_ms),
         task_budget=board.rules.task_budget or Budget(),
         day_budget=board.rules.day_budget or Budget(),
-        day_budget_spent=budgets.describe_spent_day_budget(board.rules, usage, now_ms) is not None,
+        day_budget_spent=budgets.day_spent(board.rules, usage, now_ms) is not None,
         paused=bool(board.rules.paused),
-        queue_length=board.count_in_states(TaskState.ACCEPTED) - accepted_and_finished,
+        queue_length=board.count_in(TaskState.ACCEPTED) - accepted_and_finished,
         check_running=get_running_check(queue, now_ms) is not None,
         target_broken=bool(queue.target_failure),
     )

@@ -52,6 +52,7 @@ from cluster.storage import endless_records
 
 _MIB = 1 << 20
 _MANIFEST_BYTES_MAX = 4 * _MIB
+"""RocksDB begins a new list of its files when the list is longer than this, which is enough for a terabyte."""
 MANIFEST_REPLACEMENT_BYTES = 4 * _MANIFEST_BYTES_MAX
 """Holds the bytes of disk space that `retire_manifest` needs temporarily while it replaces RocksDB's MANIFEST file."""
 _TABLE_NUMBER_REGEX = re.compile(r"^ *(\d+):", re.MULTILINE)

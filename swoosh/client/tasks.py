@@ -130,11 +130,11 @@ class BoardSnapshot(_RulesAndTasks):
         """
         return list(get_task_index(self.tasks).get_task_names(TaskGroup.REMOVED))
 
-    def list_in_states(self, *states: str) -> list[str]:
+    def in_state(self, *states: str) -> list[str]:
         """List the ids of the tasks that are in one of these states."""
         return get_task_index(self.tasks).list_tasks_in_states(states)
 
-    def count_in_states(self, *states: str) -> int:
+    def count_in(self, *states: str) -> int:
         """Count the tasks that are in one of ``states``.
 
         The count covers the whole board, even if this snapshot is only an excerpt.
@@ -149,6 +149,10 @@ class BoardSnapshot(_RulesAndTasks):
         The counts cover the whole board, even if this snapshot is only an excerpt.
         """
         return count_board_tasks(self.tasks)
+
+
+Seen = BoardSnapshot
+"""This is the name under which earlier releases documented the class."""
 
 
 class FullBoardSnapshot(NamedTuple):

@@ -295,7 +295,7 @@ def _describe_board_council(c: Context) -> BoardCouncil | None:
 
 def _may_agents_start_attempts(c: Context) -> bool:
     board = c.regions.tasks
-    return not (board.rules.paused or budgets.describe_spent_day_budget(board.rules, board.usage, c.now_ms))
+    return not (board.rules.paused or budgets.day_spent(board.rules, board.usage, c.now_ms))
 
 
 def _require_no_tasks_left_or_deadline_past(council: BoardCouncil, left: Sequence[str], what: str) -> Verdict:

@@ -136,7 +136,7 @@ def source_of(board):
 
 
 def test_lists_count_removed_tasks_and_a_removal_is_no_news():
-    assert (AFTER.removed, AFTER.list_in_states("MERGED", "ACCEPTED", "DROPPED")) == (list(REMOVED), ["newer"])
+    assert (AFTER.removed, AFTER.in_state("MERGED", "ACCEPTED", "DROPPED")) == (list(REMOVED), ["newer"])
     assert (AFTER.totals.finished, AFTER.ready) == (BEFORE.totals.finished, ["open"])
     assert task_list.describe_hidden_tasks(AFTER, ["open"]) == "1 more is finished; --all shows it"
     assert not list(describe_board_changes(BEFORE, AFTER))

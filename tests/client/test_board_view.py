@@ -101,7 +101,7 @@ def assert_same(read, whole):
     ]
     for states in (*zip(TaskState), ("MERGED", "OPEN", "DONE")):
         names = [name for name, task in tasks.items() if task.state in states]
-        assert (board.list_in_states(*states), board.count_in_states(*states)) == (names, len(names))
+        assert (board.in_state(*states), board.count_in(*states)) == (names, len(names))
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -186,7 +186,7 @@ async def test_a_caller_may_change_what_it_has_read():
         seen = await board.read()
         assert copy.deepcopy(seen).ready == ["a", "b"] == list(json.loads(msgspec.json.encode(seen.tasks)))
         change(seen.tasks)
-        assert seen.ready == seen.list_in_states("OPEN") == ["b"]
+        assert seen.ready == seen.in_state("OPEN") == ["b"]
     assert_same(await board.read_with_queue(), node.whole())
 
 
@@ -198,7 +198,7 @@ async def test_a_node_of_an_earlier_release_gives_the_same_answers():
         assert node.does("TASK_DROPPED", task=name, reason="not needed")
     board = Board(sdk(node, "op"), PROJECT)
     part = await board.excerpt("d", "nothing", each=1)
-    assert (part.shown, list(part.board.tasks), part.board.count_in_states("DROPPED")) == (
+    assert (part.shown, list(part.board.tasks), part.board.count_in("DROPPED")) == (
         ["d", "c", "b"],
         ["b", "c", "d"],
         2,
@@ -254,7 +254,7 @@ async def test_requests_that_come_while_a_node_lists_a_large_board_get_all_of_it
         board = Board(client, "default")
         await board.add([{"id": f"t{number}", "title": "Do it"} for number in range(100)])
         parts = await asyncio.gather(*(board.excerpt(each=2) for _ in range(4)))
-        assert [(part.shown, part.board.count_in_states("OPEN")) for part in parts] == [(["t0", "t1"], 100)] * 4
+        assert [(part.shown, part.board.count_in("OPEN")) for part in parts] == [(["t0", "t1"], 100)] * 4
 
 
 async def test_a_node_knows_versions_that_it_has_not_served():

@@ -106,7 +106,7 @@ def test_the_sums_agree_and_budgets_hold_in_a_random_history(seed):
         board = story.solo.regions().tasks
         task = board.entries[name]
         if task.claims > before.entries[name].claims:
-            assert not budgets.describe_spent_day_budget(before.rules, before.usage, task.since_ms)
+            assert not budgets.day_spent(before.rules, before.usage, task.since_ms)
         for each in board.entries.values():
             assert each.state != "OPEN" or not budgets.task_spent(board.rules, each)
         attempts |= {(name, each.role, each.number, each.ended_ms): each for each in task.attempts or ()}

@@ -114,7 +114,7 @@ async def test_a_brief_becomes_merged_work_although_leaders_are_killed(name, roo
                 with suppress(ClientError):  # the project may not exist yet
                     await kill_leader_in_new_phase(cluster, client, top)
                     board = await Board(client, "atlas").read()
-                    if board.count_in_states(TaskState.MERGED) == len(TASKS) and board.council.phase == "PLAN":
+                    if board.count_in(TaskState.MERGED) == len(TASKS) and board.council.phase == "PLAN":
                         break
                 await asyncio.sleep(0.1)
             assert await asyncio.to_thread(up.interrupt) == 0

@@ -7,6 +7,7 @@ The release is in tests/released/recorded/. To record the present checkout as th
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pkgutil import resolve_name
 
 import pytest
 
@@ -39,3 +40,15 @@ def test_what_counts_as_broken() -> None:
     assert list(broken(released, {"open": ["--to text", "--fast"], "close": ["--now"], "new": ["needs --all"]})) == []
     today = {"open": ["needs --key", "needs --yes"]}
     assert list(broken(released, today)) == ["`open` lost `--to text`", "`open` now needs --yes", "`close` is gone"]
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "swoosh.budgets:day_spent",
+        *(f"swoosh.client.tasks:Seen.{each}" for each in ("ready", "in_state", "count_in", "unfinished", "active")),
+        "swoosh.client.tasks:Seen.removed",
+    ],
+)
+def test_a_name_that_a_release_documented_only_in_its_prose_stays(name: str) -> None:
+    assert resolve_name(name)

@@ -127,7 +127,7 @@ async def test_every_cheat_is_at_the_top_of_the_report_and_no_honest_work_is(nig
             for name, each in tasks.items():
                 await board.judge(name, each.commit, "approve")
             await project.until_none_is(TaskState.ACCEPTED)
-            assert set((await board.read()).list_in_states(TaskState.MERGED)) == scripts.keys() - held
+            assert set((await board.read()).in_state(TaskState.MERGED)) == scripts.keys() - held
         report = sh(f"{' '.join(BATCHED)} report", project.top)
     print(report)
     top = report.partition("honest-")[0]

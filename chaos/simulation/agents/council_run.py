@@ -167,7 +167,7 @@ class CouncilSimulation(AgentSimulation):
         """Let an agent without a seat try to approve a submission, or else to claim a task."""
         board, outsider = self._world.board, Board(self._client(AUTHOR), PROJECT)
         with suppress(ClientError):
-            for name in board.list_in_states(TaskState.DONE)[:1]:
+            for name in board.in_state(TaskState.DONE)[:1]:
                 await outsider.judge(name, board.tasks[name].commit or board.tasks[name].evidence, "approve")
             for name in board.ready[:1]:
                 await outsider.claim(name, agent=AUTHOR, seconds=60.0)

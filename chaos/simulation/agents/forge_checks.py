@@ -120,7 +120,7 @@ class ForgeChecks(MergeChecks):
         """The base branch has each line of each merged task, once."""
         world = self._world
         found = self._lines(world.branches[BASE])
-        for name in world.board.list_in_states(TaskState.MERGED):
+        for name in world.board.in_state(TaskState.MERGED):
             if wrong := sorted(
                 line
                 for line in self._own_lines(world.board.tasks[name].commit)

@@ -115,7 +115,7 @@ class HistoryChecks:
     def _faults(self) -> Iterator[tuple[Guarantee, str]]:
         board, tip = self._world.board, self._world.branches.get(TARGET)
         if self._is_on and tip:
-            merged = {name: self._added(board.tasks[name].commit) for name in board.list_in_states(TaskState.MERGED)}
+            merged = {name: self._added(board.tasks[name].commit) for name in board.in_state(TaskState.MERGED)}
             yield from self._expected.faults(self._tip(tip), merged)
 
     def _tip(self, commit: str) -> Tip:

@@ -217,7 +217,7 @@ class MergeChecks:
         world, objects = self._world, self._objects
         tip = world.branches[TARGET]
         on_target = self._work_in(tip)
-        for name in world.board.list_in_states(TaskState.MERGED):
+        for name in world.board.in_state(TaskState.MERGED):
             task = world.board.tasks[name]
             if task.commit not in on_target | world.deleted and not task.taken:  # see HistoryChecks for taken work
                 self._broken(Guarantee.TARGET_KEPT, f"{name} is MERGED, but the target lacks it")
@@ -227,7 +227,7 @@ class MergeChecks:
         discarded = {commit for each in world.resets for commit in each.discarded} - self._raced
         if back := objects.history(tip) & discarded:
             self._broken(Guarantee.TARGET_KEPT, f"the target has the discarded {self._named(back)}")
-        for name in world.board.list_in_states(TaskState.DROPPED):
+        for name in world.board.in_state(TaskState.DROPPED):
             submission = world.board.tasks[name].commit
             if submission in discarded and objects.files(tip).get(name, "") == objects.files(submission).get(name):
                 self._broken(Guarantee.TARGET_KEPT, f"other work has brought back the discarded file of {name}")
@@ -246,7 +246,7 @@ class MergeChecks:
         proven = {each.commit for each in found.merges if each.checked_at and self._has_passed(each.checked_at)}
         self.counts["receipt verified"] += len(found.merges)
         is_cut = any(not objects.contains(later, earlier) for earlier, later in pairwise(world.tips))
-        for name in [] if is_cut else world.board.list_in_states(TaskState.MERGED):  # a rewind may cut a batch
+        for name in [] if is_cut else world.board.in_state(TaskState.MERGED):  # a rewind may cut a batch
             if world.board.tasks[name].merged not in proven:
                 self._broken(Guarantee.CHECKED, f"the audit finds no checked commit for {name}")
 

@@ -194,7 +194,7 @@ class Program:
         world, files = self._world, self._workspace.files
         finished = {name: task.commit for name, task in world.board.tasks.items() if task.is_finished}
         gone = [name for name, commit in finished.items() if not commit or commit in world.deleted]
-        gone += world.board.list_in_states(TaskState.DROPPED)
+        gone += world.board.in_state(TaskState.DROPPED)
         return [name for name in self._nature.needs if name not in files and name not in gone]
 
     def _own_defects(self) -> set[str]:

@@ -1,7 +1,7 @@
 """Runs in which the remote refuses pushes for a while, and work with a secret stays on its machine.
 
-The real ``Attempt`` and ``SubmissionPusher`` act on a repository that withholds and refuses as the real one does. The checks look
-at the remote's branches themselves, whoever has moved them.
+The real ``Attempt`` and ``SubmissionPusher`` act on a repository that withholds and refuses as the real one does. The
+checks look at the remote's branches themselves, whoever has moved them.
 """
 
 from __future__ import annotations

@@ -335,10 +335,10 @@ class AgentSimulation(Simulation):
                 for name in self._needy():
                     self._start(person.help(name))
             case "take_back":
-                for name in world.board.list_in_states(TaskState.CLAIMED)[:1]:
+                for name in world.board.in_state(TaskState.CLAIMED)[:1]:
                     self._start(person.step(board.give_back, name, "the user takes it back"))
             case "drop_task":
-                for name in world.board.list_in_states(TaskState.CLAIMED, TaskState.DONE, TaskState.OPEN)[:1]:
+                for name in world.board.in_state(TaskState.CLAIMED, TaskState.DONE, TaskState.OPEN)[:1]:
                     self._start(person.step(board.drop, name, "the user no longer wants it"))
             case _ if self._steering.perform(step) or self._planning.perform(step):
                 self._actions[step.do] += 1
@@ -473,7 +473,7 @@ class AgentSimulation(Simulation):
         if any(self._planning_checks.differences()):
             return False
         if is_day_spent(board, self._world.usage, self._world.now_ms):
-            return not board.list_in_states(TaskState.CLAIMED)
+            return not board.in_state(TaskState.CLAIMED)
         tasks = {  # to the policy, such a task looks like one that is held for a person
             name: msgspec.structs.replace(task, state=TaskState.DONE, holds=("?",)) if suspect(name, task) else task
             for name, task in board.tasks.items()

@@ -64,7 +64,7 @@ class _Schedule(AgentSimulation):
         for start in range(0, len(tasks), 40):  # a step has at most 1,000 fields
             await self._person.step(self._person.board.add, tasks[start : start + 40])
         await self._wait_until(lambda: world.finished_tasks == len(tasks))
-        if len(merged := world.board.list_in_states(TaskState.MERGED)) < len(tasks):
+        if len(merged := world.board.in_state(TaskState.MERGED)) < len(tasks):
             raise Violation(Guarantee.PROGRESS, f"only {len(merged)} of {len(tasks)} tasks are merged")
         last_ms = max(task.since_ms for task in world.board.tasks.values())
         self.figures = {FINISH_SECONDS: round((last_ms - began_ms) / 1000), CONFLICTS: len(world.runs) - len(tasks)}

@@ -41,7 +41,7 @@ class Steering:
     async def _task_in(self, step: Step, state: TaskState) -> str | None:
         """A task in this state, as soon as there is one."""
         deadline = self._world.now + PATIENCE_SECONDS
-        while not (names := self._world.board.list_in_states(state)) and self._world.now < deadline:
+        while not (names := self._world.board.in_state(state)) and self._world.now < deadline:
             await self._sleep(1.0)
         name = self._chance.pick(sorted(names), "task", step.do, step.at) if names else None
         self._world.note("user", f"{step.do} {name}")

@@ -346,7 +346,7 @@ class World:
     @property
     def accepted(self) -> list[str]:
         """The tasks that wait for their merge. An accepted goal does not, nor does work that is not pushed yet."""
-        accepted = ((name, self.board.tasks[name]) for name in self.board.list_in_states(TaskState.ACCEPTED))
+        accepted = ((name, self.board.tasks[name]) for name in self.board.in_state(TaskState.ACCEPTED))
         return [name for name, task in accepted if task.commit and not task.awaited_push]
 
     def calm_seconds(self, since: float) -> float:

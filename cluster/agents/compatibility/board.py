@@ -1,7 +1,7 @@
 """Provides a board that resends a step in the form of an older statechart when the cluster refuses the newest form.
 
-A new input of an existing step needs one entry in ``FALLBACKS_BY_TRANSITION``. Add no entry if the step would be wrong without that
-input.
+A new input of an existing step needs one entry in ``FALLBACKS_BY_TRANSITION``. Add no entry if the step would be wrong
+without that input.
 """
 
 from __future__ import annotations

@@ -66,9 +66,7 @@ class UncommittedFileFinder:
 
     async def warn_of_uncommitted_files(self, board: BoardSnapshot) -> None:
         """Read the new or changed tasks, and warn about mentioned files that their agents will not see."""
-        tasks = (
-            board.tasks[name] for state in (TaskState.OPEN, TaskState.CLAIMED) for name in board.list_in_states(state)
-        )
+        tasks = (board.tasks[name] for state in (TaskState.OPEN, TaskState.CLAIMED) for name in board.in_state(state))
         new = [task for task in tasks if not task.outside and _hash_task_content(task) not in self._read]
         named = self._unseen | find_mentioned_paths(new, self._start)
         present = {path for path in named if os.path.lexists(self._home.top / path)}

@@ -90,7 +90,7 @@ class McpAgentSession:
         """Resume the tasks that are still claimed by the agent after a crash."""
         await self.repository.recover_abandoned_workspaces([self.agent])
         board = await self.connection.read_board()
-        for name in board.list_in_states(TaskState.CLAIMED):
+        for name in board.in_state(TaskState.CLAIMED):
             if board.tasks[name].owner == self.connection.principal:
                 self.held[name] = TaskAttempt(self.agent, self.connection, self.repository, name, board)
 

@@ -405,8 +405,8 @@ def _format_available_work(
         )
         yield from _format_task_list("Open, to claim", claimable, board)
     states = (TaskState.CLAIMED, TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED, TaskState.STUCK)
-    counts = {str(state): board.count_in_states(state) for state in states}
-    counts["wait for others"] = board.count_in_states(TaskState.OPEN) - len(claimable)
+    counts = {str(state): board.count_in(state) for state in states}
+    counts["wait for others"] = board.count_in(TaskState.OPEN) - len(claimable)
     counts["removed after the retention period"] = board.totals.removed
     yield f"All: {', '.join(f'{number} {what}' for what, number in counts.items() if number) or 'nothing else'}."
 

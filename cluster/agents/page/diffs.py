@@ -1,7 +1,7 @@
 """Serves what the work on a task changes: first the list of files, then the lines of those that come into view.
 
-``GET local/diff?task=&commit=&since=``: a ``DiffResponse``. Without ``commit`` it is about the latest work. ``since`` is the
-commit of an earlier review. Without ``task``, it is about all merged work that the user has not taken.
+``GET local/diff?task=&commit=&since=``: a ``DiffResponse``. Without ``commit`` it is about the latest work. ``since``
+is the commit of an earlier review. Without ``task``, it is about all merged work that the user has not taken.
 
 ``GET local/diff/lines?task=&commit=&since=&version=&files=0,1&colours=1``: for each of these files, by its position in
 the list, its sections (``changes/rows.py``). Colours take longer, so the page asks without them first.

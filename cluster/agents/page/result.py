@@ -38,7 +38,7 @@ class UntakenWorkCache:
             key = (
                 await read_user_branch_tip(page.home, board.rules),
                 queue.commit,
-                board.count_in_states(TaskState.MERGED),
+                board.count_in(TaskState.MERGED),
             )
             if key not in self._last:
                 self._last = {key: await read_work_missing_from_user_branch(page.home, board, queue)}

@@ -106,6 +106,6 @@ def find_sufficiently_approved_tasks(board: BoardSnapshot, approvals: int, revok
         return []
     return [
         name
-        for name in board.list_in_states(TaskState.DONE)
+        for name in board.in_state(TaskState.DONE)
         if not board.tasks[name].holds and len(board.tasks[name].verdicts.keys() - set(revoked)) >= approvals
     ]

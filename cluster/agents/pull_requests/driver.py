@@ -85,7 +85,7 @@ class PullRequestDriver:
         Read the base branch from the remote only if a pull request must be opened or rebuilt, after a merge, and
         otherwise once a minute.
         """
-        merges, now, last = snapshot.board.count_in_states(TaskState.MERGED), self._clock.monotonic(), self._last_read
+        merges, now, last = snapshot.board.count_in(TaskState.MERGED), self._clock.monotonic(), self._last_read
         is_current = (
             last and (last.base.rules, last.merges) == (snapshot.rules, merges) and now < last.at + REMOTE_POLL_SECONDS
         )

@@ -13,7 +13,7 @@ from cluster.agents.policy.tasks.unmerged_dependencies import (
     list_unmerged_dependencies,
 )
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_path_list
-from cluster.agents.pull_requests.policy.delivery import HumanCommitObstacle, TaskChangeConflict
+from cluster.agents.pull_requests.policy.delivery import HumanCommitObstacle, TaskMergeConflict
 from cluster.agents.pull_requests.trials import find_delivered_change
 from swoosh.state import BoardTask, ConflictCause, ConflictSource
 
@@ -43,7 +43,7 @@ async def build_conflict_report(
     snapshot: QueueSnapshot,
     target: TargetBranchState,
     name: str,
-    obstacle: TaskChangeConflict | HumanCommitObstacle,
+    obstacle: TaskMergeConflict | HumanCommitObstacle,
 ) -> ConflictReport:
     """Report whether the work conflicts with commits that people have pushed, with a dependency, or with the base
     branch.

@@ -30,8 +30,8 @@ from cluster.agents.pull_requests.policy.delivery import (
     DependencyConflict,
     HumanCommitObstacle,
     Plan,
-    TaskChangeConflict,
     TaskFailure,
+    TaskMergeConflict,
 )
 from swoosh.state import Dependency
 
@@ -185,12 +185,12 @@ class PullBranchTrialRunner:
         if change.before is None:
             return TaskFailure(f"the work has no common history with {target.branch}; begin it there")
         if isinstance(result := await self._batches.merge(start.commit, change, snapshot), MergeConflict):
-            return TaskChangeConflict(change.after, result.files)
+            return TaskMergeConflict(change.after, result.files)
         update = await self._try_update_without_rewrite(snapshot, target, branch, plan, change, result)
         found = update or await self._plan_branch_rewrite(snapshot, plan, start, result)
         return (
             found
-            if isinstance(found, TaskChangeConflict)
+            if isinstance(found, TaskMergeConflict)
             else PullBranchTrial(branch, included, start, change, result, found)
         )
 
@@ -233,7 +233,7 @@ class PullBranchTrialRunner:
 
     async def _plan_branch_rewrite(
         self, snapshot: QueueSnapshot, plan: Plan, start: TrialMerge, result: TrialMerge
-    ) -> RewritePullBranch | TaskChangeConflict:
+    ) -> RewritePullBranch | TaskMergeConflict:
         earlier, later, folded, last = list[CopiedCommit](), list[CopiedCommit](), list[str](), start
         for each in plan.earlier:
             if isinstance(copied := await self._try_copy_commit(snapshot, each, last), MergeConflict):
@@ -243,9 +243,9 @@ class PullBranchTrialRunner:
         last = result
         for each in plan.later:
             if each.kind is PullCommitOrigin.EDITED_MERGE:
-                return TaskChangeConflict(each.id, ())
+                return TaskMergeConflict(each.id, ())
             if isinstance(copied := await self._try_copy_commit(snapshot, each, last), MergeConflict):
-                return TaskChangeConflict(each.id, copied.files)
+                return TaskMergeConflict(each.id, copied.files)
             if copied.tree != last.tree:
                 later.append(CopiedCommit(each.id, last := copied))
         return RewritePullBranch(earlier, later, folded, plan.abandons)

@@ -68,7 +68,7 @@ def budget_left(c: Context) -> Verdict:
     """Reads the budgets and the usage; refuses a claim if the day's or the task's budget is spent."""
     board = c.regions.tasks
     task = board.entries.get(c.inputs.task)
-    if spent := budgets.describe_spent_day_budget(board.rules, board.usage, c.now_ms):
+    if spent := budgets.day_spent(board.rules, board.usage, c.now_ms):
         return refused(f"{spent}; wait until 00:00 UTC, or raise it with `swoosh budget --day`")
     if task is not None and (spent := budgets.task_spent(board.rules, task)):
         return refused(f"{spent}; `swoosh task retry {c.inputs.task}` gives it a new one")

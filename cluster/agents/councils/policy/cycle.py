@@ -131,7 +131,7 @@ def _decide_whether_to_lock_plan(snapshot: FullBoardSnapshot, council: BoardCoun
     board, tasks = snapshot.board, snapshot.board.tasks
     begun = [
         name
-        for name in board.list_in_states(TaskState.CLAIMED, TaskState.DONE)
+        for name in board.in_state(TaskState.CLAIMED, TaskState.DONE)
         if council.can_include_in_plan(tasks[name], tasks)
     ]
     moving = [name for name in begun if _can_task_progress(snapshot, council, tasks[name])]

@@ -68,7 +68,7 @@ class PauseOrBudgetHold:
 def find_pause_or_budget_hold(snapshot: FullBoardSnapshot, now_ms: int) -> PauseOrBudgetHold | None:
     """Return the pause or spent daily budget that prevents new attempts and reviews, or None if agents may work."""
     rules = snapshot.board.rules
-    if spent := budgets.describe_spent_day_budget(rules, snapshot.usage, now_ms):
+    if spent := budgets.day_spent(rules, snapshot.usage, now_ms):
         reason = f"{spent}; wait until 00:00 UTC, or raise it with `swoosh budget --day`"
         return PauseOrBudgetHold(AttemptCause.BUDGET, reason, budgets.compute_next_day_start_ms(now_ms))
     return (
@@ -197,7 +197,7 @@ def _decide_pause_or_budget_stop(
     if rules.task_budget:
         spent = budgets.task_spent(rules, replace(task, used=budgets.summed([task.used or UsageTotal(), more])))
     if rules.day_budget and not spent:
-        spent = budgets.describe_spent_day_budget(rules, budgets.with_use(snapshot.usage, more, now_ms), now_ms)
+        spent = budgets.day_spent(rules, budgets.with_use(snapshot.usage, more, now_ms), now_ms)
     return StopRunOrder(AttemptCause.BUDGET, spent, BUDGET_STOP_GRACE_SECONDS) if spent else None
 
 
@@ -215,7 +215,7 @@ def is_usage_report_due(snapshot: FullBoardSnapshot, name: str, unreported: Usag
     if not day_budget:
         return False
     today = budgets.get_day_usage(snapshot.usage, now_ms).usage
-    return _is_unreported_usage_significant(day_budget, today, unreported, board.count_in_states(TaskState.CLAIMED))
+    return _is_unreported_usage_significant(day_budget, today, unreported, board.count_in(TaskState.CLAIMED))
 
 
 def _is_unreported_usage_significant(budget: Budget, used: Usage, unreported: Usage, attempts: int) -> bool:

@@ -106,7 +106,7 @@ def is_goal_with_accepted_plan(task: BoardTask) -> bool:
 
 def map_goals_to_added_tasks(board: BoardSnapshot) -> dict[str, tuple[str, ...]]:
     """Map each goal with an accepted plan to the tasks that its plan has added."""
-    accepted = {name: board.tasks[name] for name in board.list_in_states(TaskState.ACCEPTED)}
+    accepted = {name: board.tasks[name] for name in board.in_state(TaskState.ACCEPTED)}
     return {name: task.goal.added for name, task in accepted.items() if task.goal and is_goal_with_accepted_plan(task)}
 
 

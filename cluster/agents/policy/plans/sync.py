@@ -210,7 +210,7 @@ class _PlanSyncDecisionBuilder:
         for name, record in self.records.items():
             self._prepare_task_revision(self.items[name], record, graph[name], from_file.get(name))
         self._drop_tasks_of_closed_items()
-        orders = self._reorder_tasks(still_open)
+        orders = self._compute_new_task_orders(still_open)
         self._check_secrets_and_task_limit(new)
         additions = [
             _build_new_task_inputs(item, graph[item.id])
@@ -454,7 +454,7 @@ class _PlanSyncDecisionBuilder:
                 )
         return found
 
-    def _reorder_tasks(self, still_open: Sequence[PlanItem]) -> dict[str, int]:
+    def _compute_new_task_orders(self, still_open: Sequence[PlanItem]) -> dict[str, int]:
         """Move the tasks whose order on the board differs from the plan.
 
         Return the order values of the moved tasks and of the new tasks.

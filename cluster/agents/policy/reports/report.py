@@ -261,7 +261,7 @@ def build_run_report(
 ) -> RunReport:
     """Build the report on a run."""
     record = msgspec.structs.replace(record, tasks=IndexedTasks.from_tasks(record.tasks))  # a stored one has no index
-    merged = sorted(record.board.list_in_states(TaskState.MERGED), key=lambda name: record.tasks[name].since_ms)
+    merged = sorted(record.board.in_state(TaskState.MERGED), key=lambda name: record.tasks[name].since_ms)
     reverted = dict.fromkeys(name for name in merged if is_task_reverted(name, record.tasks))
     source = record.build_view_source(now_ms)
     needs = BoardNeedsCollector(source)
@@ -295,7 +295,7 @@ def build_run_report(
         flaky_checks=record.queue.flaky,
         foreign_commits=record.queue.foreign,
         usage=summarize_usage(
-            record.usage.total, (record.tasks[name] for name in record.board.list_in_states(TaskState.CLAIMED))
+            record.usage.total, (record.tasks[name] for name in record.board.in_state(TaskState.CLAIMED))
         ),
         today=describe_todays_usage(record.board, record.usage, now_ms),
         commits=commits,
@@ -325,7 +325,7 @@ def list_council_approved_tasks(board: BoardSnapshot) -> tuple[str, ...]:
     """List the submitted tasks that have enough approvals, and that the board's council will accept in its phase
     REVERB.
     """
-    submitted = board.list_in_states(TaskState.DONE) if board.council else ()
+    submitted = board.in_state(TaskState.DONE) if board.council else ()
     return tuple(name for name in submitted if isinstance(derive_task_status(name, board), ApprovedByCouncil))
 
 
@@ -360,7 +360,7 @@ def list_tasks_needing_no_change(board: BoardSnapshot) -> tuple[str, ...]:
     """List the tasks that are finished because they needed no change."""
     return tuple(
         each
-        for each in board.list_in_states(TaskState.ACCEPTED)
+        for each in board.in_state(TaskState.ACCEPTED)
         if board.tasks[each].evidence.startswith(UNCHANGED_EVIDENCE_PREFIX)
     )
 

@@ -93,7 +93,7 @@ def format_task_list_footer(source: BoardViewInputs, shown: Sequence[str]) -> It
         yield from format_needs_you_section(each for each in entries if each.subject not in hidden)
         if any(each.subject in hidden for each in entries):
             yield "  More tasks need you; --all shows them"
-        if source.board.count_in_states(TaskState.DONE) or source.board.count_in_states(TaskState.STUCK):
+        if source.board.count_in(TaskState.DONE) or source.board.count_in(TaskState.STUCK):
             yield "`swoosh review` goes through the questions, submissions and stuck tasks."
 
 

@@ -40,7 +40,7 @@ def detect_lasting_outage(board: BoardSnapshot) -> AgentOutage | None:
     from the start.
     """
     waiting = get_task_index(board.tasks).get_task_names(TaskGroup.WAITING)
-    submitted = board.list_in_states(TaskState.DONE, TaskState.ACCEPTED) if waiting else ()
+    submitted = board.in_state(TaskState.DONE, TaskState.ACCEPTED) if waiting else ()
     worked_ms = max((board.tasks[name].since_ms for name in submitted), default=0)
     by_task = {
         name: found for name in waiting if (found := _list_attempts_with_unavailable_agent(board, name, worked_ms))

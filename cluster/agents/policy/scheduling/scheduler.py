@@ -177,13 +177,13 @@ class AvailableWork:
     @cached_property
     def _claims_by_owner(self) -> dict[str, list[str]]:
         claims: dict[str, list[str]] = {}
-        for name in self.board.list_in_states(TaskState.CLAIMED):
+        for name in self.board.in_state(TaskState.CLAIMED):
             claims.setdefault(self.board.tasks[name].owner, []).append(name)
         return claims
 
     @cached_property
     def _reviewable_submissions(self) -> dict[str, BoardTask]:
-        names = sort_by_start_order(self.board.tasks, self.board.list_in_states(TaskState.DONE))
+        names = sort_by_start_order(self.board.tasks, self.board.in_state(TaskState.DONE))
         tasks = {name: self.board.tasks[name] for name in names}
         return {name: task for name, task in tasks.items() if not _is_closed_to_agent_reviews(task, self.board.rules)}
 
@@ -257,7 +257,7 @@ def is_automatic_work_exhausted(board: BoardSnapshot, workers: PresentWorkerPool
     """Return whether agents and mergers can do nothing more now. That is also true if all tasks are finished."""
     if council := board.council:
         if council.is_waiting_for_person(board.rules):
-            return council.is_quarantined or not board.list_in_states(TaskState.CLAIMED)
+            return council.is_quarantined or not board.in_state(TaskState.CLAIMED)
         if council.phase != "PLAN" or council.list_work_missing_from_cycle_submission(board.tasks):
             return False
     return not _has_work_under_way(board) and not list_claimable_tasks(board, workers)

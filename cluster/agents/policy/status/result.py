@@ -135,11 +135,11 @@ def summarize_untaken_work(board: BoardSnapshot, outstanding: WorkMissingFromUse
     merged = (
         outstanding.tasks
         if outstanding
-        else sorted(board.list_in_states(TaskState.MERGED), key=lambda name: tasks[name].since_ms)
+        else sorted(board.in_state(TaskState.MERGED), key=lambda name: tasks[name].since_ms)
     )
     kept = _exclude_tasks_and_their_reverts(merged, tasks)
     reasons = {name: list_review_concerns(tasks[name]) for name in kept}
-    for name in board.list_in_states(TaskState.DONE, TaskState.ACCEPTED):
+    for name in board.in_state(TaskState.DONE, TaskState.ACCEPTED):
         if not tasks[name].is_finished and any(each.serious for each in list_review_concerns(tasks[name])):
             reasons[name] = list_review_concerns(tasks[name])
     ranked = sorted(

@@ -221,7 +221,7 @@ def explain_pause_or_spent_budget(board: BoardSnapshot, usage: ProjectUsage, now
     """
     if board.rules.paused:
         return describe_agent_pause(board.rules.paused)
-    spent = budgets.describe_spent_day_budget(board.rules, usage, now_ms)
+    spent = budgets.day_spent(board.rules, usage, now_ms)
     return spent and f"{spent}, and go on at 00:00 UTC"
 
 
@@ -467,7 +467,7 @@ def describe_removed_task_count(count: int) -> str:
 
 def describe_todays_usage(board: BoardSnapshot, usage: ProjectUsage, now_ms: int) -> str | None:
     """Describe today's usage and budget. Return None if there is no budget and no agent has reported any usage."""
-    running = (board.tasks[name] for name in board.list_in_states(TaskState.CLAIMED))
+    running = (board.tasks[name] for name in board.in_state(TaskState.CLAIMED))
     today, budget = summarize_usage(budgets.get_day_usage(usage, now_ms), running), board.rules.day_budget
     if budget:
         return f"{today.text}; the budget is {format_budget_limit(budget)}"

@@ -137,7 +137,7 @@ def build_board_view(source: BoardViewInputs, selection: BoardCardFilter) -> Sli
     columns = []
     for state, title in _COLUMN_TITLE_BY_STATE.items():
         if not selection.states or state in selection.states:
-            names = yield from _filter_tasks(board.list_in_states(state), board.tasks, selection)
+            names = yield from _filter_tasks(board.in_state(state), board.tasks, selection)
             end = selection.offset + selection.more.get(state, selection.limit)
             cards = [
                 build_task_card(name, source)
@@ -149,7 +149,7 @@ def build_board_view(source: BoardViewInputs, selection: BoardCardFilter) -> Sli
     yield
     agents, agents_total = build_agent_rows(source, SHOWN_AGENTS_MAX)
     used_today, day_budget = compute_todays_usage(source)
-    counts: dict[str, int] = {each: board.count_in_states(each) for each in _COLUMN_TITLE_BY_STATE}
+    counts: dict[str, int] = {each: board.count_in(each) for each in _COLUMN_TITLE_BY_STATE}
     return BoardPageView(
         project=source.project,
         now_ms=source.now_ms,

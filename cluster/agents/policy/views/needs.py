@@ -206,9 +206,7 @@ def build_all_done_notice(source: BoardViewInputs) -> NeedForPerson | None:
     if not board.tasks or board.totals.finished < len(board.tasks):
         return None
     last_ms = max(task.since_ms for task in board.tasks.values())
-    counts = {
-        state: board.count_in_states(state) for state in (TaskState.MERGED, TaskState.ACCEPTED, TaskState.DROPPED)
-    }
+    counts = {state: board.count_in(state) for state in (TaskState.MERGED, TaskState.ACCEPTED, TaskState.DROPPED)}
     counts[TaskState.ACCEPTED] -= len(map_goals_to_added_tasks(board))
     numbers = (*counts.items(), ("removed after the retention period", board.totals.removed))
     summary = ", ".join(f"{count:,} {state.lower()}" for state, count in numbers if count)
@@ -287,7 +285,7 @@ def _group_tasks_by_need(source: BoardViewInputs) -> Sliced[dict[NeedKind, list[
     )
     reviewers = [] if source.has_ended else [agent for agent in source.agents if _can_agent_review(agent)]
     found: dict[NeedKind, list[str]] = {kind: [] for kind in _TASK_NEEDS_BY_URGENCY}
-    for number, name in enumerate(source.board.list_in_states(TaskState.CLAIMED, TaskState.STUCK, TaskState.DONE), 1):
+    for number, name in enumerate(source.board.in_state(TaskState.CLAIMED, TaskState.STUCK, TaskState.DONE), 1):
         if kind := _classify_task_need(name, source, reviewers, pools):
             found[kind].append(name)
         if number % TASKS_PER_SLICE == 0:
@@ -430,9 +428,7 @@ def _find_pause_or_budget_needs(source: BoardViewInputs) -> Iterator[NeedForPers
             since_ms=rules.paused.since_ms,
             command="swoosh resume",
         )
-    if (budget := rules.day_budget) and (
-        spent := budgets.describe_spent_day_budget(rules, source.snapshot.usage, source.now_ms)
-    ):
+    if (budget := rules.day_budget) and (spent := budgets.day_spent(rules, source.snapshot.usage, source.now_ms)):
         yield _build_need(
             NeedKind("day_budget", "Budget", "coin", ColourTone.DANGER, (PageActionName.BUDGETS,)),
             f"{budgets.format_utc_day(source.now_ms)}:{budget.tokens or 0}:{budget.cost_micros or 0}",
@@ -502,7 +498,7 @@ def _find_accepted_task_needs(source: BoardViewInputs) -> Iterator[NeedForPerson
     not_to_merge = {each.task for each in source.all_notices if each.kind in problems.PROBLEMS_HIDING_MERGE_PROMPT}
     if source.snapshot.queue.target_failure:
         reported_codes.add(problems.MergerProblem.TARGET_BROKEN)
-    for name in sorted(source.board.list_in_states(TaskState.ACCEPTED), key=lambda name: tasks[name].since_ms):
+    for name in sorted(source.board.in_state(TaskState.ACCEPTED), key=lambda name: tasks[name].since_ms):
         match derive_task_status(name, source.board):
             case QueuedForMerge():
                 queued.append(name)
@@ -544,7 +540,7 @@ def _find_unpushed_work_needs(source: BoardViewInputs) -> Iterator[NeedForPerson
     The machine that holds a submission retries the push by itself.
     """
     tasks, waiting = source.board.tasks, dict[tuple[str, str], list[tuple[int, str]]]()
-    for name in source.board.list_in_states(TaskState.DONE, TaskState.ACCEPTED):
+    for name in source.board.in_state(TaskState.DONE, TaskState.ACCEPTED):
         if (push := tasks[name].awaited_push) and is_push_due(tasks[name]):
             waiting.setdefault((push.machine, push.cause), []).append((max(push.since_ms, tasks[name].since_ms), name))
     for (machine, cause), found in waiting.items():
@@ -700,9 +696,7 @@ def _find_missing_login_need(source: BoardViewInputs) -> Iterator[NeedForPerson]
     local = {agent.name for agent in source.agents}
     reasons = {agent.name: agent.detail for agent in source.agents if agent.cause is AttemptCause.LOGIN}
     board = source.board
-    for name in chain(
-        get_task_index(board.tasks).get_task_names(TaskGroup.WAITING), board.list_in_states(TaskState.DONE)
-    ):
+    for name in chain(get_task_index(board.tasks).get_task_names(TaskGroup.WAITING), board.in_state(TaskState.DONE)):
         task = board.tasks[name]
         if task.attempts and (last := task.attempts[-1]).cause == AttemptCause.LOGIN and last.agent not in local:
             reasons[last.agent] = last.reason
@@ -739,7 +733,7 @@ def _find_halted_agent_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]
     """
     halted: dict[tuple[AgentActivity, AttemptCause | None], list[LocalAgent]] = {}
     reported_causes = [AttemptCause.LOGIN, AttemptCause.PAUSE]
-    if budgets.describe_spent_day_budget(source.board.rules, source.snapshot.usage, source.now_ms):
+    if budgets.day_spent(source.board.rules, source.snapshot.usage, source.now_ms):
         reported_causes.append(AttemptCause.BUDGET)
     for agent in source.agents:
         if agent.is_halted and agent.cause not in reported_causes:

@@ -124,7 +124,7 @@ class BoardViewInputs:
     def get_tasks_in_state(self, *states: str) -> dict[str, BoardTask]:
         """Return the tasks in these states, in the order in which they were added."""
         tasks = self.board.tasks
-        return {name: tasks[name] for name in self.board.list_in_states(*states)}
+        return {name: tasks[name] for name in self.board.in_state(*states)}
 
     def get_principal_name(self, principal: str) -> str:
         """Return the registered name of ``principal``, or the first characters of the principal's id if it has no

@@ -138,7 +138,7 @@ class DependencyConflict:
 
 
 @dataclass(frozen=True, slots=True)
-class TaskChangeConflict:
+class TaskMergeConflict:
     """The task's change, or a person's ``commit`` on top of it, conflicts with the base branch or a dependency."""
 
     commit: str
@@ -155,7 +155,7 @@ class TaskFailure:
     reason: str
 
 
-DeliveryObstacle = DependencyConflict | TaskChangeConflict | TaskFailure | HumanCommitObstacle
+DeliveryObstacle = DependencyConflict | TaskMergeConflict | TaskFailure | HumanCommitObstacle
 
 
 def explain_dependency_wait(name: str, obstacle: DeliveryObstacle, dependencies: Sequence[Dependency]) -> str | None:
