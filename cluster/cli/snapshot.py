@@ -26,6 +26,7 @@ from cluster.cli.options import EXISTING_FILE, add_unsupported_command
 from cluster.cli.output import output_option, print_json, print_table
 from cluster.cli.project_options import create_key_option
 from cluster.runtime.clock import SystemClock
+from cluster.security.key_tokens import create_read_token
 from cluster.storage import backup
 from cluster.storage.backup import BackupContents
 from cluster.storage.snapshots import MANIFEST_FILE_NAME, MIN_INTERVAL_SECONDS, read_manifest
@@ -76,7 +77,7 @@ def save(connection: CommandConnection, file: str | None, keep: int | None, key:
     if file is None:
         if keep:
             raise click.UsageError("--keep needs a directory for the backups, such as backups/")
-        listing = connection.run_with_client(lambda client: _request_snapshot(connection, client, wait=wait), key)
+        listing = connection.run_with_client(lambda client: _request_snapshot(connection, client, key, wait=wait), key)
         _print_snapshot_listings(connection, listing, [listing])
         return
     place = Path(file)
@@ -93,10 +94,13 @@ def save(connection: CommandConnection, file: str | None, keep: int | None, key:
     print_json(contents) if connection.is_json_output else _print_backup(written, contents)
 
 
-async def _request_snapshot(connection: CommandConnection, client: Client, *, wait: bool = True) -> SnapshotListing:
+async def _request_snapshot(
+    connection: CommandConnection, client: Client, key: Key, *, wait: bool = True
+) -> SnapshotListing:
     """Ask the node at the first endpoint to take a snapshot, and return that node's list of snapshots.
 
-    With ``wait``, return only once the new snapshot is complete.
+    With ``wait``, return only once the new snapshot is complete. If reads need a token and the user has given none, sign
+    one with the admin's ``key``.
     """
     endpoint, clock = connection.endpoints[0], SystemClock()
     deadline = clock.monotonic() + max(SNAPSHOT_TIMEOUT_SECONDS, connection.timeout)
@@ -104,6 +108,8 @@ async def _request_snapshot(connection: CommandConnection, client: Client, *, wa
     if not found.reports:
         exit_with_error("; ".join(found.silent.values()))
     [(node, report)] = found.reports.items()
+    if connection.token is None and report.get("readers", {}).get("state") == "token":
+        connection = replace(connection, token=create_read_token(key, report["cluster_id"]))
     wanted = report["consensus"]["last_applied"]
     await client.order("snapshot", node, endpoint)
     if wait:
@@ -124,7 +130,7 @@ async def _save_backup(connection: CommandConnection, key: Key, file: Path) -> P
     if file.is_file():
         exit_with_error(f"{file} exists, and is not overwritten")
     async with connection.create_client(key) as client:
-        listing = await _request_snapshot(connection, client)
+        listing = await _request_snapshot(connection, client, key)
         if file.is_dir():
             cluster_id = (await client.health())["cluster_id"]
             file = backup.build_backup_path(file, cluster_id, listing["snapshots"][-1]["lastAppliedIndex"])

@@ -47,3 +47,10 @@ async def test_keep_without_a_directory_says_how_to_name_one(keeper: Operator) -
         done = await save(keeper, *arguments, "--keep", "14")
         assert done.exit_code == 2 and advice in done.stderr
     assert not Path("backups").exists()
+
+
+async def test_the_admins_key_is_enough_if_reads_need_a_token(keeper: Operator) -> None:
+    keeper.desk.config.read_tokens = ("a-token",)
+    assert (await keeper.run("snapshot", "list")).exit_code != 0
+    done = await save(keeper, "atlas.tar.gz")
+    assert done.exit_code == 0, done.output
