@@ -132,9 +132,11 @@ def erase(connection: CommandConnection, project: str, yes: bool, again: bool, w
     if connection.is_json_output:
         print_json({"project": project, "index": index, "done": not pending, "nodes": nodes})
     if pending:
+        is_any_away = any(progress.standing is ErasureStatus.AWAY for progress in nodes.values())
+        advice = ". If a node will not return, wipe its disk, and take it out with `swoosh member change`"
         exit_with_error(
-            f"{', '.join(pending)} may still hold the data. `swoosh erase {project}` shows the progress. "
-            "If a node will not return, wipe its disk, and take it out with `swoosh member change`",
+            f"{', '.join(pending)} may still hold the data. `swoosh erase {project}` shows the progress"
+            f"{advice if is_any_away else ''}",
             UNKNOWN_OUTCOME_EXIT_CODE,
         )
     print_message(f"All nodes are done: none holds anything that {project} had before index {index}.")
