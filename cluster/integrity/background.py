@@ -122,7 +122,11 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--replay", action="store_true", help="see whether the log leads to it, too")
     parser.add_argument("--base", type=Path, help="an earlier snapshot to begin at; without it, the genesis")
     parser.add_argument("--manifest", help="check every row, and whether the state is the one described here")
-    parser.add_argument("--history", nargs=3, help="where to keep the entries, and how many bytes and microseconds")
+    parser.add_argument(
+        "--history",
+        nargs=1 + len(HistoryLimits._fields),
+        help="where to keep the entries, and the limits",
+    )
     parsed = parser.parse_args(arguments)
     exit_when_parent_dies()
     with ExitStack() as stack:
@@ -154,9 +158,9 @@ def main(arguments: list[str]) -> int:
 
 
 def _update_history_from_arguments(history: list[str], target: KeyValue, base: KeyValue | None) -> None:
-    directory, size, age_us = history
+    directory, *limits = history
     try:
-        update_history(Path(directory), HistoryLimits(int(size), int(age_us)), target, base)
+        update_history(Path(directory), HistoryLimits(*map(int, limits)), target, base)
     except (OSError, CorruptDataError) as error:
         sys.stderr.write(str(error))
 

@@ -27,7 +27,8 @@ def update_history(directory: Path, limits: HistoryLimits | None, target: KeyVal
     parts, upto = history.list_parts(), store.position()
     if not parts or first > parts[-1].end_position.index + 1:
         earlier = None if base is None else Store(base)
-        history.start_part(store if earlier is None or first > earlier.position().index + 1 else earlier)
+        initial = store if earlier is None or first > earlier.position().index + 1 else earlier
+        history.start_part(initial, limits.min_free_bytes if limits else 0)
     after = history.list_parts()[-1].end_position.index
     try:
         if after < upto.index:

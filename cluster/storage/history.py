@@ -20,6 +20,7 @@ entries.
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import gzip
 import os
@@ -64,11 +65,13 @@ HistoryEntry = tuple[int, int, bytes | None]
 
 class HistoryLimits(NamedTuple):
     """Limits the history of old log entries: ``size`` is its maximum size in bytes, and ``age_us`` is the maximum
-    time between its oldest and newest entry, in microseconds.
+    time between its oldest and newest entry, in microseconds. A history does not begin anew if its first state
+    would leave less than ``min_free_bytes`` on the disk.
     """
 
     size: int = 1 << 30
     age_us: int = 3_650 * DAY_US
+    min_free_bytes: int = 0
 
 
 DEFAULT_HISTORY_LIMITS = HistoryLimits()
@@ -135,16 +138,22 @@ class History:
 
     # --- writing ------------------------------------------------------------------------------------------------------
 
-    def start_part(self, store: Store) -> None:
-        """Start a new part of the history with the current state of a store."""
+    def start_part(self, store: Store, min_free_bytes: int = 0) -> None:
+        """Start a new part of the history with the current state of a store.
+
+        Raises:
+            OSError: the state cannot be written, or might leave less than ``min_free_bytes`` on the disk.
+        """
         position = store.position()
         path = self.directory / str(LogMark(position.index, position.stamp_us))
         path.mkdir(parents=True, exist_ok=True)
         with _open_gzip_for_atomic_write(path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)) as file:
             file.write(encode_frame(StateFileHeader(position, tuple(map(canonical.encode, store.facts())))))
             for name, _ in store.projects():
-                file.write(encode_frame(name))
-                file.write(encode_frame(store.read_project_rows(name)))
+                frames = encode_frame(name) + encode_frame(store.read_project_rows(name))
+                if min_free_bytes and kv.measure_free_bytes(path) - len(frames) < min_free_bytes:
+                    raise OSError(errno.ENOSPC, "the disk has no room for a state above disk.free_min_mib")
+                file.write(frames)
         kv.sync_directory(self.directory)
 
     def append_entries(self, entries: Iterable[HistoryEntry], upto: Position) -> None:

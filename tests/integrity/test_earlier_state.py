@@ -194,6 +194,16 @@ def test_a_damaged_file_is_named(where: Path, ledger: Ledger) -> None:
     assert isinstance(answer, StateNotKept) and str(log) in answer.reason
 
 
+def test_a_history_begins_only_once_it_leaves_the_reserve_free(tmp_path: Path) -> None:
+    kv = MemoryKeyValue()
+    create(kv)
+    with pytest.raises(OSError, match="free_min_mib"):
+        update_history(tmp_path, DEFAULT_HISTORY_LIMITS._replace(min_free_bytes=1 << 60), kv, None)
+    assert not any(path.is_file() for path in tmp_path.rglob("*"))
+    update_history(tmp_path, DEFAULT_HISTORY_LIMITS._replace(min_free_bytes=1), kv, None)
+    assert len(History(tmp_path).list_parts()) == 1
+
+
 def test_a_full_disk_leaves_what_was_kept(where: Path) -> None:
     kept_upto(where, 30)
     before = sorted(where.rglob("*"))
