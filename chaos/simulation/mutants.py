@@ -344,7 +344,7 @@ def _close_a_port_at_once() -> None:
         server.close()
 
     for module in (connections, listener):
-        wrap(module, "close_port", lambda _: close_port)
+        wrap(module, "close_listening_port", lambda _: close_port)
 
 
 def _let_few_connections_wait() -> None:

@@ -81,7 +81,7 @@ syncer.HUNG_SYNC_SECONDS = 1
 
 async def main():
     made = syncer.ThreadSyncer()
-    assert not made.begin(threading.Event().wait, print)
+    assert not made.start_write(threading.Event().wait, print)
     {then}
 
 asyncio.run(main())

@@ -87,7 +87,7 @@ def puppets():
 async def story(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     for module in (attempt, pool, supervisor, worker):
-        monkeypatch.setattr(module, "LOOK_SECONDS", 0.01)
+        monkeypatch.setattr(module, "SUPERVISION_POLL_SECONDS", 0.01)
     monkeypatch.setattr(worker, "HEARTBEAT_SECONDS_MIN", 0.0)
     monkeypatch.setattr(supervision, "BUDGET_STOP_GRACE_SECONDS", 0.0)
     story = Story(tmp_path)
