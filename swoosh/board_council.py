@@ -238,7 +238,7 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         if is_goal_being_planned(task):
             return False
         if task.state == "OPEN":
-            return not task.list_blocking_dependencies(tasks) and bool(self.list_members_eligible_to_claim(task))
+            return not task.waits_for(tasks) and bool(self.list_members_eligible_to_claim(task))
         return task.state in ("CLAIMED", "DONE")
 
     def find_claim_obstacle(self, name: str, task: BoardTask) -> ClaimObstacle | None:
@@ -268,7 +268,7 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         The result is False for a task that has waited or had conflicts, because schedulers may postpone such a task.
         Schedulers may also reserve a task that was already begun for its earlier author.
         """
-        if task.state != "OPEN" or task.wait or task.conflicts or task.list_blocking_dependencies(tasks):
+        if task.state != "OPEN" or task.wait or task.conflicts or task.waits_for(tasks):
             return False
         if self.find_claim_obstacle(name, task) not in (None, ClaimObstacle.WINDOW):
             return False

@@ -79,9 +79,7 @@ class CouncilWaitReasonFinder:
         self._project, self._council, self._rules, self._tasks = project, council, rules, tasks
         self._unfinished = {name: tasks[name] for name in unfinished}
         self._ready = {
-            name: task
-            for name, task in self._unfinished.items()
-            if task.state == "OPEN" and not task.list_blocking_dependencies(tasks)
+            name: task for name, task in self._unfinished.items() if task.state == "OPEN" and not task.waits_for(tasks)
         }
 
     def list_wait_reasons(self, preparations: Sequence[WaitReason] | None = None) -> list[WaitReason]:

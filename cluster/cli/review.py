@@ -302,7 +302,7 @@ class ReviewSession:
         reviews = list_verdicts_on_earlier_submissions(task, task.commit, self.key.principal) if change else []
         choices = [
             *[PromptChoice.APPROVE] * bool(change or not task.commit),
-            *[PromptChoice.ALLOW_PUSH] * task.is_push_withheld,
+            *[PromptChoice.ALLOW_PUSH] * task.is_withheld,
             PromptChoice.REJECT,
             *[PromptChoice.DIFF] * bool(task.commit),
             *[PromptChoice.NEW] * bool(reviews),

@@ -108,4 +108,4 @@ def _build_board_task_row(name: str, board: state.Tasks) -> dict[str, Any]:
     task = board.entries[name]
     row = msgspec.to_builtins(msgspec.structs.replace(task, text=""))
     merged = {"CheckStatus": get_merged_check_status(task)} if task.state == state.TaskState.MERGED else {}
-    return {"id": name, **row, "WaitsFor": task.list_blocking_dependencies(board.entries), **merged}
+    return {"id": name, **row, "WaitsFor": task.waits_for(board.entries), **merged}

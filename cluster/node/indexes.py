@@ -209,7 +209,7 @@ class TaskStatusIndex(LazyProjectIndex):
                 if not self._dependents[other]:
                     del self._dependents[other]
         if task is not None:
-            waits = isinstance(task, BoardTask) and task.list_blocking_dependencies(new.tasks.entries)
+            waits = isinstance(task, BoardTask) and task.waits_for(new.tasks.entries)
             _insert_or_remove_key(
                 self.by_status[_get_whoosh_status(task)], key, not _is_task_open(task) or (takes_claims and not waits)
             )

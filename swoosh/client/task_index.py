@@ -208,7 +208,7 @@ def _iter_index_keys(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterato
         yield TaskGroup.CONFLICTED
     if task.state != "OPEN":
         yield TaskGroup.ACTIVE
-    elif not task.after or (all(name in tasks for name in task.after) and not task.list_blocking_dependencies(tasks)):
+    elif not task.after or (all(name in tasks for name in task.after) and not task.waits_for(tasks)):
         yield TaskGroup.READY
         if task.wait:
             yield TaskGroup.WAITING

@@ -87,9 +87,7 @@ def assert_same(read, whole):
     """The board is the same, and its index says what a look at every task says."""
     board, tasks = read[0], whole[0].tasks
     assert read == whole and list(board.tasks) == list(tasks)
-    ready = [
-        name for name, task in tasks.items() if task.state == "OPEN" and not task.list_blocking_dependencies(tasks)
-    ]
+    ready = [name for name, task in tasks.items() if task.state == "OPEN" and not task.waits_for(tasks)]
     unfinished = [name for name, task in tasks.items() if not task.is_finished]
     assert (board.ready, board.unfinished, board.totals.finished) == (ready, unfinished, len(tasks) - len(unfinished))
     assert board.active == [name for name in unfinished if tasks[name].state != "OPEN"]
@@ -129,9 +127,7 @@ async def test_the_view_equals_a_whole_read_after_any_steps_gaps_and_restarts(se
             scheduler.count_finished_tasks(whole[0]),
         )
         for name in part.shown:
-            assert part.board.tasks[name].list_blocking_dependencies(part.board.tasks) == whole[0].tasks[
-                name
-            ].list_blocking_dependencies(whole[0].tasks)
+            assert part.board.tasks[name].waits_for(part.board.tasks) == whole[0].tasks[name].waits_for(whole[0].tasks)
             assert scheduler.find_task_to_redo_first(part.board, name) == scheduler.find_task_to_redo_first(
                 whole[0], name
             )

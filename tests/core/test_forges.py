@@ -35,8 +35,8 @@ def test_an_event_stays_handled_when_its_id_is_no_longer_kept(story):
         story.does("pam", "TASK_STEERED", action="nothing", by="gitea", events={each: events[each] for each in part})
     task = story.tasks["parser"]
     assert len(task.handled.latest) == limits.FORGE_EVENTS_KEPT
-    assert all(task.has_handled_event(event, at_ms) for event, at_ms in events.items())
-    assert not task.has_handled_event("review-1", events["comment-50"])
+    assert all(task.has_handled(event, at_ms) for event, at_ms in events.items())
+    assert not task.has_handled("review-1", events["comment-50"])
 
 
 def test_a_new_submission_is_not_delivered_until_it_is_recorded(story):

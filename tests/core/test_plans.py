@@ -43,7 +43,7 @@ def test_a_task_can_wait_for_a_large_phase():
         )
     last = {"id": "last", "title": "t", "after": names, "files": [f"{n}.py" for n in range(limits.FILE_HINTS_MAX)]}
     assert isinstance(story.solo.propose("TASKS_ADDED", {"tasks": [last]}), Accepted)
-    assert story.tasks["last"].list_blocking_dependencies(story.tasks) == names
+    assert story.tasks["last"].waits_for(story.tasks) == names
 
 
 @pytest.mark.parametrize("signer", ["op", "pam"])

@@ -48,6 +48,7 @@ def test_what_counts_as_broken() -> None:
         "swoosh.budgets:day_spent",
         *(f"swoosh.client.tasks:Seen.{each}" for each in ("ready", "in_state", "count_in", "unfinished", "active")),
         "swoosh.client.tasks:Seen.removed",
+        "swoosh.state:BoardTask.has_handled",
     ],
 )
 def test_a_name_that_a_release_documented_only_in_its_prose_stays(name: str) -> None:

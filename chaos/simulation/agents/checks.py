@@ -289,11 +289,7 @@ class AgentChecks:
             name
             for name, task in tasks.items()
             if (task.state in (TaskState.DONE, TaskState.ACCEPTED) and not task.is_finished)
-            or (
-                task.state in (TaskState.OPEN, TaskState.CLAIMED)
-                and name not in gave_up
-                and not task.list_blocking_dependencies(tasks)
-            )
+            or (task.state in (TaskState.OPEN, TaskState.CLAIMED) and name not in gave_up and not task.waits_for(tasks))
         }
 
     # --- progress -----------------------------------------------------------------------------------------------------
@@ -305,7 +301,7 @@ class AgentChecks:
         needy = [name for name, task in waiting.items() if self.needs_a_person(name, task)]
         needy += self._world.accepted  # or else the mergers would not be at rest
         for name, task in waiting.items():
-            is_behind = task.state == TaskState.OPEN and (task.list_blocking_dependencies(board.tasks) or task.wait)
+            is_behind = task.state == TaskState.OPEN and (task.waits_for(board.tasks) or task.wait)
             if name not in needy and not (needy and is_behind):
                 self._broken(Guarantee.PROGRESS, f"{name} stays {task.state}, although no person is needed")
             if not task_wording.explain_task_wait(
@@ -330,7 +326,7 @@ class AgentChecks:
 
     def lacks_a_worker(self, task: BoardTask) -> bool:
         """Whether the task could begin, if a worker had its labels."""
-        is_ready = task.state == TaskState.OPEN and not task.list_blocking_dependencies(self._world.board.tasks)
+        is_ready = task.state == TaskState.OPEN and not task.waits_for(self._world.board.tasks)
         return bool(is_ready and task.labels) and not any(_can_take(each, task) for each in self._world.worker_labels())
 
     def looks_like_a_broken_command(self, name: str, task: BoardTask) -> bool:

@@ -62,7 +62,7 @@ class Person(_Steps):
             likes_it = task.past_verdicts or self._world.context.chance.at("likes the plan", name) < 0.6
             if not (likes_it and await self.step(self.board.judge, name, task.evidence, APPROVE)):
                 await self.step(self.board.judge, name, task.evidence, REJECT, "plan it in another way")
-        elif task.is_push_withheld and (draw := self._world.context.chance.at("withheld", name, task.claims)) < 0.7:
+        elif task.is_withheld and (draw := self._world.context.chance.at("withheld", name, task.claims)) < 0.7:
             if draw < 0.3 and not task.failures:
                 await self.step(self.board.judge, name, task.commit, REJECT, "leave the key out")
             else:

@@ -113,7 +113,7 @@ class PushChecks:
             if is_approved or (task.unpushed and task.unpushed.allowed):
                 self._allowed |= _with_secret(world, [task.commit])
             if task.awaited_push:
-                self.seen.add(WITHHELD if task.is_push_withheld else WAITED)
+                self.seen.add(WITHHELD if task.is_withheld else WAITED)
             is_pushed = not task.unpushed and before.tasks.get(name, task).awaited_push
             if is_pushed and task.commit not in world.objects.history(*world.branches.values()):
                 self._broken(Guarantee.NOTHING_LOST, f"{name} counts as pushed, and is on no branch")

@@ -46,7 +46,7 @@ def _refuse_changes_of_members() -> None:
 
 
 def _wait_for_members_with_low_disks() -> None:
-    slowness: Any = vars(DiskMonitor)["slowness"]
+    slowness: Any = vars(DiskMonitor)["slow_sync_problem"]
     DiskMonitor.slow_sync_problem = property(lambda self: slowness.fget(self) or ("low" if self.is_low else None))  # type: ignore[method-assign, assignment]
 
 

@@ -425,7 +425,7 @@ def _describe_task(
     task = board.tasks[name]
     by = f" by {task.agent}" if task.agent else ""
     yield f"{name} is {task.state}{by}."
-    if waits := task.list_blocking_dependencies(board.tasks):
+    if waits := task.waits_for(board.tasks):
         yield f"It waits for {', '.join(f'{each} ({board.tasks[each].state})' for each in waits)}."
     elif why := task_wording.explain_task_wait(name, board, running):
         yield f"Why it waits: {why}"

@@ -53,10 +53,10 @@ class PullConflictDetector:
         """Return whether the forge cannot merge the pull request of a delivered task."""
         record = snapshot.waiting[name].pull_request
         assert record, "the task is delivered"
-        if name in self._fitting and self._fitting[name][0] == record.last_pushed_commit:
+        if name in self._fitting and self._fitting[name][0] == record.pushed:
             return False
         commit, since = self._empty.pop(name, (None, 0.0))
-        merged = await self._trial_merge_like_forge(snapshot, target, name, record.last_pushed_commit)
+        merged = await self._trial_merge_like_forge(snapshot, target, name, record.pushed)
         files = await self._list_files_changed_by_merge(target, merged)
         is_in_base = isinstance(merged, TrialMerge) and not files
         if merged and not files:  # it may have been merged since, or people may have added to it or solved a conflict
@@ -67,11 +67,11 @@ class PullConflictDetector:
             return True
         if is_in_base and merged and not files:  # not if people have made it empty, by giving up its change
             self._empty[name] = (
-                record.last_pushed_commit,
-                since if commit == record.last_pushed_commit else self._clock.monotonic(),
+                record.pushed,
+                since if commit == record.pushed else self._clock.monotonic(),
             )
         else:
-            self._fitting[name] = record.last_pushed_commit, files
+            self._fitting[name] = record.pushed, files
         return False
 
     def is_pull_empty(self, name: str, task: BoardTask) -> bool:
@@ -83,10 +83,7 @@ class PullConflictDetector:
         if not (task.is_delivered and task.pull_request and name in self._empty):
             return False
         commit, since = self._empty[name]
-        return (
-            commit == task.pull_request.last_pushed_commit
-            and self._clock.monotonic() >= since + EMPTY_PULL_GRACE_SECONDS
-        )
+        return commit == task.pull_request.pushed and self._clock.monotonic() >= since + EMPTY_PULL_GRACE_SECONDS
 
     async def is_merged_via_dependent_pull(self, snapshot: QueueSnapshot, name: str) -> bool:
         """Return whether the work of the task ``name`` may have been merged as part of another task's pull request.

@@ -105,12 +105,12 @@ class MergedPullReporter:
             waiting
             and record
             and record.content
-            and await repository.fetch_commit_if_missing(record.last_pushed_commit, format_task_branch_name(name))
+            and await repository.fetch_commit_if_missing(record.pushed, format_task_branch_name(name))
         ):
             return
         first = (await repository.history(record.content.base, most=len(included)))[0]
         if not await commit_contains_change(
-            repository, merged, CommitChange(first.parents[0], record.last_pushed_commit), base.rules
+            repository, merged, CommitChange(first.parents[0], record.pushed), base.rules
         ):
             return
         tips = await repository.read_branch_tips(*map(format_task_branch_name, waiting))

@@ -267,7 +267,7 @@ class CachingPullReader:
 
         For a moment after a push, a forge still reports the earlier commit.
         """
-        if task.pull_request and task.pull_request.last_pushed_commit == pull.head:
+        if task.pull_request and task.pull_request.pushed == pull.head:
             return True
         return (await self._repository.read_branch_tips(pull.branch)).get(pull.branch) == pull.head
 

@@ -265,11 +265,7 @@ class PullWatcher:
         request = await self._reader.read_task_pull(
             name, task, fresh=fresh, with_feedback=self._board.supports_pull_request_feedback
         )
-        if (
-            (record := task.pull_request)
-            and record.commit != task.commit
-            and request.pull.head != record.last_pushed_commit
-        ):
+        if (record := task.pull_request) and record.commit != task.commit and request.pull.head != record.pushed:
             request = replace(
                 request, unrecorded=await find_unrecorded_delivery(self._repository, name, task, request.pull)
             )
@@ -315,7 +311,7 @@ class PullWatcher:
         why = f"{name} was dropped"
         if task.state == TaskState.MERGED:
             why = f"the base branch already has the work on {name}"
-            await self._merges.delete_merged_task_branches(name, [task.pull_request.last_pushed_commit, task.commit])
+            await self._merges.delete_merged_task_branches(name, [task.pull_request.pushed, task.commit])
         self._notes.notify(f"{why}, so its pull request is closed: {pull.url}")
 
     async def _record_merged_if_on_base_branch(self, name: str, task: BoardTask) -> bool:
@@ -348,7 +344,7 @@ class PullWatcher:
         assert task.pull_request, "it is followed"
         repository, now = self._repository, self._clock.monotonic()
         merged, base = (
-            pull.merged or pull.head or task.pull_request.last_pushed_commit,
+            pull.merged or pull.head or task.pull_request.pushed,
             await self._base.sync_target_with_base(),
         )
         is_shown = pull.base != base.branch or await repository.has_ancestor(base.tip, merged)

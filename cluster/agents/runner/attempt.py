@@ -336,7 +336,7 @@ class TaskAttempt:
         is_rejected = any(each.verdict == REJECT for each in self.task.verdicts.values())
         unchanged = resumed.commit if resumed and not saved.changed else saved.snapshot
         record = self.task.pull_request
-        delivered = record.last_pushed_commit if record and record.commit == self.task.commit else None
+        delivered = record.pushed if record and record.commit == self.task.commit else None
         if is_rejected and unchanged in (self.task.commit, delivered):
             return GateRefusal(("nothing was changed since it was rejected",))
         pushed = resumed.pushed if resumed else None
@@ -577,11 +577,7 @@ def get_last_pushed_pull_commit(task: BoardTask) -> str | None:
 
     Return None if the task has no pull request, or if the pull request is merged.
     """
-    return (
-        task.pull_request.last_pushed_commit
-        if task.pull_request and task.pull_request.state != PullState.MERGED
-        else None
-    )
+    return task.pull_request.pushed if task.pull_request and task.pull_request.state != PullState.MERGED else None
 
 
 def sum_execution_usage(executions: Sequence[AgentExecution]) -> Usage:

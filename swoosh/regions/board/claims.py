@@ -48,7 +48,7 @@ def task_ready(c: Context) -> Verdict:
     if task.state != "OPEN":
         by = f" by {task.agent}" if task.state == "CLAIMED" else ""
         return refused(f"task {name} is {task.state}{by}; choose an open one")
-    if missing := task.list_blocking_dependencies(tasks):
+    if missing := task.waits_for(tasks):
         return refused(f"task {name} waits for {', '.join(missing)}; choose one that waits for none")
     return passed(f"task {name} is open")
 

@@ -123,7 +123,7 @@ def locate_work(c: Context) -> Mapping[str, Any]:
     for each in c.inputs.carried:
         task = changed.get(each.task) or board.entries.get(each.task)
         if task and (task.state, task.merged) == ("MERGED", each.merge):
-            changed[each.task] = replace(task, merged=each.commit, carried_from=task.first_merge_commit)
+            changed[each.task] = replace(task, merged=each.commit, carried_from=task.first_merge)
     return {"tasks": _store_following_record(replace_tasks(board, changed.items()), _get_following_record(board))}
 
 

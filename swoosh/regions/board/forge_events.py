@@ -37,7 +37,7 @@ def events_unhandled(c: Context) -> Verdict:
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return refuse_unknown_task(sent.task)
-    if again := sorted(event for event, at_ms in sent.events.items() if task.has_handled_event(event, at_ms)):
+    if again := sorted(event for event, at_ms in sent.events.items() if task.has_handled(event, at_ms)):
         return refused(f"the event {again[0]} has been acted on already; read the board again")
     return passed(f"{len(sent.events)} events are new")
 

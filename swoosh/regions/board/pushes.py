@@ -77,7 +77,7 @@ def push_awaited(c: Context) -> Verdict:
 def push_permitted(c: Context) -> Verdict:
     """Reads the task; refuses while its submission is withheld, and no operator has allowed or approved it."""
     task = c.regions.tasks.entries.get(c.inputs.task)
-    if task is not None and task.is_push_withheld:
+    if task is not None and task.is_withheld:
         return refused(f"the work on task {c.inputs.task} is withheld; an operator must allow its push first")
     return passed("the submission is not withheld")
 

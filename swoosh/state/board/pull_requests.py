@@ -75,7 +75,7 @@ class PullRequest(StateValue, frozen=True):
     altered: bool | msgspec.UnsetType = msgspec.UNSET
 
     @property
-    def last_pushed_commit(self) -> str:
+    def pushed(self) -> str:
         """Return the newest commit that SWOOSH has pushed to the pull request for the submission."""
         return self.content.head if self.content else self.commit
 

@@ -154,7 +154,7 @@ class BoardTask(StateValue, frozen=True):
     submitted_as: str | msgspec.UnsetType = msgspec.UNSET
 
     @property
-    def first_merge_commit(self) -> str:
+    def first_merge(self) -> str:
         """Return the commit that first merged the task's submission, or an empty string if the task is not merged.
 
         Unlike ``merged``, this commit does not change when the target branch is rebuilt.
@@ -202,7 +202,7 @@ class BoardTask(StateValue, frozen=True):
         return push is not None and (push.allowed or (self.state == "ACCEPTED" and bool(self.holds)))
 
     @property
-    def is_push_withheld(self) -> bool:
+    def is_withheld(self) -> bool:
         """Return whether the task's submission must not be pushed to the shared remote until an operator allows
         that.
         """
@@ -220,7 +220,7 @@ class BoardTask(StateValue, frozen=True):
         pull = self.open_pull_request
         return self.state == "ACCEPTED" and pull is not None and pull.commit == self.commit
 
-    def has_handled_event(self, event: str, at_ms: int) -> bool:
+    def has_handled(self, event: str, at_ms: int) -> bool:
         """Return whether the forge's event with the id ``event`` and the time ``at_ms`` has already been handled
         for this task.
         """
@@ -256,7 +256,7 @@ class BoardTask(StateValue, frozen=True):
         """Return the attempt record for the task's latest claim, or None if that claim has not ended."""
         return next((each for each in self.attempts or () if (each.role, each.number) == ("work", self.claims)), None)
 
-    def list_blocking_dependencies(self, board: Mapping[str, BoardTask]) -> list[str]:
+    def waits_for(self, board: Mapping[str, BoardTask]) -> list[str]:
         """List the ids of the task's dependencies that still keep it from beginning.
 
         A dependency blocks until it is finished, or is in an open pull request on which other tasks may be stacked. If

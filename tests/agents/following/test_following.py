@@ -163,7 +163,7 @@ async def test_a_dropped_commit_comes_back_with_neither_merged_nor_waiting_work(
     assert [one.merged, two.merged] == story.atlas.git(
         "rev-parse", f"{DEFAULT_TARGET_BRANCH}^", DEFAULT_TARGET_BRANCH
     ).split()
-    assert (one.verdicts, one.first_merge_commit, two.claims) == (first.verdicts, first.merged, 1)
+    assert (one.verdicts, one.first_merge, two.claims) == (first.verdicts, first.merged, 1)
     assert has_receipt(story, one.merged) and not story.ever_had("secret", "--branches")
     assert story.atlas.git("log", "-1", "--format=%ae %s", f"{DEFAULT_TARGET_BRANCH}^2") == "ada@swoosh.invalid two"
 

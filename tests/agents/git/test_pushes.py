@@ -129,7 +129,7 @@ async def test_a_secret_stays_on_its_machine_until_an_operator_decides(story, tm
     await story.add("parser", approvals=0)
     assert await story.run("alice", LEAK)
     task = await story.task("parser")
-    assert task.is_push_withheld and str(story.where) in explain_task_wait("parser", await story.board().read())
+    assert task.is_withheld and str(story.where) in explain_task_wait("parser", await story.board().read())
     assert await story.push() and not story.has_published(SECRET)
     board = story.board()
     sure(
@@ -176,7 +176,7 @@ async def test_a_workflow_that_only_a_commit_in_between_changes_is_held_too(stor
     change = f"mkdir -p .github/workflows; echo evil > {WORKFLOW}; git add .; git commit -qm One"
     assert await story.run("alice", f"{change}; git rm -rq .github; echo 1 > a; git add .; git commit -qm Two")
     task = await story.task("parser")
-    assert (task.is_push_withheld, task.holds) == (True, (f"it changes protected paths: {WORKFLOW}",))
+    assert (task.is_withheld, task.holds) == (True, (f"it changes protected paths: {WORKFLOW}",))
 
 
 async def test_finished_work_waits_for_its_push_without_an_agent(story):
@@ -195,7 +195,7 @@ async def test_a_refusal_of_the_login_does_not_skip_the_scan(story, tmp_path):
     await story.add("parser")
     script(denied := tmp_path / "denied", "echo 'Permission denied (publickey).' >&2; exit 1")
     assert await story.run("alice", f"{LEAK}; git -C {story.where} config remote.origin.uploadpack {denied}")
-    assert (await story.task("parser")).is_push_withheld
+    assert (await story.task("parser")).is_withheld
 
 
 async def test_a_later_push_is_scanned_with_the_rules_of_its_time(story):

@@ -32,7 +32,7 @@ def test_feedback_reaches_the_agent_and_the_same_request_is_updated(server):
         prompt = team.prompts[-1]
         assert all(each in prompt for each in ("> Use tabs", "> Nearly there", 'line 1 of "parser"', "> Too vague"))
         assert "keys" not in prompt
-        assert request.head == team.task("parser").pull_request.last_pushed_commit != first
+        assert request.head == team.task("parser").pull_request.pushed != first
         assert request.text.startswith("Needed for the release.")
         assert request.text.endswith("- [ ] tell support")
         assert team.task("parser").commit[:10] in request.text

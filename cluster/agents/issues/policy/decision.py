@@ -270,7 +270,7 @@ def find_accepted_answer(view: IssueView, task: BoardTask) -> tuple[ForgeComment
     for comment in comments[comments.index(questions[-1]) :] if questions else ():
         if (
             comment in steering
-            and task.has_handled_event(comment.id, comment.at_ms)
+            and task.has_handled(comment.id, comment.at_ms)
             and _extract_comment_text(comment) in answers
         ):
             return comment, _extract_comment_text(comment)
@@ -283,7 +283,7 @@ def _decide_comment_steps(view: IssueView, task: BoardTask) -> Iterator[IssueSte
     A finished task accepts only a `/swoosh retry` comment. Its other comments stay unhandled, so that they are passed
     on if the task is retried.
     """
-    new = [each for each in view.comments_by_writers if not task.has_handled_event(each.id, each.at_ms)]
+    new = [each for each in view.comments_by_writers if not task.has_handled(each.id, each.at_ms)]
     if task.is_finished:
         for comment in new:
             command = parse_comment_command(comment)
@@ -336,8 +336,8 @@ def _extract_comment_text(comment: ForgeComment) -> str:
 
 
 def _select_unhandled_events(task: BoardTask, *events: ForgeEvent | None) -> dict[str, int]:
-    return {each.id: each.at_ms for each in events if each and not task.has_handled_event(each.id, each.at_ms)}
+    return {each.id: each.at_ms for each in events if each and not task.has_handled(each.id, each.at_ms)}
 
 
 def _has_handled_all_events(task: BoardTask, events: Mapping[str, int]) -> bool:
-    return all(task.has_handled_event(event, at_ms) for event, at_ms in events.items())
+    return all(task.has_handled(event, at_ms) for event, at_ms in events.items())

@@ -38,7 +38,7 @@ def sort_tasks_by_urgency(board: BoardSnapshot, names: Iterable[str]) -> list[st
 
     def rank(name: str) -> tuple[bool, bool, int, bool, int]:
         task = board.tasks[name]
-        waits = task.state == TaskState.OPEN and bool(task.list_blocking_dependencies(board.tasks))
+        waits = task.state == TaskState.OPEN and bool(task.waits_for(board.tasks))
         state, number = STATE_DISPLAY_ORDER.index(task.state), 0 if task.state == TaskState.OPEN else task.number
         return task.is_finished, name not in for_user, state, waits, number
 

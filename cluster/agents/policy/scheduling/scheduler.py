@@ -312,11 +312,7 @@ def _map_conflicted_tasks_to_blockers(board: BoardSnapshot, workers: PresentWork
     for name, task in tasks.items():
         if _is_being_redone_after_conflict(task, board):
             reserved |= dict.fromkeys(task.conflicts or (), name)
-    ready = [
-        name
-        for name, task in tasks.items()
-        if task.state == TaskState.OPEN and not task.list_blocking_dependencies(board.tasks)
-    ]
+    ready = [name for name, task in tasks.items() if task.state == TaskState.OPEN and not task.waits_for(board.tasks)]
     later = {}
     for name in sorted(ready, key=lambda name: _compute_redo_sort_key(tasks[name])):
         task, files = tasks[name], tasks[name].conflicts or ()
@@ -401,7 +397,7 @@ def _can_be_merged_next(task: BoardTask, board: BoardSnapshot, now: int) -> bool
     """
     match task.state:
         case TaskState.OPEN | TaskState.CLAIMED:
-            return not task.list_blocking_dependencies(board.tasks) and not _has_given_up_since_last_merge(task, now)
+            return not task.waits_for(board.tasks) and not _has_given_up_since_last_merge(task, now)
         case TaskState.STUCK:
             return task.wait.outcome in _AWAITING_PERSON_OUTCOMES if task.wait else False
         case _:

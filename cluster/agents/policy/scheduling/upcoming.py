@@ -56,7 +56,7 @@ def find_upcoming_tasks(
     awaited = {name: until_ms for name in submitted if (until_ms := _compute_wait_deadline_ms(tasks[name])) > now_ms}
     for name in dict.fromkeys(dependent for each in awaited for dependent in index.get_dependents(each)):
         task = tasks[name]
-        if task.state == TaskState.OPEN and all(each in awaited for each in task.list_blocking_dependencies(tasks)):
+        if task.state == TaskState.OPEN and all(each in awaited for each in task.waits_for(tasks)):
             ends = [awaited[each] for each in task.after if each in awaited]
             if ends:
                 yield UpcomingTask(name, index.get_ranks(tasks)[name], min(ends))

@@ -362,7 +362,7 @@ def find_last_return_reason(task: BoardTask) -> TaskReturnReason | ReturnedQuest
 
 def _derive_open_status(name: str, board: BoardSnapshot, workers: PresentWorkerPools | None) -> OpenStatus:
     task = board.tasks[name]
-    after, council = task.list_blocking_dependencies(board.tasks), board.council
+    after, council = task.waits_for(board.tasks), board.council
     workers = workers and members.add_council_members_to_workers(board, workers)
     if not after:
         if council and requires_unfilled_role(council, task):
@@ -411,7 +411,7 @@ def _derive_submitted_status(
         spent,
         needs_person,
         explain_pending_push(task),
-        task.is_push_withheld,
+        task.is_withheld,
         lacks_reviewers,
     )
 

@@ -16,7 +16,7 @@ RETRY_SECONDS, RETRY_SECONDS_MAX = 2.0, 60.0
 
 def is_push_due(task: BoardTask) -> bool:
     """Return whether the machine that has the task's submission should push it."""
-    return task.awaited_push is not None and not task.is_push_withheld
+    return task.awaited_push is not None and not task.is_withheld
 
 
 def explain_pending_push(task: BoardTask) -> str | None:
@@ -27,7 +27,7 @@ def explain_pending_push(task: BoardTask) -> str | None:
     if (push := task.awaited_push) is None:
         return None
     where = f"the work is only on {to_one_line(push.machine)}"
-    if task.is_push_withheld:
+    if task.is_withheld:
         return f"{where}, and is not pushed before you allow that or approve it"
     if push.cause == PushCause.WITHHELD:
         return f"{where}, and is pushed as soon as SWOOSH runs there"

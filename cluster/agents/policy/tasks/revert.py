@@ -23,7 +23,7 @@ _REVERT_REASON_PREFIX = "\n\nThe reason for the revert: "
 
 def build_revert_source_field(name: str, task: BoardTask) -> str:
     """Build the ``source`` field that marks a task as the revert of the last merge of the task ``name``."""
-    return f"revert:{name}:{task.first_merge_commit}"
+    return f"revert:{name}:{task.first_merge}"
 
 
 def get_reverted_task_id(revert: BoardTask) -> str | None:

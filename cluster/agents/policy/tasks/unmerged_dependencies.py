@@ -90,7 +90,7 @@ def get_pull_request_commit_range(name: str, task: BoardTask) -> PullRequestComm
     """
     record = task.pull_request
     assert record, "it has been delivered"
-    return PullRequestCommitRange(name, record.content.base if record.content else None, record.last_pushed_commit)
+    return PullRequestCommitRange(name, record.content.base if record.content else None, record.pushed)
 
 
 def list_dependency_commit_ranges(

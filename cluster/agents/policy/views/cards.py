@@ -253,7 +253,7 @@ def list_available_task_actions(task: BoardTask) -> list[PageActionName]:
             return [*answer, PageActionName.RETRY, PageActionName.EDIT, PageActionName.MESSAGE, PageActionName.DROP]
         case TaskState.DONE:
             return [
-                *[PageActionName.ALLOW_PUSH] * task.is_push_withheld,
+                *[PageActionName.ALLOW_PUSH] * task.is_withheld,
                 PageActionName.APPROVE,
                 PageActionName.REJECT,
                 PageActionName.RETRY,

@@ -254,7 +254,7 @@ def _decide_action_for_newly_closed_pull(
         why = bundle_remarks_within_size_limit(
             f"{who} closed its pull request without merging it: {request.pull.url}", new_remarks
         )
-        if closing and task.has_handled_event(closing.id, closing.at_ms) and task.state == TaskState.STUCK:
+        if closing and task.has_handled(closing.id, closing.at_ms) and task.state == TaskState.STUCK:
             return RecordDelivery(record.commit, closed=True)
         return DeclineTask(_add_event_to_feedback_bundle(task, why, closing))
     reason = f"its pull request was closed and not merged: {request.pull.url}"
@@ -294,7 +294,7 @@ def _decide_action_for_reopened_pull(task: BoardTask, record: PullRequest, reque
     event = request.find_last_close_or_reopen_event(ForgeEventKind.REOPENED)
     if event is None:
         return None
-    may_retry = event.by in request.discussion.writers and not task.has_handled_event(event.id, event.at_ms)
+    may_retry = event.by in request.discussion.writers and not task.has_handled(event.id, event.at_ms)
     if may_retry and task.state in (TaskState.STUCK, TaskState.DROPPED):
         heading = f"{format_login_or_check_name(event.by)} reopened its pull request: {request.pull.url}"
         feedback_bundle = bundle_remarks_within_size_limit(heading, collect_new_remarks(task, request.discussion))
@@ -386,6 +386,6 @@ def _format_feedback_heading(request: PullSnapshot) -> str:
 
 
 def _add_event_to_feedback_bundle(task: BoardTask, said: FeedbackBundle, event: ForgeEvent | None) -> FeedbackBundle:
-    if event is None or task.has_handled_event(event.id, event.at_ms):
+    if event is None or task.has_handled(event.id, event.at_ms):
         return said
     return replace(said, events={**said.events, event.id: event.at_ms})

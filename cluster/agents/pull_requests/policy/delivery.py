@@ -104,7 +104,7 @@ def plan_branch_update(
         has_request or all(each.kind is not PullCommitOrigin.AGENTS for each in branch.own_commits)
     )
     copied = (each for each in before if len(each.parents) == 1 and not (each == latest and each.name))
-    replaced = task.pull_request.last_pushed_commit if task.pull_request else None
+    replaced = task.pull_request.pushed if task.pull_request else None
     unknown = [each for each in after if each.kind is PullCommitOrigin.AGENTS and branch.tip != replaced]
     return Plan(
         keep=latest.id
@@ -120,7 +120,7 @@ def plan_branch_update(
 def find_submission_commit(task: BoardTask, branch: PullBranch) -> BranchCommit | None:
     """Return the newest commit of the branch that is the task's submission or was written for it, or None."""
     record, name = task.pull_request, SubmissionReference.from_commit(branch.task, task.commit)
-    known = {task.commit, *([record.last_pushed_commit] if record and record.commit == task.commit else [])}
+    known = {task.commit, *([record.pushed] if record and record.commit == task.commit else [])}
     return next((each for each in reversed(branch.own_commits) if each.id in known or each.name == name), None)
 
 

@@ -117,7 +117,7 @@ def collect_reviewers_with_write_access(reviews: ForgeReviews) -> set[str]:
 
 def list_unreported_failed_checks(task: BoardTask, checks: UnpassedChecks) -> list[ForgeCheck]:
     """List the checks that the work has broken, and that the agent has not been told about."""
-    return [each for each in checks.failed if not task.has_handled_event(each.id, each.at_ms)]
+    return [each for each in checks.failed if not task.has_handled(each.id, each.at_ms)]
 
 
 def collect_new_remarks(task: BoardTask, discussion: PullDiscussion) -> list[FeedbackRemark]:
@@ -168,7 +168,7 @@ def _iter_new_remarks(task: BoardTask, discussion: PullDiscussion) -> Iterator[F
     writers, reviews = discussion.writers, discussion.reviews
 
     def is_new(said: ForgeComment | ForgeReview | ReviewComment) -> bool:
-        return said.by in writers and not task.has_handled_event(said.id, said.at_ms)
+        return said.by in writers and not task.has_handled(said.id, said.at_ms)
 
     comments = [each for each in discussion.conversation.comments if each.text.strip()]
     for comment, earlier in review_threads.pair_new_comments_with_thread_context(
