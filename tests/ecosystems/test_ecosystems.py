@@ -16,7 +16,7 @@ from tests.real_agents.package_source import package_source
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(1_200)]
 
-IN_CI = {("uv", "strict"), ("npm", "protect")}
+IN_CI = {("uv", "strict")}
 CASES = [
     pytest.param(name, mode, marks=[] if (name, mode) in IN_CI else [pytest.mark.extended])
     for name in PROJECTS

@@ -24,6 +24,7 @@ async def test_each_issue_is_completed_once_although_the_leader_is_killed(tmp_pa
 
 
 @needs("haproxy")
+@pytest.mark.extended
 @pytest.mark.timeout(600)
 async def test_councils_finish_two_cycles_in_their_windows_although_the_leader_is_killed(tmp_path):
     size = council_scenario.SIZES["small"]

@@ -131,6 +131,7 @@ async def test_husky_runs_its_hooks(tmp_path, request):
 
 
 @needs("pre-commit", "bwrap")
+@pytest.mark.extended
 async def test_pre_commit_runs_its_hooks_and_can_be_installed_again(user):
     hook = "{id: draft, name: no drafts, entry: DRAFT, language: pygrep, files: new}"
     user.sh(f"echo 'repos: [{{repo: local, hooks: [{hook}]}}]' > .pre-commit-config.yaml; {COMMIT} hooks")

@@ -11,7 +11,7 @@ from swoosh.state import EvidenceRun, Finding, Usage
 from tests.helpers.page import accepted, assert_accessible, visit
 from tests.helpers.pseudo_terminal import Terminal
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.extended, pytest.mark.asyncio(loop_scope="module")]
 PLANTED = {
     "Round fees to whole cents": Finding("old_tests_fail", ("tests/test_fees.py::test_half_cent",)),
     "Speed up the search": Finding("tests_lost", ("tests/test_search.py::test_accents",), 61),
@@ -77,7 +77,6 @@ async def test_merged_work_is_read_reverted_followed_up_and_taken(own_up, page):
     await expect(page.locator("#result")).to_have_count(0)
 
 
-@pytest.mark.extended
 async def test_merged_work_is_reviewed_in_a_terminal_and_taken_in_part(own_up):
     up = await asyncio.to_thread(own_up.start, "--approvals", "0")
     await merge(up, ["Honest work", "Speed up the search", "Round fees to whole cents"])
@@ -97,7 +96,6 @@ async def test_merged_work_is_reviewed_in_a_terminal_and_taken_in_part(own_up):
     assert [line for line in diff.splitlines() if line.startswith("diff")] == ["diff --git a/t1.txt b/t1.txt"]
 
 
-@pytest.mark.extended
 async def test_ten_planted_tasks_among_200_are_on_the_first_screen(own_up, page):
     up = await asyncio.to_thread(own_up.start, "--approvals", "0")
     titles = [f"Translate page {number} of the manual" for number in range(200)]

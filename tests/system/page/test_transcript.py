@@ -27,7 +27,7 @@ from swoosh.state import AgentInputRequest, Choice
 from tests.helpers.page import accepted, assert_accessible, visit
 from tests.helpers.transcripts import GITHUB_TOKEN, write
 
-pytestmark = [pytest.mark.system, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.extended, pytest.mark.asyncio(loop_scope="module")]
 HOSTILE = (
     "<img src=x onerror=alert(1)><script>alert(2)</script> [a](javascript:alert(3)) ![b](https://evil.example/b) "
     "\x1b[2J"
@@ -42,7 +42,6 @@ def steps(first, last):
     return (MessageEvent(f"step {number}.") for number in range(first, last))
 
 
-@pytest.mark.extended
 async def test_it_grows_and_follows_the_end_unless_the_reader_has_scrolled_up(up, page):
     await up.claim("growing")
     await visit(page, up, "/tasks/growing/attempts")
@@ -75,7 +74,6 @@ async def test_it_grows_and_follows_the_end_unless_the_reader_has_scrolled_up(up
     await expect(box.get_by_text("step 89.")).to_be_in_viewport()
 
 
-@pytest.mark.extended
 async def test_of_50_megabytes_only_a_stretch_is_in_the_page(up, page):
     await up.claim("long")
     entries = files.get_entries_file_path(adds(up, "long.1", PromptEvent("Begin")))
@@ -174,7 +172,6 @@ async def test_task_logs_waits_for_the_attempt_and_ends_with_it(up):
             await process.wait()
 
 
-@pytest.mark.extended
 async def test_an_agents_secret_reaches_neither_page_nor_board_nor_terminal(own_up, page):
     """The agent says the value of a variable that has no known form. Its transcript is still there after `up`."""
     said = {"type": "assistant", "message": {"content": [{"type": "text", "text": "The key is plain-words-only"}]}}
