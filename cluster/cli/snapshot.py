@@ -99,8 +99,8 @@ async def _request_snapshot(
 ) -> SnapshotListing:
     """Ask the node at the first endpoint to take a snapshot, and return that node's list of snapshots.
 
-    With ``wait``, return only once the new snapshot is complete. If reads need a token and the user has given none, sign
-    one with the admin's ``key``.
+    With ``wait``, return only once the new snapshot is complete. If reads need a token and the user has given none,
+    sign one with the admin's ``key``.
     """
     endpoint, clock = connection.endpoints[0], SystemClock()
     deadline = clock.monotonic() + max(SNAPSHOT_TIMEOUT_SECONDS, connection.timeout)

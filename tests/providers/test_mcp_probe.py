@@ -341,7 +341,7 @@ async def test_a_cancelled_probe_ends_at_once() -> None:
             if self._method(call) == "tools/list":
                 self.calls.append(call)
                 await asyncio.Event().wait()
-            return await super().request(call)
+            return await super().send_request(call)
 
     server = Silent(ManualClock(), server__discover=raw(400))
     looking = asyncio.ensure_future(probe_tool_server(SERVER, server, server.clock))
