@@ -47,7 +47,7 @@ def faults(
     )
     try:
         with exits.raise_instead_of_exiting():
-            upto = _become_new(context, held, manifest)
+            upto, last_ms = _become_new(context, held, manifest)
             if manifest is None:  # what the node had stored may have been acknowledged, though it had not heard so
                 log = host.kv.durable_tables.values[ColumnFamily.LOG]
                 while upto + 1 in entries and log.get(layout.encode_number_key(upto + 1)) == entries[upto + 1]:
@@ -57,8 +57,7 @@ def faults(
             yield f"it is refused: {refusal}"
         return
     yield from _missing(Store(held), [applied[index] for index in sorted(applied) if index <= upto])
-    if upto in applied:
-        yield from _removed_early(context, held, applied[upto].position.stamp_us // 1000)
+    yield from _removed_early(context, held, last_ms)
     if (
         held.get(ColumnFamily.META, layout.RAFT_STATE_KEY) is not None
         or next(held.iterate(ColumnFamily.LOG), None) is not None
@@ -92,8 +91,12 @@ def _left(host: NodeHost) -> MemoryKeyValue:
     return left
 
 
-def _become_new(context: Context, held: KeyValue, manifest: SnapshotManifest | None) -> int:
-    """Restore as `swoosh init` does. Returns up to which entry the state is complete, as an operator is told."""
+def _become_new(context: Context, held: KeyValue, manifest: SnapshotManifest | None) -> tuple[int, int]:
+    """Restore as `swoosh init` does.
+
+    Return up to which entry the state is complete, as an operator is told, and the time of the last entry that it
+    includes. That may be a later entry, which the node had stored but nobody had committed.
+    """
     if manifest is None:
         upto, _ = restore.apply_remaining_entries(held, context.chart)
         manifest = snapshot.build_manifest(
@@ -118,8 +121,9 @@ def _become_new(context: Context, held: KeyValue, manifest: SnapshotManifest | N
         created_ms=context.clock.wall_us() // 1_000,
         origin=origin,
     )
+    last_ms = Store(held).position().stamp_us // 1000
     restore.convert_to_new_cluster(held, genesis, context.chart, context.clock.wall_us())
-    return upto
+    return upto, last_ms
 
 
 def _missing(restored: Store, applied: list[Applied]) -> Iterator[str]:

@@ -134,7 +134,10 @@ def test_the_commands_lead_to_merged_work_and_a_cluster(
 @needs("make")
 @pytest.mark.extended
 @pytest.mark.timeout(5 * DEADLINE)
-def test_the_first_command_installs_and_runs_the_sample(home: Path, terminal: Terminal) -> None:
+def test_the_first_command_runs_the_sample_in_a_fresh_clone(home: Path, terminal: Terminal) -> None:
     run("git", "clone", "--quiet", ROOT, home / "source")
-    demo = terminal(f"cd ~/source; unset UV_CONSTRAINT; {DEMO}")
+    run(
+        "env", "-u", "UV_CONSTRAINT", "make", "venv", cwd=home / "source"
+    )  # the terminal has no network to install from
+    demo = terminal(f"cd ~/source; {DEMO}")
     demo.wait_for_log_pattern("The sample is finished: 6 tasks", 4 * DEADLINE)
