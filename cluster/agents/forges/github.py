@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from contextlib import suppress
+from functools import cached_property
 from urllib.parse import quote
 
 from cluster.agents.forges.base import (
@@ -96,6 +97,10 @@ class GitHubClient(GitHubStyleClient):
     """Implements the API client for one repository at GitHub. ``Forge`` describes the methods."""
 
     DRAFT_PREFIX, DRAFT_TITLE = "[Draft] ", re.compile(r"^\[Draft\] ")  # only where the repository has no drafts
+
+    @cached_property
+    def _failed_jobs(self) -> dict[int, LenientJson]:
+        return {}
 
     async def read_repository(self) -> ForgeRepository:
         reply = await self._http.request("GET", "")
@@ -299,7 +304,7 @@ class GitHubClient(GitHubStyleClient):
         return set()
 
     async def read_commit_checks(self, commit: str) -> list[ForgeCheck]:
-        return await self._read_commit_statuses(commit) + await read_check_runs(self._http, commit)
+        return await self._read_commit_statuses(commit) + await read_check_runs(self._http, commit, self._failed_jobs)
 
     async def read_check_log(self, check: ForgeCheck) -> str | None:
         if check.id.startswith("job-"):

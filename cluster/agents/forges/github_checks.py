@@ -25,10 +25,14 @@ _CHECK_STATES_BY_CONCLUSION = {
 _SETUP_STEP = 1
 """The number of a job's first step, in which GitHub prepares the runner."""
 _JOBLESS_WORKFLOW_CONCLUSIONS = ("action_required", "startup_failure")
+_CACHED_JOBS_MAX = 1_024
 
 
-async def read_check_runs(http: ForgeHttpClient, commit: str) -> list[ForgeCheck]:
-    """Read the check runs of a commit, except the jobs of workflow runs that a later run has replaced."""
+async def read_check_runs(http: ForgeHttpClient, commit: str, known_jobs: dict[int, LenientJson]) -> list[ForgeCheck]:
+    """Read the check runs of a commit, except the jobs of workflow runs that a later run has replaced.
+
+    ``known_jobs`` caches failed jobs by their numbers, since the steps of a job that has ended do not change.
+    """
     try:
         runs = await http.list_all_items(f"/commits/{commit}/check-runs", member="check_runs")
     except TokenLacksPermission:  # a fine-grained token cannot be given the permission Checks
@@ -48,20 +52,21 @@ async def read_check_runs(http: ForgeHttpClient, commit: str) -> list[ForgeCheck
         {each["check_suite_id"].number: each for each in all_workflows},
         [],
     )
-    failed_suites = {run["check_suite"]["id"].number for run in runs if run["conclusion"].text == "failure"}
-    jobs_by_id = {
-        job["id"].number: job
-        for workflow in workflows
-        if workflow["check_suite_id"].number in failed_suites and workflow["conclusion"].text != "success"
-        for job in await _read_jobs_if_allowed(http, workflow)
-    }
+    if len(known_jobs) >= _CACHED_JOBS_MAX:
+        known_jobs.clear()
+    unread = (run for run in runs if run["conclusion"].text == "failure" and run["id"].number not in known_jobs)
+    unread_suites = {run["check_suite"]["id"].number for run in unread}
+    for each in workflows:
+        if each["check_suite_id"].number in unread_suites and each["conclusion"].text != "success":
+            read = await _read_jobs_if_allowed(http, each)
+            known_jobs.update((job["id"].number, job) for job in read if job["conclusion"].text == "failure")
     for run in runs:
         if run["app"]["slug"].text != "github-actions":
             checks.append(_parse_check_run("check", run))
         elif (workflow := by_suite.get(run["check_suite"]["id"].number)) is None:
             checks.append(_parse_check_run("job", run))
         elif workflow in workflows:
-            checks.append(_parse_job_as_check(jobs_by_id.get(run["id"].number, run), workflow))
+            checks.append(_parse_job_as_check(known_jobs.get(run["id"].number, run), workflow))
     return checks + _build_jobless_workflow_checks(workflows)
 
 
