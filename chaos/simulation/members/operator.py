@@ -46,7 +46,8 @@ class Operator:
             while 2 * sum(self._hosts[name].damaged for name in wanted) > len(wanted):
                 await self._context.clock.sleep(LOOK_SECONDS)
             self._context.next_members = tuple(wanted)
-            while not (members := await self.members()).change:
+            # A change that was sealed earlier may finish between two reads.
+            while not (members := await self.members()).change and set(members.nodes) != set(wanted):
                 self._on_stage(Stage.BEGINNING)
                 await self.begin(wanted, members)
             while (members := await self.members()).change:
