@@ -98,3 +98,12 @@ async def _run_rm_command(folders: tuple[Path, ...]) -> bool:
     # It finishes even if this is cancelled, because the next workspace may get the same folder.
     removed = await ChildProcess(("rm", "-rf", "--", *folders)).run(stop=StopMethod.LET_FINISH)
     return removed.returncode == 0
+
+
+def read_file_start(path: Path, bytes_max: int = 256 << 20) -> bytes:
+    """Read the start of the file. Return no bytes unless it is a regular file."""
+    with suppress(OSError):
+        if path.is_file():
+            with path.open("rb") as file:
+                return file.read(min(path.stat().st_size, bytes_max))
+    return b""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shutil
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -18,7 +17,7 @@ from cluster.agents.policy.ecosystems.setups import (
 )
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
 from cluster.agents.process import CommandOutputFile
-from cluster.agents.workspace.folders import delete_folders
+from cluster.agents.workspace.folders import delete_folders, read_file_start
 from cluster.agents.workspace.includes import add_git_exclude_patterns
 from cluster.agents.workspace.prepared import SetupCacheEntry
 from cluster.agents.workspace.records import WorkspaceRecord
@@ -36,7 +35,6 @@ _CACHE_FORMAT_VERSION = 2
 Increase it when the setup results that earlier versions of SWOOSH have cached must no longer be used.
 """
 _VERSION_MANAGER_FILES = (".tool-versions", ".config/mise/config.toml")
-_FILE_BYTES_MAX = 256 << 20
 
 
 def build_setup_environment(
@@ -88,7 +86,7 @@ class SetupRun:
         if is_installed or not (is_untouched and self.setup.is_result_reusable):
             return await self._run_and_retry_if_killed(may_delete=not is_installed)
         paths = await self.git.read_nul_terminated_entries("ls-files", "-z", "--cached", "--others")
-        inputs = {name: _read_file_start(folder / name) for name in self.setup.select_input_files(paths)}
+        inputs = {name: read_file_start(folder / name) for name in self.setup.select_input_files(paths)}
         anchor = self.root if folder.is_relative_to(self.root) else folder.parent.parent
         prepared = SetupCacheEntry(
             self.root, await self._compute_cache_key(anchor, paths, inputs), folder, anchor, self.clock
@@ -144,24 +142,15 @@ class SetupRun:
                 for name, value in build_inherited_environment().items()
                 if name.upper().startswith(prefixes)
             ),
-            [_read_file_start(get_user_home_folder() / name) for name in settings]
-            + [_read_file_start(record.folder / _VERSION_MANAGER_FILES[0])],
+            [read_file_start(get_user_home_folder() / name) for name in settings]
+            + [read_file_start(record.folder / _VERSION_MANAGER_FILES[0])],
         )
         return compute_hex_digest("prepared", ascii(parts).encode())[:32]
 
 
-def _read_file_start(path: Path) -> bytes:
-    """Read the start of the file. Return no bytes unless it is a regular file."""
-    with suppress(OSError):
-        if path.is_file():
-            with path.open("rb") as file:
-                return file.read(min(path.stat().st_size, _FILE_BYTES_MAX))
-    return b""
-
-
 def _read_version_number_lines(path: Path) -> list[bytes]:
     """Return the lines of a file that may set a version number."""
-    lines = _read_file_start(path).splitlines()
+    lines = read_file_start(path).splitlines()
     return [line for line in lines if b"version" in line.lower().partition(b"=")[0] or line[:1].isdigit()]
 
 

@@ -14,8 +14,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.policy.ecosystems.files import select_ecosystems_to_configure
-from cluster.agents.policy.ecosystems.model import Ecosystem, ToolCache
+from cluster.agents.policy.ecosystems.files import SHARED_LOCK_FILE_NAMES, select_ecosystems_to_configure
+from cluster.agents.policy.ecosystems.model import Ecosystem, ProjectFiles, ToolCache
+from cluster.agents.workspace.folders import read_file_start
 from cluster.agents.workspace.source import SourceRepository
 from cluster.runtime.user import get_user_home_folder
 
@@ -24,6 +25,7 @@ TOOL_CACHES_FOLDER_NAME = "_packages"
 
 The name is not a valid agent name, so it cannot collide with an agent's folder.
 """
+_LOCK_HEADER_BYTES = 4_096
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,10 +82,13 @@ class ToolCaches:
         return {name: value for each in self._detect_ecosystems() for name, value in each.offline.items()}
 
     def _detect_ecosystems(self) -> Sequence[Ecosystem]:
-        top = _list_folder_or_empty(self.workspace)
-        return select_ecosystems_to_configure(
-            {*top, *(name for folder in top for name in _list_folder_or_empty(self.workspace / folder))}
-        )
+        folders = [*(self.workspace / name for name in _list_folder_or_empty(self.workspace)), self.workspace]
+        folder_by_name = {name: folder for folder in folders for name in _list_folder_or_empty(folder)}
+        headers = {
+            name: read_file_start(folder_by_name[name] / name, _LOCK_HEADER_BYTES).decode(errors="replace")
+            for name in folder_by_name.keys() & SHARED_LOCK_FILE_NAMES
+        }
+        return select_ecosystems_to_configure(ProjectFiles(folder_by_name, headers))
 
     def _is_cache_redirected(self, cache: ToolCache) -> bool:
         named = map(self.source.resolve_setting_path, self.source.get_setting_values("swoosh.writable"))

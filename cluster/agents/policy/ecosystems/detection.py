@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from cluster.agents.policy.ecosystems.files import MANIFEST_FILE_PATTERNS
+from cluster.agents.policy.ecosystems.files import MANIFEST_FILE_PATTERNS, SHARED_LOCK_FILE_NAMES
 from cluster.agents.policy.ecosystems.model import Ecosystem, ProjectFiles
 from cluster.agents.policy.ecosystems.setups import build_setup_command
 from cluster.agents.policy.ecosystems.table import ECOSYSTEMS, TASK_RUNNER_FILES
@@ -21,6 +21,7 @@ from cluster.agents.policy.paths import matches_path_patterns
 _CONTENT_FILE_PATTERNS = (
     *(name for names in TASK_RUNNER_FILES.values() for name in names),
     *MANIFEST_FILE_PATTERNS,
+    *SHARED_LOCK_FILE_NAMES,
     "tox.ini",
     "CMakeLists.txt",
 )
@@ -90,7 +91,7 @@ def detect_check_commands(files: ProjectFiles, is_installed: Callable[[str], boo
 
 
 def _is_ecosystem_used(ecosystem: Ecosystem, files: ProjectFiles) -> bool:
-    return bool(
+    return ecosystem.fits_lock(files) and bool(
         files.find_top_level_file(*ecosystem.markers)
         or (not ecosystem.setup and ecosystem.suite and ecosystem.suite(files))
     )

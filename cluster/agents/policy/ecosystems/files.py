@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from fnmatch import filter as matching
 
-from cluster.agents.policy.ecosystems.model import Ecosystem, prefix_subcommands_with_program
+from cluster.agents.policy.ecosystems.model import Ecosystem, ProjectFiles, prefix_subcommands_with_program
 from cluster.agents.policy.ecosystems.table import ECOSYSTEMS, LANGUAGES, TASK_RUNNER_FILES
 
 TEST_FILE_PATTERNS = (
@@ -31,6 +31,8 @@ DEPENDENCY_SECTIONS_BY_FILE = {
 }
 MANIFEST_FILE_PATTERNS = tuple(dict.fromkeys(pattern for each in ECOSYSTEMS for pattern in each.manifests))
 LOCK_FILE_NAMES = tuple(dict.fromkeys(name for each in ECOSYSTEMS for name in each.locks))
+SHARED_LOCK_FILE_NAMES = tuple(name for name in LOCK_FILE_NAMES if sum(name in each.locks for each in ECOSYSTEMS) > 1)
+"""Several tools use these names, so only the first lines of such a file tell whose it is."""
 GENERATED_FILE_PATTERNS = tuple(pattern for each in LANGUAGES for pattern in each.generated)
 _COMMON_TARGET_NAMES = "test tests check lint format fmt typecheck build"
 
@@ -45,13 +47,13 @@ def detect_ecosystems(paths: Collection[str]) -> tuple[Ecosystem, ...]:
     )
 
 
-def select_ecosystems_to_configure(paths: Collection[str]) -> tuple[Ecosystem, ...]:
-    """Select the ecosystems whose environment variables are set in a workspace. ``paths`` lists the repository's files.
+def select_ecosystems_to_configure(files: ProjectFiles) -> tuple[Ecosystem, ...]:
+    """Select the ecosystems whose environment variables are set in a workspace with these files.
 
     Nearly all ecosystems are included, since an agent may begin to use any of them. An ecosystem whose variables
     disturb other tools is included only if the repository uses it.
     """
-    used = [each for each in detect_ecosystems(paths) if each.disturbs_others]
+    used = [each for each in detect_ecosystems(files.paths) if each.disturbs_others and each.fits_lock(files)]
     return (*(each for each in ECOSYSTEMS if not each.disturbs_others), *used[:1])
 
 

@@ -16,7 +16,7 @@ from cluster.agents.policy.ecosystems.model import (
     prefix_subcommands_with_program,
 )
 
-PACKAGE_JSON = "package.json"
+PACKAGE_JSON, YARN_LOCK = "package.json", "yarn.lock"
 _INSTALL_SCRIPT_NAMES = ("preinstall", "install", "postinstall", "prepublish", "preprepare", "prepare", "postprepare")
 _NON_BUILDING_SCRIPT_PATTERN = re.compile(
     r"(?:npx )?(?:husky(?: install)?|lefthook install|simple-git-hooks|patch-package|only-allow \w+)(?: \|\| true)?"
@@ -95,6 +95,11 @@ def _build_package_manager_field_matcher(program: str) -> Callable[[ProjectFiles
     return lambda files: str(files.read_config_value(PACKAGE_JSON, "packageManager")).startswith(f"{program}@")
 
 
+def _has_classic_yarn_lock(files: ProjectFiles) -> bool:
+    """Return whether Yarn 1 wrote the lock file. Any other gets the commands of a later Yarn, which Yarn 1 accepts."""
+    return "# yarn lockfile v1" in files.get_file_content(YARN_LOCK)
+
+
 _COREPACK_CACHE = ToolCache("corepack", "COREPACK_HOME", ".cache/node/corepack", only_strict=True)
 
 NPM = Ecosystem(
@@ -156,14 +161,18 @@ YARN_CLASSIC = Ecosystem(
     "Yarn",
     JAVASCRIPT,
     program="yarn",
-    markers=("yarn.lock",),
+    markers=(YARN_LOCK,),
     check="yarn test",
     suite=_find_manifest_with_test_script,
     setup=_build_node_package_setup("yarn install --no-progress --frozen-lockfile", ".yarnrc"),
     manifests=(PACKAGE_JSON,),
-    locks=("yarn.lock",),
+    locks=(YARN_LOCK,),
+    fits_lock=_has_classic_yarn_lock,
     is_named=_build_package_manager_field_matcher("yarn"),
-    update_lock="yarn install --ignore-scripts --non-interactive",
+    update_lock=(
+        "case $(yarn --version) in [01].*) yarn install --ignore-scripts --non-interactive ;;"
+        " *) YARN_ENABLE_IMMUTABLE_INSTALLS=false yarn install --mode=update-lockfile ;; esac"
+    ),
     caches=(ToolCache("yarn", "YARN_CACHE_FOLDER", ".cache/yarn"), _COREPACK_CACHE),
     commands=prefix_subcommands_with_program(
         "yarn", f"install add remove up upgrade exec dlx why info workspace {_COMMON_SCRIPT_NAMES}"
@@ -172,11 +181,10 @@ YARN_CLASSIC = Ecosystem(
 )
 YARN = replace(
     YARN_CLASSIC,
-    markers=(".yarnrc.yml",),
-    setup=PackageInstallRecipe(
-        "yarn install --immutable"
-    ),  # what it makes has relative paths to its cache, and so cannot be moved
-    update_lock="YARN_ENABLE_IMMUTABLE_INSTALLS=false yarn install --mode=update-lockfile",
+    markers=(YARN_LOCK, ".yarnrc.yml"),
+    fits_lock=lambda files: not _has_classic_yarn_lock(files),
+    # What it installs has relative paths to its cache, and so cannot be moved.
+    setup=PackageInstallRecipe("yarn install --immutable"),
     caches=(ToolCache("yarn-berry", "YARN_GLOBAL_FOLDER", ".yarn/berry"), _COREPACK_CACHE),
 )
 BUN = Ecosystem(

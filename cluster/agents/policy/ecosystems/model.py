@@ -165,6 +165,7 @@ class Ecosystem:
         suite: It finds the file which shows that ``check`` has tests to run. Without it, a marker is enough.
         manifests: These patterns match the files in which people declare dependencies.
         locks: These are the names of its lock files.
+        fits_lock: It says whether a project's lock file has this tool's format, if another tool uses the same name.
         is_named: It says whether a project's settings name this tool, which decides between two lock files.
         update_lock: This shell command makes the lock file match the manifests, and upgrades no more than it must.
         variables: These are the default variables for every command in a workspace.
@@ -182,6 +183,7 @@ class Ecosystem:
     setup: PackageInstallRecipe | None = None
     manifests: tuple[str, ...] = ()
     locks: tuple[str, ...] = ()
+    fits_lock: Callable[[ProjectFiles], bool] = lambda _: True
     is_named: Callable[[ProjectFiles], bool] = lambda _: False
     update_lock: str | None = None
     caches: tuple[ToolCache, ...] = ()
