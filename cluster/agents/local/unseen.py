@@ -10,6 +10,7 @@ from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import RepositoryHome
+from cluster.agents.plans.reading import derive_plan_name, list_plan_files
 from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.startup.mentioned_files import find_mentioned_paths
 from cluster.agents.policy.text import format_path_list
@@ -68,7 +69,8 @@ class UncommittedFileFinder:
         """Read the new or changed tasks, and warn about mentioned files that their agents will not see."""
         tasks = (board.tasks[name] for state in (TaskState.OPEN, TaskState.CLAIMED) for name in board.in_state(state))
         new = [task for task in tasks if not task.outside and _hash_task_content(task) not in self._read]
-        named = self._unseen | find_mentioned_paths(new, self._start)
+        plans = {name: self._list_plan_files(name) for name in {task.origin.file for task in new if task.origin}}
+        named = self._unseen | find_mentioned_paths(new, self._start, plans)
         present = {path for path in named if os.path.lexists(self._home.top / path)}
         with suppress(GitError):  # the next look tries again
             unseen = await self._find_missing_in_workspace(present, board.rules.base) if present else set()
@@ -76,6 +78,11 @@ class UncommittedFileFinder:
                 self._say(f"Warning: {_format_uncommitted_warning(found)}")
             self._unseen = unseen
             self._read.update(map(_hash_task_content, new))
+
+    def _list_plan_files(self, name: str) -> list[str]:
+        with suppress(OSError):
+            return [derive_plan_name(file, self._home.top) for file in list_plan_files(self._home.top / name)]
+        return [name]
 
     async def _find_missing_in_workspace(self, paths: set[str], branch: str) -> set[str]:
         """Return those of ``paths`` that an agent's workspace on ``branch`` would lack.

@@ -10,7 +10,9 @@ from __future__ import annotations
 import os
 import re
 import shutil
+import stat
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
@@ -36,6 +38,7 @@ _FORCED_SETTINGS = {
     "core.repositoryformatversion": "1",
     "core.bare": "false",
     "core.fsmonitor": "false",
+    "core.ignorestat": "false",
     "core.logallrefupdates": "true",
     "core.sparsecheckout": "false",
     "core.splitindex": "false",
@@ -106,16 +109,35 @@ def _collect_git_settings(git_folder: Path, source: SourceRepository) -> Iterato
     They begin with the source repository's own settings. They also include the global settings that depend on that
     repository's location or branch, and the settings that SWOOSH forces.
     """
-    conditional = _find_include_if_setting_keys(source)
+    conditional, forced = _find_include_if_setting_keys(source), _FORCED_SETTINGS | _probe_file_system(git_folder)
     for setting in source.settings:
         is_needed = setting.scope in ("local", "worktree") or setting.key in conditional
-        if is_needed and setting.key not in _FORCED_SETTINGS and not _UNCOPIED_SETTINGS_PATTERN.fullmatch(setting.key):
+        if is_needed and setting.key not in forced and not _UNCOPIED_SETTINGS_PATTERN.fullmatch(setting.key):
             yield from (
                 _rewrite_remote_url(setting, source) if _REMOTE_URL_KEY_PATTERN.fullmatch(setting.key) else [setting]
             )
-    yield from (GitSetting(key, value) for key, value in _FORCED_SETTINGS.items())
+    yield from (GitSetting(key, value) for key, value in forced.items())
     if source.get_setting("core.hookspath") is not None:
         yield GitSetting("core.hookspath", str(find_hooks_folder_in_checkout(source) or git_folder / "hooks"))
+
+
+def _probe_file_system(git_folder: Path) -> dict[str, str]:
+    """Return the settings that describe the workspace's disk, found as `git init` finds them.
+
+    The user's values describe another disk, and would hide a rename, an executable bit or a link from git.
+    """
+    head, link = git_folder / "HEAD", git_folder / "probe"
+    mode, keeps_modes, has_links = head.stat().st_mode, False, False
+    with suppress(OSError):
+        head.chmod(mode ^ stat.S_IXUSR)
+        keeps_modes = head.stat().st_mode != mode and not mode & stat.S_IXUSR
+        head.chmod(mode)
+    with suppress(OSError):
+        link.symlink_to(head.name)
+        has_links = link.is_symlink()
+        link.unlink()
+    found = {"filemode": keeps_modes, "symlinks": has_links, "ignorecase": head.with_name("hEaD").exists()}
+    return {f"core.{name}": str(value).lower() for name, value in found.items()}
 
 
 def _strip_setting_credentials(setting: GitSetting) -> GitSetting:

@@ -234,3 +234,12 @@ async def test_folders_that_are_read_only_are_deleted(user):
     await workspace.remove()
     assert list(workspace.folder.parent.iterdir()) == []
     assert user.sh("git for-each-ref refs/swoosh") == ""
+
+
+async def test_settings_that_describe_the_users_disk_hide_no_work(user):
+    user.sh(f"ln -s readme link; {COMMIT} Link")
+    for setting in ("ignorecase true", "filemode false", "symlinks false", "ignorestat true"):
+        user.sh(f"git config core.{setting}")
+    saved = await user.attempt("test -L link; mv readme README; chmod +x parser.py")
+    assert user.files(saved.tree) == ["README", "link", "parser.py"]
+    assert user.sh(f"git ls-tree {saved.tree} parser.py").startswith("100755")
