@@ -22,7 +22,7 @@ from cluster.agents.home import RepositoryHome
 from cluster.agents.local import background, records
 from cluster.agents.policy.plans import goals
 from cluster.agents.policy.plans.goals import NewGoal, get_pending_proposal
-from cluster.agents.policy.plans.proposal_text import format_proposed_tasks
+from cluster.agents.policy.plans.proposal_text import explain_unused_acceptance_commands, format_proposed_tasks
 from cluster.agents.policy.plans.proposals import get_proposed_task_fields
 from cluster.agents.policy.reports.news import describe_task_progress
 from cluster.agents.policy.scheduling.routing import PresentWorkerPools
@@ -67,7 +67,7 @@ Waiting for another attempt does not help with these causes.
 @click.command(epilog='Example: swoosh plan "Let readers search the notes" --agent claude')
 @click.argument("goal", required=False)
 @click.option("--from", "path", type=EXISTING_FILE, help="Read the goal from this file.")
-@click.option("--yes", is_flag=True, help="Accept the plan without asking.")
+@click.option("--yes", is_flag=True, help="Accept the plan without asking. Its acceptance commands are not run.")
 @click.option(
     "--agent",
     metavar="NAME",
@@ -252,11 +252,18 @@ class _GoalPlanningWatcher:
                 return not _find_goal_or_exit(session, name).is_finished
             print_message(f"Come back to it: {goals.format_plan_review_command(name)}")
         elif get_pending_proposal(task):
-            self._print_proposed_plan(task, get_pending_proposal(task), format_plan_awaiting_review(task))
+            self._print_proposed_plan(
+                task, get_pending_proposal(task), format_plan_awaiting_review(task, runs_commands=False)
+            )
             approve = f"swoosh task approve {name} --commit {task.evidence}"
             print_message(
                 f"Accept it: {f'{goals.format_plan_review_command(name)} --yes' if self.is_alone else approve}"
             )
+            if any(each.acceptance for each in get_pending_proposal(task)):
+                print_message(
+                    "That leaves out the acceptance commands. To accept them too, run "
+                    f"`{goals.format_plan_review_command(name)}` in a terminal."
+                )
         elif self._can_prompt_user and isinstance(
             derive_awaiting_input_status(task), EndedWithQuestion | AgentAwaitingAnswer
         ):
@@ -285,7 +292,10 @@ class _GoalPlanningWatcher:
             )
             for name, it in added
         ]
-        self._print_proposed_plan(task, tasks, format_proposed_tasks(tasks))
+        self._print_proposed_plan(task, tasks, format_proposed_tasks(tasks, runs_commands=True))
+        unused = {name: it.proposed_acceptance for name, it in added if it.proposed_acceptance}
+        for line in explain_unused_acceptance_commands(unused):
+            print_message(line)
         print_message(goals.describe_goal_status(self.name, task))
 
     def _print_proposed_plan(self, task: BoardTask, tasks: Sequence[ProposedTask], text: str) -> None:

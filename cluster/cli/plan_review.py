@@ -34,7 +34,7 @@ from swoosh.state import BoardTask, ProposedTask
 from swoosh.text import replace_unprintable
 
 
-def format_plan_awaiting_review(task: BoardTask) -> str:
+def format_plan_awaiting_review(task: BoardTask, *, runs_commands: bool) -> str:
     """Format the plan that an agent has proposed for the goal ``task``, for the user to review.
 
     Put the agent's summary first.
@@ -42,7 +42,7 @@ def format_plan_awaiting_review(task: BoardTask) -> str:
     summary = f"\n{replace_unprintable(task.note)}" if task.note else ""
     return (
         f"{to_one_line(task.agent)} proposes this plan.{summary}\n\n"
-        f"{format_proposed_tasks(get_pending_proposal(task))}\n"
+        f"{format_proposed_tasks(get_pending_proposal(task), runs_commands=runs_commands)}\n"
     )
 
 
@@ -101,10 +101,11 @@ class PlanReview:
                 self._edits_file.read_text(encoding="utf-8", errors="replace"), board
             )
             if not proposal.faults:
-                print_paged(f"The plan with your edits:\n\n{format_proposed_tasks(proposal.tasks)}\n\n")
+                edited = format_proposed_tasks(proposal.tasks, runs_commands=True)
+                print_paged(f"The plan with your edits:\n\n{edited}\n\n")
         else:
             proposal = ParsedProposal(tasks, find_proposal_errors(tasks, board))
-            print_paged(f"{format_plan_awaiting_review(self.task)}\n")
+            print_paged(f"{format_plan_awaiting_review(self.task, runs_commands=True)}\n")
         for note in notes:
             print_message(note)
         if proposal.faults:

@@ -11,6 +11,7 @@ from cluster.agents.actions.base import ActionSender
 from cluster.agents.actions.council import CouncilVerdict
 from cluster.agents.actions.verdicts import AllowPush, ApproveSubmission, RejectSubmission
 from cluster.agents.policy.plans.goals import get_pending_proposal
+from cluster.agents.policy.plans.proposal_text import explain_unused_acceptance_commands
 from cluster.agents.policy.text import to_one_line
 from cluster.cli.acting import find_task_or_exit, perform_board_action_or_exit
 from cluster.cli.board import (
@@ -66,6 +67,9 @@ def approve(connection: CommandConnection, project: str, key: Key, task: str, re
     perform_board_action_or_exit(connection, project, key, ApproveSubmission(task, work, reason))
     added = ", ".join(each.id for each in get_pending_proposal(found))
     print_message(to_one_line(f"approve: {task}, {work}" + f", with the tasks {added}" * bool(added)))
+    unused = {each.id: each.acceptance for each in get_pending_proposal(found) if each.acceptance}
+    for line in explain_unused_acceptance_commands(unused):
+        print_message(line)
 
 
 @click.command(epilog="Example: swoosh task reject parser 'It lacks a test' --comment 'parser.py:12:This may be None'")

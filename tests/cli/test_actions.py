@@ -359,3 +359,12 @@ async def test_a_planners_command_counts_only_if_the_user_was_shown_it(project, 
     await (project.review("a") if is_seen else project.command("plan", TASK, "--yes"))
     cart = project.state.entries["cart"]
     assert (cart.acceptance == "make a", cart.proposed_acceptance == "make a") == (is_seen, not is_seen)
+
+
+@pytest.mark.parametrize("words", [("plan", TASK, "--yes"), ("task", "approve", TASK)])
+async def test_an_approval_that_leaves_out_proposed_commands_says_so(project, words):
+    project.add(TASK, goal=True)
+    project.takes(agent("TASK_DONE", evidence=WORK, proposal=[{"id": "cart", "title": "Cart", "acceptance": "make a"}]))
+    shown = await typed("plan", TASK)
+    assert "will run" not in shown.stdout and "leaves out the acceptance commands" in shown.stderr
+    assert "swoosh task edit cart --acceptance 'make a'" in (await typed(*words)).stderr

@@ -128,7 +128,10 @@ def describe_goal_status(name: str, task: BoardTask) -> str:
     if task.is_finished:
         return f"The goal {name} is {task.state.lower()}; `swoosh task retry {name}` plans it again."
     if task.goal.auto_accept:
-        return f"The goal is {name}. Its tasks begin as soon as an agent has planned them."
+        return (
+            f"The goal is {name}. Its tasks begin as soon as an agent has planned them. "
+            "Acceptance commands that the agent proposes are not run."
+        )
     return (
         f"The goal is {name}. No task begins before you accept its plan, "
         f"on the page or with `{format_plan_review_command(name)}`."

@@ -5,7 +5,8 @@ A list of the tasks is followed by a layered graph of their dependencies.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
 from graphlib import TopologicalSorter
 from textwrap import indent
 
@@ -15,13 +16,26 @@ from swoosh.state import PRIORITY_NORMAL, ProposedTask
 from swoosh.text import replace_unprintable
 
 
-def format_proposed_tasks(tasks: Sequence[ProposedTask]) -> str:
-    """Format the list of proposed tasks, followed by their dependency graph. The dependencies must not form a cycle."""
-    listed = ("\n".join(_format_task_entry(number, task)) for number, task in enumerate(tasks, 1))
+def format_proposed_tasks(tasks: Sequence[ProposedTask], *, runs_commands: bool = False) -> str:
+    """Format the list of proposed tasks, followed by their dependency graph. The dependencies must not form a cycle.
+
+    ``runs_commands`` says that the approval which the user is offered, or has given, includes the acceptance commands.
+    """
+    listed = (
+        "\n".join(_format_task_entry(number, task, runs_commands=runs_commands)) for number, task in enumerate(tasks, 1)
+    )
     return replace_unprintable("\n\n".join([*listed, "\n".join(_format_dependency_graph(tasks))]))
 
 
-def _format_task_entry(number: int, task: ProposedTask) -> Iterator[str]:
+def explain_unused_acceptance_commands(commands: Mapping[str, str]) -> Iterator[str]:
+    """Yield the lines which say that the proposed ``commands`` of these tasks are not run, and how to change that."""
+    if commands:
+        yield "The proposed acceptance commands are not run, since an agent wrote them. Set one before its task begins:"
+    for name, command in commands.items():
+        yield replace_unprintable(f"  swoosh task edit {name} --acceptance {shlex.quote(command)}")
+
+
+def _format_task_entry(number: int, task: ProposedTask, *, runs_commands: bool) -> Iterator[str]:
     yield f"{number:>2}. {task.id}: {to_one_line(task.title)}"
     facts = {
         "after": ", ".join(task.after),
@@ -31,7 +45,8 @@ def _format_task_entry(number: int, task: ProposedTask) -> Iterator[str]:
     }
     yield from (f"    {name}: {to_one_line(value)}" for name, value in facts.items() if value)
     if task.acceptance:
-        yield f"    acceptance command, which SWOOSH will run: {task.acceptance}"
+        when = "SWOOSH will run" if runs_commands else "counts only if you accept it at a prompt or on the page"
+        yield f"    acceptance command, which {when}: {task.acceptance}"
     if task.text:
         yield indent(task.text, "    │ ", lambda _: True).replace("│ \n", "│\n")
 
