@@ -42,7 +42,7 @@ class SetupFailed(RepositoryError):
 
 
 class SetupInterrupted(SetupFailed):
-    """Reports that the setup was interrupted, because a package manager was killed, timed out, or had no network.
+    """Reports that a package manager was killed, timed out, had no network, or failed for an unknown reason.
 
     This does not mean that the agent's work is wrong.
     """

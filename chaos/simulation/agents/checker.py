@@ -47,7 +47,7 @@ class FakeChecker:
         return self._objects.commit({**kept, **restored, **files.texts}, [commit], self._name, "combination")
 
     async def run_command_on_commit(
-        self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool
+        self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool, reinstall: bool = False
     ) -> RunResult:
         world, chance, files = self._world, self._world.context.chance, self._objects.files(commit)
         self._runs += 1

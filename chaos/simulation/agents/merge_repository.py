@@ -239,7 +239,13 @@ class FakeMergeRepository:
             return self._store(self._objects.commit(files, dict.fromkeys(parents), MERGER, message, dated=True))
 
     async def check(
-        self, commit: str, rules: TaskRules, seconds: float, on_start: Callable[[], Awaitable[None]] | None = None
+        self,
+        commit: str,
+        rules: TaskRules,
+        seconds: float,
+        on_start: Callable[[], Awaitable[None]] | None = None,
+        *,
+        reinstall: bool = True,
     ) -> CheckResult:
         async with self._call("check"):
             self._require(commit)

@@ -16,6 +16,8 @@ class CheckStatus(Enum):
     FAILED = auto()
     PROGRAM_MISSING = auto()
     SETUP_FAILED = auto()
+    SETUP_INCONCLUSIVE = auto()
+    """The setup has failed, and the files are not known to be the cause."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,13 +26,15 @@ class CheckResult:
 
     ``text`` says how a failed command ended, and includes its last lines. ``output`` is the hash (``sha256-…``) under
     which the complete output is stored, or is empty if no command ran. ``rewritten`` lists the tracked files that the
-    commands have changed, if they passed.
+    commands have changed, if they passed. ``has_command_finished`` is False if the check itself was not started, timed
+    out or was killed.
     """
 
     status: CheckStatus = CheckStatus.PASSED
     text: str = ""
     output: str = ""
     rewritten: tuple[str, ...] = ()
+    has_command_finished: bool = True
 
     @property
     def passed(self) -> bool:

@@ -17,7 +17,15 @@ from cluster.agents.checks.result import CheckResult, CheckStartCallback, CheckS
 from cluster.agents.checks.turns import CheckLock
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError, SandboxMode
+from cluster.agents.policy.ecosystems.failures import (
+    ADVICE_BY_SETUP_FAILURE,
+    SetupFailureCause,
+    classify_setup_failure,
+    was_killed,
+)
 from cluster.agents.policy.rules import CHECK_SECONDS
+from cluster.agents.policy.runs import CommandEndCause, CommandExit
+from cluster.agents.policy.submissions.acceptance import find_shell_start_error
 from cluster.agents.process import CommandOutputFile, run_command
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.workspace import GitWorkspace
@@ -31,26 +39,39 @@ _COMMAND_NOT_FOUND_EXIT_CODE = 127
 
 
 async def run_check(
-    workspaces: WorkspaceFactory, commit: str, rules: TaskRules, seconds: float, on_start: CheckStartCallback = None
+    workspaces: WorkspaceFactory,
+    commit: str,
+    rules: TaskRules,
+    seconds: float,
+    on_start: CheckStartCallback = None,
+    *,
+    reinstall: bool = True,
 ) -> CheckResult:
     """Create a workspace, call ``on_start``, and run the setup command and then the check for at most ``seconds``.
 
     If the check fails while another check was running, the two may have disturbed each other, so it is repeated alone.
+    Only without ``reinstall`` may a cached result replace the setup command.
 
     Raises:
         RepositoryError, OSError: the workspace cannot be created, or the output cannot be written.
     """
     lock = CheckLock(workspaces.home, workspaces.clock, seconds)
     async with lock.hold_shared() as was_alone:
-        result = await _run_check_once(workspaces, commit, rules, seconds, on_start)
+        result = await _run_check_once(workspaces, commit, rules, seconds, on_start, reinstall=reinstall)
         if result.passed or was_alone():
             return result
     async with lock.hold_exclusive():
-        return await _run_check_once(workspaces, commit, rules, seconds, on_start)
+        return await _run_check_once(workspaces, commit, rules, seconds, on_start, reinstall=reinstall)
 
 
 async def _run_check_once(
-    workspaces: WorkspaceFactory, commit: str, rules: TaskRules, seconds: float, on_start: CheckStartCallback
+    workspaces: WorkspaceFactory,
+    commit: str,
+    rules: TaskRules,
+    seconds: float,
+    on_start: CheckStartCallback,
+    *,
+    reinstall: bool,
 ) -> CheckResult:
     await workspaces.remove_files_beside_check_workspaces()
     workspace = await workspaces.create_agentless_workspace("check", commit, rules, setup=False)
@@ -59,7 +80,9 @@ async def _run_check_once(
             await on_start()
         caches = CheckCaches(workspaces.root, workspace.folder, rules.caches or ())
         await caches.move_into_workspace()
-        result = await run_setup_and_check(workspaces, workspace, rules.setup or "", rules.check, seconds)
+        result = await run_setup_and_check(
+            workspaces, workspace, rules.setup or "", rules.check, seconds, reinstall=reinstall
+        )
         if result.passed:
             result = replace(result, rewritten=await list_modified_tracked_files(workspace))
             caches.move_out_of_workspace()
@@ -76,35 +99,47 @@ async def run_setup_and_check(
     seconds: float,
     *,
     on_line: Callable[[str], None] | None = None,
+    reinstall: bool = True,
 ) -> CheckResult:
-    """Run a setup command and, if that succeeds, a check, and store their output. Either command may be empty.
+    """Run a setup command and, if that succeeds, a check, and store their output. Either command may be empty."""
+    result, outputs = CheckResult(), dict[Path, str]()
 
-    Raises:
-        SetupInterrupted: the setup failed for a reason that has nothing to do with the files, such as the network.
-    """
-    status, text, outputs = CheckStatus.PASSED, "", dict[Path, str]()
-    steps = (
-        (setup, CheckStatus.SETUP_FAILED, f"the setup command `{setup}`"),
-        (command, CheckStatus.FAILED, f"`{command}`"),
+    def open_output(script: str) -> CommandOutputFile:
+        path = get_running_output_path(workspaces.home, f"{workspace.folder.name}-{len(outputs)}")
+        outputs[path] = script
+        return CommandOutputFile(path, on_line)
+
+    if setup:
+        output = open_output(setup)
+        if not (ended := await workspace.run_or_restore_setup_script(setup, output, reinstall=reinstall)).succeeded:
+            result = _describe_failed_setup(setup, ended, output)
+    if command and result.passed:
+        output, prepared = open_output(command), workspace.command(("sh", "-c", command))
+        if not (ended := await run_command(prepared, output=output, seconds=seconds, clock=workspaces.clock)).succeeded:
+            result = _describe_failed_check(command, ended, output)
+    if not outputs:
+        return result
+    return replace(result, output=store_check_output(workspaces.home, outputs, failed=not result.passed))
+
+
+def _describe_failed_setup(script: str, ended: CommandExit, output: CommandOutputFile) -> CheckResult:
+    status, text = CheckStatus.SETUP_FAILED, f"the setup command {_format_failure(script, ended, output)}"
+    if (cause := classify_setup_failure(script, ended, output.read_raw_tail())) is not SetupFailureCause.PROJECT:
+        status, text = CheckStatus.SETUP_INCONCLUSIVE, f"{text}\n{ADVICE_BY_SETUP_FAILURE[cause]}"
+    return CheckResult(status, text, has_command_finished=False)
+
+
+def _describe_failed_check(script: str, ended: CommandExit, output: CommandOutputFile) -> CheckResult:
+    has_exited = ended.stop is CommandEndCause.EXITED and not was_killed(ended)
+    return CheckResult(
+        CheckStatus.PROGRAM_MISSING if ended.code == _COMMAND_NOT_FOUND_EXIT_CODE else CheckStatus.FAILED,
+        _format_failure(script, ended, output),
+        has_command_finished=has_exited and not find_shell_start_error(script, ended, output.read_raw_tail()),
     )
-    for script, failure, name in steps:
-        if not script:
-            continue
-        output = CommandOutputFile(
-            get_running_output_path(workspaces.home, f"{workspace.folder.name}-{len(outputs)}"), on_line
-        )
-        outputs[output.path] = script
-        if failure is CheckStatus.SETUP_FAILED:
-            ended = await workspace.run_or_restore_setup_script(script, output)
-        else:
-            prepared = workspace.command(("sh", "-c", script))
-            ended = await run_command(prepared, output=output, seconds=seconds, clock=workspaces.clock)
-        if not ended.succeeded:
-            is_missing = failure is CheckStatus.FAILED and ended.code == _COMMAND_NOT_FOUND_EXIT_CODE
-            status = CheckStatus.PROGRAM_MISSING if is_missing else failure
-            text = f"{name} {ended}:\n{output.read_sanitized_tail(_LINES, _CHARS) or '(it printed nothing)'}"
-            break
-    return CheckResult(status, text, store_check_output(workspaces.home, outputs, failed=bool(text)) if outputs else "")
+
+
+def _format_failure(script: str, ended: CommandExit, output: CommandOutputFile) -> str:
+    return f"`{script}` {ended}:\n{output.read_sanitized_tail(_LINES, _CHARS) or '(it printed nothing)'}"
 
 
 async def list_modified_tracked_files(workspace: GitWorkspace) -> tuple[str, ...]:

@@ -71,7 +71,7 @@ class GitEvidenceChecker:
             return await git("commit-tree", "-m", "Combine old and new files", "-p", commit, await git("write-tree"))
 
     async def run_command_on_commit(
-        self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool
+        self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool, reinstall: bool = False
     ) -> RunResult:
         """Run the setup command and then ``command`` in a new workspace."""
         workspaces, lock = self._choose_workspaces(), CheckLock(self._home, self._clock, self._seconds)
@@ -79,7 +79,7 @@ class GitEvidenceChecker:
             began = self._clock.monotonic()
             await workspaces.remove_files_beside_check_workspaces()
             try:
-                workspace = await workspaces.create_agentless_workspace("evidence", commit, rules)
+                workspace = await workspaces.create_agentless_workspace("evidence", commit, rules, reinstall=reinstall)
             except SetupInterrupted:
                 raise
             except SetupFailed as error:

@@ -4,7 +4,8 @@ The ``PreReviewTestRunner`` makes each run.
 
 As in the merge queue, a submission is blamed for a failed check only after three runs: the submission fails, its base
 commit passes, and the submission fails again while no other check runs. So a flaky test, an outage or a port that two
-checks share never counts as a failed attempt.
+checks share never counts as a failed attempt. Nor does an outdated copy of the packages: the last two runs reinstall
+them.
 """
 
 from __future__ import annotations
@@ -94,15 +95,10 @@ class SubmissionExaminer:
             if submitted.failed and base.passed:
                 return _build_examination_failure("the work fails the check, which passes without it", submitted)
         if command := work.acceptance:
-            after = results[RunKind.ACCEPTANCE_AFTER] = await self._run_acceptance_command(
-                work, work.commit, command, alone=True
-            )
+            before, after = await self._run_acceptance_before_and_after(work, command)
             if after.failed:
                 return _build_examination_failure("the work fails the task's acceptance command", after)
-            before = after.copy_without_starts_and_time() if work.commit == work.base else NOT_RUN_RESULT
-            if after.passed and before is NOT_RUN_RESULT:
-                before = await self._run_acceptance_command(work, work.base, command, alone=False)
-            results[RunKind.ACCEPTANCE_BEFORE] = before
+            results |= {RunKind.ACCEPTANCE_BEFORE: before, RunKind.ACCEPTANCE_AFTER: after}
         if submitted.passed:
             results |= await self._run_old_new_file_combinations(work, base, submitted)
         return results
@@ -112,7 +108,7 @@ class SubmissionExaminer:
         base, submitted = await self._get_or_run_base_check(work), await self._run_check_or_command(work, work.commit)
         may_be_outdated = not base.passed and not base.starts  # it may have failed in an outage that is over
         if (may_be_outdated and (submitted.passed or submitted.failed)) or (submitted.failed and base.passed):
-            base = (await self._run_check_on_base(work)).add_starts_and_time_of(base)
+            base = (await self._run_check_on_base(work, reinstall=True)).add_starts_and_time_of(base)
         if submitted.failed:
             submitted = (
                 await self._run_check_or_command(work, work.commit, alone=base.passed)
@@ -166,6 +162,17 @@ class SubmissionExaminer:
             return first
         return (await self._run_check_or_command(work, files)).combine_with_first_failure(first)
 
+    async def _run_acceptance_before_and_after(self, work: ExaminedWork, command: str) -> tuple[RunResult, RunResult]:
+        """Return the acceptance command's results on the base and on the submission."""
+        before, after = NOT_RUN_RESULT, await self._run_acceptance_command(work, work.commit, command, alone=True)
+        if work.commit == work.base:
+            before = after.copy_without_starts_and_time()
+        elif after.passed or after.start_error:
+            before = await self._run_acceptance_command(work, work.base, command, alone=False)
+        if after.start_error and after.start_error == before.start_error:
+            return replace(before, outcome=RunOutcome.CANNOT_START), replace(after, outcome=RunOutcome.CANNOT_START)
+        return before, after
+
     async def _run_acceptance_command(self, work: ExaminedWork, commit: str, command: str, *, alone: bool) -> RunResult:
         """Run the acceptance command, and repeat it if it fails. If the setup fails, the result is unknown."""
         result = await self._run_check_or_command(work, commit, command)
@@ -193,10 +200,10 @@ class SubmissionExaminer:
         finally:
             self._running.pop(key).set()
 
-    async def _run_check_on_base(self, work: ExaminedWork) -> RunResult:
-        result = await self._run_check_and_retry_alone(work, work.base)
+    async def _run_check_on_base(self, work: ExaminedWork, *, reinstall: bool = False) -> RunResult:
+        result = await self._run_check_and_retry_alone(work, work.base, reinstall=reinstall)
         if result.failed and result.starts and work.base not in self._without_report:
-            plain = await self._run_check_or_command(work, work.base, work.rules.check)
+            plain = await self._run_check_or_command(work, work.base, work.rules.check, reinstall=True)
             result = plain.add_starts_and_time_of(result) if plain.passed else result.add_starts_and_time_of(plain)
             if plain.passed:
                 self._without_report.add(work.base)
@@ -214,9 +221,11 @@ class SubmissionExaminer:
 
     # --- single runs --------------------------------------------------------------------------------------------------
 
-    async def _run_check_and_retry_alone(self, work: ExaminedWork, files: str | FileCombination) -> RunResult:
+    async def _run_check_and_retry_alone(
+        self, work: ExaminedWork, files: str | FileCombination, *, reinstall: bool = False
+    ) -> RunResult:
         """Run the check. If it fails, repeat it while no other check runs."""
-        first = await self._run_check_or_command(work, files)
+        first = await self._run_check_or_command(work, files, reinstall=reinstall)
         return (
             (await self._run_check_or_command(work, files, alone=True)).combine_with_first_failure(first)
             if first.failed
@@ -224,11 +233,18 @@ class SubmissionExaminer:
         )
 
     async def _run_check_or_command(
-        self, work: ExaminedWork, files: str | FileCombination, command: str | None = None, *, alone: bool = False
+        self,
+        work: ExaminedWork,
+        files: str | FileCombination,
+        command: str | None = None,
+        *,
+        alone: bool = False,
+        reinstall: bool = False,
     ) -> RunResult:
         """Run ``command`` unchanged, or else run the check and ask it for a report of individual tests.
 
-        ``files`` is a commit, or a combination of old and new files.
+        ``files`` is a commit, or a combination of old and new files. A run ``alone`` confirms a failure, so it always
+        reinstalls the packages.
         """
         checker, rules = self._checker, work.rules
         with_report = command is None and work.base not in self._without_report
@@ -237,7 +253,12 @@ class SubmissionExaminer:
                 files if isinstance(files, str) else await checker.write_combined_commit(work.base, work.commit, files)
             )
             return await checker.run_command_on_commit(
-                commit, rules, command or rules.check, alone=alone, with_report=with_report
+                commit,
+                rules,
+                command or rules.check,
+                alone=alone,
+                with_report=with_report,
+                reinstall=reinstall or alone,
             )
         except (RepositoryError, OSError) as error:
             return RunResult(RunOutcome.UNKNOWN, output=text.sanitize_text_beginning(str(error)))

@@ -31,12 +31,12 @@ class PreReviewTestRunner(Protocol):
         ...
 
     async def run_command_on_commit(
-        self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool
+        self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool, reinstall: bool = False
     ) -> RunResult:
         """Run the setup command and then ``command`` on ``commit``, in a new workspace and in the check's sandbox.
 
         With ``alone``, no other check of the repository runs meanwhile. With ``with_report``, test runners are asked to
         report individual tests. If the setup fails, the result's ``starts`` is 0, because ``command`` was never
-        started.
+        started. With ``reinstall``, no cached result replaces the setup command.
         """
         ...

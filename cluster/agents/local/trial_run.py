@@ -74,13 +74,18 @@ async def run_trial(
             "setup command": after_setup - at_first,
             "check": await _list_unignored_changes(workspace) - after_setup - at_first,
         }
-        warnings += [
-            f"the {what} writes files that git does not ignore, so agents may hand them in as their work: "
-            f"{_format_path_list(sorted(paths))}. Add them to .gitignore and commit that, "
-            f"or keep the {what} from changing them"
-            for what, paths in left.items()
-            if paths
-        ]
+        tracked = set((await workspace.git("ls-files", "-z")).split("\0"))
+        for what, paths in left.items():
+            if new := sorted(paths - tracked):
+                warnings.append(
+                    f"the {what} writes files that git does not ignore, so agents may submit them as their work: "
+                    f"{_format_path_list(new)}. Add them to .gitignore and commit that"
+                )
+            if rewritten := sorted(paths & tracked):
+                warnings.append(
+                    f"the {what} rewrites committed files: {_format_path_list(rewritten)}. "
+                    f"Run it in your checkout and commit the result, or keep the {what} from changing them"
+                )
         if unusable:
             warnings.append(
                 f"{_format_path_list(unusable)} cannot be kept between checks, "

@@ -88,6 +88,8 @@ class BatchTester:
         ]
         match decision.decide_queue_step(candidates, results, retest=self._broken_target.is_retest_due):
             case decision.MergeBatch(size, check):
+                if await self._run_acceptance_commands(snapshot, list(chain.items())[:size]):
+                    return MergerPassOutcome.CHANGED
                 batch = [BatchItem(each.task, snapshot.waiting[each.task], each.tree) for each in candidates[:size]]
                 rebased = [each.name for each in batch if await self._find_own_change(snapshot, target, each.name)]
                 return PassedBatch(batch, check, rebased)
@@ -114,12 +116,26 @@ class BatchTester:
                 return MergerPassOutcome.BLOCKED
         return MergerPassOutcome.CHANGED
 
+    async def _run_acceptance_commands(self, snapshot: QueueSnapshot, batch: Sequence[tuple[str, TrialMerge]]) -> bool:
+        """Run the acceptance commands that are due in a batch, up to the first failure. Return whether any was due."""
+        acceptance, has_run = self._checks.acceptance, False
+        for name, merged in batch:
+            try:
+                has_run |= await acceptance.run_if_due(snapshot, name, merged)
+            except (RepositoryError, OSError) as error:
+                self._merges.clear()  # git may have pruned the cached commits
+                self._unusable[snapshot.waiting[name].commit] = str(error)
+                return True
+            if acceptance.find_failure(snapshot, name, merged):
+                return True
+        return has_run
+
     async def _trial_merge_single_submission(
         self, snapshot: QueueSnapshot, target: TargetBranchState, name: str
     ) -> TrialMerge | MergerPassOutcome:
         """Make a trial merge of the task's submission into the target branch, without other submissions.
 
-        If the merge fails, send the task back or delay it.
+        If the merge fails, or has failed the acceptance command, send the task back or delay it.
         """
         task = snapshot.waiting[name]
         if task.commit in self._unusable:
@@ -141,8 +157,10 @@ class BatchTester:
             return await self._send_back_for_lost_base(snapshot, target, name, change.commit)
         merged = await self.merge(target.tip, change or task.commit, snapshot)
         if isinstance(merged, TrialMerge):
-            return merged
-        if merged.files:
+            if not (failure := self._checks.acceptance.find_failure(snapshot, name, merged)):
+                return merged
+            await self._log.reopen_task_as_failed(name, task, failure.explain(target.branch))
+        elif merged.files:
             conflict = await explain_file_conflict(self._repository, task.commit, merged.files, target)
             await self._log.reopen_task_for_conflict(name, task, conflict)
         else:
@@ -179,7 +197,7 @@ class BatchTester:
         sent back.
 
         A submission that conflicts only with an earlier submission in the chain is left for a later batch, since the
-        earlier submission may still fail its check.
+        earlier submission may still fail its check. So is one that has failed its acceptance command on top of them.
         """
         chain: dict[str, TrialMerge] = {}
         last: TrialMerge | None = None
@@ -209,7 +227,9 @@ class BatchTester:
             with suppress(RepositoryError):  # an earlier submission in the chain may have caused the error
                 if not isinstance(change := await self._find_own_change(snapshot, target, name), InseparableChange):
                     merged = await self.merge(last.commit, change or commit, snapshot)
-                    if isinstance(merged, TrialMerge):
+                    if isinstance(merged, TrialMerge) and not self._checks.acceptance.find_failure(
+                        snapshot, name, merged
+                    ):
                         return merged
         alone = await self._trial_merge_single_submission(snapshot, target, name)
         return MergerPassOutcome.NOTHING if last is not None and isinstance(alone, TrialMerge) else alone

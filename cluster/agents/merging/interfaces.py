@@ -267,10 +267,17 @@ class MergeRepository(Protocol):
         ...
 
     async def check(
-        self, commit: str, rules: TaskRules, seconds: float, on_start: CheckStartCallback = None
+        self,
+        commit: str,
+        rules: TaskRules,
+        seconds: float,
+        on_start: CheckStartCallback = None,
+        *,
+        reinstall: bool = True,
     ) -> CheckResult:
         """Run the setup command and the check once, in a new workspace with the files of ``commit``.
 
-        ``on_start`` is called once the workspace exists, before any command runs.
+        ``on_start`` is called once the workspace exists, before any command runs. Only without ``reinstall`` may a
+        cached result replace the setup command.
         """
         ...

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cluster.agents.checks.result import CheckResult, CheckStatus
+from cluster.agents.merging.acceptance import AcceptanceRunner
+from cluster.agents.merging.backoff import RetryBackoff
 from cluster.agents.merging.interfaces import MergeRepository, TrialMerge
 from cluster.agents.merging.log import MergerLog, QueueSnapshot
 from cluster.agents.merging.notes import MergerReporter
@@ -21,6 +23,7 @@ outside the repository.
 _OUTCOMES_BY_CHECK_STATUS = {
     CheckStatus.PASSED: CheckOutcome.PASSED,
     CheckStatus.SETUP_FAILED: CheckOutcome.SETUP_FAILED,
+    CheckStatus.SETUP_INCONCLUSIVE: CheckOutcome.SETUP_FAILED,
 }
 _TASKS_NAMED_MAX = 5
 
@@ -32,6 +35,8 @@ class CheckRecorder:
         self, repository: MergeRepository, log: MergerLog, notes: MergerReporter, clock: Clock, seconds: float
     ) -> None:
         self._repository, self._log, self._notes, self._clock, self._seconds = repository, log, notes, clock, seconds
+        self._backoff = RetryBackoff(clock)
+        self.acceptance = AcceptanceRunner(repository, clock, seconds)
 
     async def run_and_record_check(
         self,
@@ -50,7 +55,9 @@ class CheckRecorder:
         during a long check, that a person must act. A ``retest`` of files that are known to fail leaves the reasons
         unchanged.
 
-        Nothing is recorded if no workspace can be created, since that is retried every few seconds.
+        Raises:
+            RepositoryError: No workspace can be created, or the setup has failed and ``tasks`` are not known to be the
+                cause. No result is recorded then, so no task is blamed.
         """
 
         async def announce() -> None:
@@ -60,7 +67,11 @@ class CheckRecorder:
 
         rules, result, began = snapshot.rules, CheckResult(), self._clock.monotonic()
         if rules.check or rules.setup:
+            self._backoff.raise_while_paused(key := (merged.tree, rules.check_hash, purpose))
             result = await self._repository.check(merged.commit, rules, self._seconds, announce)
+            if tasks and result.status is CheckStatus.SETUP_INCONCLUSIVE:
+                advice = "SWOOSH keeps trying. If the work is the cause, send it back with `swoosh task retry`."
+                raise self._backoff.begin_pause(key, f"{result.text}\n{advice}")
         counted = tasks if purpose is CheckPurpose.BATCH else ()
         check = FinishedCheck(
             purpose=purpose,
@@ -78,7 +89,7 @@ class CheckRecorder:
         await self._log.record_check_result(check)
         if result.rewritten:
             self._notes.warnings.raise_warning_once(
-                build_rewritten_files_warning(result.rewritten), about=result.rewritten
+                build_rewritten_files_warning(result.rewritten, has_check=bool(rules.check)), about=result.rewritten
             )
             await self._notes.warnings.record_warning_changes(
                 snapshot.queue

@@ -236,7 +236,13 @@ class GitMergeRepository:
                 await store.push_to_remote(self._home.remote)
 
     async def check(
-        self, commit: str, rules: TaskRules, seconds: float, on_start: CheckStartCallback = None
+        self,
+        commit: str,
+        rules: TaskRules,
+        seconds: float,
+        on_start: CheckStartCallback = None,
+        *,
+        reinstall: bool = True,
     ) -> CheckResult:
         """Run the setup command and the check in a new workspace with the files of ``commit``."""
-        return await run_check(self._workspaces, commit, rules, seconds, on_start)
+        return await run_check(self._workspaces, commit, rules, seconds, on_start, reinstall=reinstall)

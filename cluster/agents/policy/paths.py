@@ -5,8 +5,9 @@ Such patterns define the protected paths, and the files that the submission gate
 
 from __future__ import annotations
 
+import posixpath
 import re
-from collections.abc import Sequence
+from collections.abc import Container, Iterable, Sequence
 from functools import lru_cache
 
 _GLOB_TOKEN_PATTERN = re.compile(r"(?<![^/])\*\*(?:/|\Z)|\*+|\\.|\[[!^]?+.[^\]]*\]|.", re.DOTALL)
@@ -28,6 +29,16 @@ def matches_path_patterns(patterns: Sequence[str], path: str) -> bool:
 def build_exact_path_pattern(path: str) -> str:
     """Build a gitignore-style pattern that matches exactly the file or folder at ``path``."""
     return "/" + re.sub(r"[\\*?\[]", r"\\\g<0>", path)
+
+
+def find_named_paths(text: str, folders: Iterable[str], paths: Container[str]) -> set[str]:
+    """Return those of ``paths`` that ``text`` names, relative to the top of the repository or to one of ``folders``.
+
+    A variable before a name, as in ``$ROOT/ci.sh``, may stand for any of these folders.
+    """
+    words = {word.lstrip("/") for word in re.findall(r"[\w./+-]+", re.sub(r"\$\w+", " ", text))}
+    named = (posixpath.normpath(posixpath.join(folder, word)) for folder in {"", *folders} for word in words)
+    return {path for path in named if path in paths}
 
 
 @lru_cache(maxsize=1024)

@@ -1,4 +1,4 @@
-"""Runs the project's check on the work for one pull request.
+"""Runs the project's check, and then the task's acceptance command, on the work for one pull request.
 
 The rules are those of the merge queue, for a batch with a single task.
 """
@@ -54,7 +54,9 @@ class PullCheckRunner:
         )
         match decision.decide_queue_step(row, results, retest=broken.is_retest_due):
             case decision.MergeBatch(_, check):
-                return check
+                if not await self._checks.acceptance.run_if_due(snapshot, name, trial.result):
+                    failure = self._checks.acceptance.find_failure(snapshot, name, trial.result)
+                    return TaskFailure(failure.explain(base)) if failure else check
             case decision.CheckBatch():
                 await self._checks.run_and_record_check(snapshot, CheckPurpose.BATCH, trial.result, [name])
             case decision.CheckTargetAlone():

@@ -12,7 +12,7 @@ the command and puts the work on a separate branch. For a goal, the worker plans
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine, Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple, TypeVar
@@ -26,6 +26,7 @@ from cluster.agents.interfaces import (
     GateRefusal,
     RepositoryError,
     SavedWork,
+    SetupInterrupted,
     Submission,
     UnusableDependencies,
 )
@@ -64,6 +65,10 @@ CONFLICT_RESOLUTIONS_MAX = 3
 
 If the work conflicts again, it is submitted anyway, and the merge queue's own limits apply.
 """
+PACKAGE_MANAGER_PAUSES = (2.0, 15.0, 60.0, 120.0, 300.0)
+"""If a package manager fails on finished work that is not known to be the cause, it runs again after each of these
+pauses, in seconds. Then the task waits for a person, since another run of the agent would not help.
+"""
 
 T = TypeVar("T")
 
@@ -90,6 +95,10 @@ class _ReworkRequest(NamedTuple):
 
     problem: str
     is_conflict: bool = False
+
+
+class _PackageManagerKeepsFailing(Exception):
+    """Signals that finished work cannot be submitted before a person has looked at a package manager's error."""
 
 
 def _build_follow_up(attempt: TaskAttempt, before: Ending | _ReworkRequest | None) -> prompts.FollowUpRun:
@@ -215,6 +224,12 @@ class Worker(PoolAgent):
             return stopped.ending
         except UnusableDependencies as error:
             return attempt.build_blocked_ending(error)
+        except _PackageManagerKeepsFailing as error:
+            await self._save_and_publish_unfinished_work(attempt)
+            return outcomes.build_question_ending(
+                "The work is saved, but its package manager keeps failing. Answer once that is fixed, or say what the "
+                f"agent must change.\n{error}"
+            )
         except DependencyMergeMissing as error:
             return outcomes.build_question_ending(str(error))
         except (RepositoryError, OSError) as error:
@@ -260,13 +275,15 @@ class Worker(PoolAgent):
         None of these steps needs the agent's model. Return the published submission, a request for rework, or the
         attempt's failure.
         """
-        completing = attempt.update_lock_files(saved)
-        completed = await await_unless_stopped(self.pool.clock, completing, partial(self._raise_if_claim_lost, attempt))
+        completed = await self._retry_package_manager(attempt, saved, attempt.update_lock_files)
         if isinstance(completed, GateRefusal):
             return await self._request_rework_or_fail(attempt, saved, "\n".join(completed.reasons))
         saved = completed
         is_unchanged = not (attempt.wrote or saved.rewritten) and saved.snapshot == saved.base
-        inspected = NO_CHANGE_SUBMISSION if is_unchanged else await attempt.run_submission_gate(saved, attempt.subject)
+        run_gate = partial(attempt.run_submission_gate, title=attempt.subject)
+        inspected = (
+            NO_CHANGE_SUBMISSION if is_unchanged else await self._retry_package_manager(attempt, saved, run_gate)
+        )
         if isinstance(inspected, GateRefusal):
             await attempt.publish_on_task_branch(saved)
             return outcomes.build_failed_ending("\n".join(inspected.reasons))
@@ -294,6 +311,22 @@ class Worker(PoolAgent):
             return _PublishedSubmission(tested, await attempt.publish_on_task_branch(saved, tested), attempt.summary)
         except PushContentRefused as error:
             return await self._request_rework_or_fail(attempt, saved, error.reason)
+
+    async def _retry_package_manager(
+        self, attempt: TaskAttempt, saved: SavedWork, step: Callable[[SavedWork], Awaitable[T]]
+    ) -> T:
+        """Take a ``step`` that may run a package manager on the work, with ``PACKAGE_MANAGER_PAUSES`` between tries."""
+        clock, pauses, look = self.pool.clock, iter(PACKAGE_MANAGER_PAUSES), partial(self._raise_if_claim_lost, attempt)
+        while True:
+            try:
+                return await await_unless_stopped(clock, step(saved), look)
+            except SetupInterrupted as error:
+                if (seconds := next(pauses, None)) is None:
+                    raise _PackageManagerKeepsFailing(str(error)) from None
+                self.say(f"tries again in {seconds:g} s: {str(error).splitlines()[0].removesuffix(':')}")
+                self.update_status(AgentActivity.WORKING, attempt.name, "waits for its package manager")
+                await await_unless_stopped(clock, clock.sleep(seconds), look)
+                saved = await attempt.save_work() or saved
 
     async def _move_work_onto_target(
         self, attempt: TaskAttempt, saved: SavedWork

@@ -92,6 +92,23 @@ class SetupCacheEntry:
         """Return whether an earlier run has shown that this setup's result cannot be copied."""
         return self._read_metadata() == _CacheMetadata(None)
 
+    @property
+    def has_result(self) -> bool:
+        """Return whether a result is cached."""
+        return (about := self._read_metadata()) is not None and about.kept is not None
+
+    async def discard_if_outdated(self, folders: Collection[str]) -> None:
+        """Stop using the cached result if the setup has just installed files with other names into ``folders``.
+
+        The key has then missed an input, or a package without a fixed version has a new release.
+        """
+        with suppress(OSError):
+            cached, new = [
+                await self._stat_recursively(top, folders) for top in (self._folder / _FILES, self._workspace)
+            ]
+            if any("__pycache__" not in name for name in cached.keys() ^ new.keys()):
+                (self._folder / _ABOUT).unlink()
+
     @asynccontextmanager
     async def acquire_lock(self, seconds: float) -> AsyncIterator[bool]:
         """Acquire the lock on this setup cache entry, waiting up to ``seconds`` for another run of the same setup

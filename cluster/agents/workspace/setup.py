@@ -1,4 +1,8 @@
-"""Runs a setup command that SWOOSH has chosen, or copies its result from an earlier workspace with the same inputs."""
+"""Runs a setup command that SWOOSH has chosen, or copies its result from an earlier workspace with the same inputs.
+
+Nobody can list all that a package manager reads. So a copy only saves time: a run that lets work merge, or that blames
+it, always reinstalls the packages.
+"""
 
 from __future__ import annotations
 
@@ -9,12 +13,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.agents.git.command import Git, build_inherited_environment
+from cluster.agents.policy.ecosystems.failures import was_killed
+from cluster.agents.policy.ecosystems.files import LOCK_FILE_NAMES
 from cluster.agents.policy.ecosystems.model import ProjectFiles
-from cluster.agents.policy.ecosystems.setups import (
-    ExternalSetupFailure,
-    RecognizedSetupCommand,
-    detect_external_setup_failure,
-)
+from cluster.agents.policy.ecosystems.setups import RecognizedSetupCommand
+from cluster.agents.policy.ecosystems.source_files import is_source_file
+from cluster.agents.policy.paths import find_named_paths
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
 from cluster.agents.process import CommandOutputFile
 from cluster.agents.workspace.folders import delete_folders, read_file_start
@@ -65,12 +69,13 @@ class SetupRun:
     output: CommandOutputFile
     run: Callable[[], Awaitable[CommandExit]]
 
-    async def install_packages(self, seconds: float, *, is_untouched: bool) -> CommandExit:
+    async def install_packages(self, seconds: float, *, is_untouched: bool, reinstall: bool) -> CommandExit:
         """Install the workspace's packages, from the cache or by running the setup command, and return how the command
         ended.
 
         Use the cache only if ``is_untouched`` says that no other command has changed the workspace. Wait up to
-        ``seconds`` for another run of the same setup.
+        ``seconds`` for another run of the same setup. With ``reinstall``, always run the command, and drop a cached
+        result that turns out to differ.
 
         Raises:
             GitError, OSError: The workspace cannot be read or written.
@@ -86,16 +91,20 @@ class SetupRun:
         if is_installed or not (is_untouched and self.setup.is_result_reusable):
             return await self._run_and_retry_if_killed(may_delete=not is_installed)
         paths = await self.git.read_nul_terminated_entries("ls-files", "-z", "--cached", "--others")
-        inputs = {name: read_file_start(folder / name) for name in self.setup.select_input_files(paths)}
+        inputs = self._read_input_files(paths)
         anchor = self.root if folder.is_relative_to(self.root) else folder.parent.parent
         prepared = SetupCacheEntry(
             self.root, await self._compute_cache_key(anchor, paths, inputs), folder, anchor, self.clock
         )
-        if await prepared.restore_into_workspace():
+        if reinstall and prepared.has_result:
+            if (ended := await self._run_and_retry_if_killed(may_delete=True)).succeeded:
+                await prepared.discard_if_outdated(self.setup.install_folders)
+            return ended
+        if not reinstall and await prepared.restore_into_workspace():
             return self._report_cache_hit()
         async with prepared.acquire_lock(seconds) as has_turn:
             if has_turn and not prepared.is_uncacheable:
-                if await prepared.restore_into_workspace():
+                if not reinstall and await prepared.restore_into_workspace():
                     return self._report_cache_hit()
                 before = await prepared.stat_workspace_files()
                 if (ended := await self._run_and_retry_if_killed(may_delete=True)).succeeded:
@@ -103,10 +112,24 @@ class SetupRun:
                 return ended
         return await self._run_and_retry_if_killed(may_delete=True)
 
+    def _read_input_files(self, paths: Sequence[str]) -> dict[str, bytes]:
+        """Read the setup's usual inputs, and the files that these name, as with `-r deps/base.txt`.
+
+        A manifest also names its entry points and its README, which change often and decide nothing.
+        """
+        candidates = {path for path in paths if not (is_source_file(path) or path.endswith((".md", ".rst")))}
+        inputs, waiting = dict[str, bytes](), self.setup.select_input_files(paths)
+        while waiting:
+            if (name := waiting.pop()) not in inputs:
+                content = inputs[name] = read_file_start(self.record.folder / name)
+                if not name.endswith(LOCK_FILE_NAMES) and b"\0" not in content:
+                    waiting += find_named_paths(content.decode(errors="replace"), [os.path.dirname(name)], candidates)
+        return dict(sorted(inputs.items()))
+
     async def _run_and_retry_if_killed(self, *, may_delete: bool) -> CommandExit:
         """Run the setup command. If it was killed, delete its partial output, and run it once more."""
         ended = await self.run()
-        if detect_external_setup_failure(ended, "") is not ExternalSetupFailure.KILLED:
+        if not was_killed(ended):
             return ended
         if may_delete and self.setup.install_folders:
             await delete_folders(*(self.record.folder / name for name in self.setup.install_folders))

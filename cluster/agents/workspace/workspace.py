@@ -28,12 +28,8 @@ from cluster.agents.interfaces import (
     SetupFailed,
     SetupInterrupted,
 )
-from cluster.agents.policy.ecosystems.setups import (
-    ADVICE_BY_INTERRUPTION,
-    RecognizedSetupCommand,
-    detect_external_setup_failure,
-    recognize_setup_command,
-)
+from cluster.agents.policy.ecosystems.failures import ADVICE_BY_SETUP_FAILURE, SetupFailureCause, classify_setup_failure
+from cluster.agents.policy.ecosystems.setups import RecognizedSetupCommand, recognize_setup_command
 from cluster.agents.policy.rules import NOTIFY_URLS_VARIABLE
 from cluster.agents.policy.runs import CommandExit
 from cluster.agents.process import CommandOutputFile, run_command
@@ -198,8 +194,10 @@ class GitWorkspace:
             await git("clean", "--quiet", "-ffd")
             await check_out_submodules(git, self._source)
 
-    async def run_setup(self, rules: TaskRules, on_line: Callable[[str], None] | None = None) -> None:
-        """Run the project's setup command, if the project has one.
+    async def run_setup(
+        self, rules: TaskRules, on_line: Callable[[str], None] | None = None, *, reinstall: bool = False
+    ) -> None:
+        """Run the project's setup command, if the project has one. With ``reinstall``, copy no cached result.
 
         Raises:
             SetupFailed: The command failed, or took too long.
@@ -207,17 +205,16 @@ class GitWorkspace:
         if rules.setup:
             with self._convert_to_repository_error("cannot be made"):
                 output = self._open_setup_log(on_line)
-                if not (ended := await self.run_or_restore_setup_script(rules.setup, output)).succeeded:
-                    raise SetupFailed(_format_command_failure(f"the setup command `{rules.setup}`", ended, output))
+                ended = await self.run_or_restore_setup_script(rules.setup, output, reinstall=reinstall)
+                _raise_if_failed(f"the setup command `{rules.setup}`", rules.setup, ended, output)
 
-    async def run_or_restore_setup_script(self, script: str, output: CommandOutputFile) -> CommandExit:
+    async def run_or_restore_setup_script(
+        self, script: str, output: CommandOutputFile, *, reinstall: bool
+    ) -> CommandExit:
         """Run the setup command ``script``, and return how it ended.
 
         If SWOOSH recognizes the script as a setup command that it has chosen itself, a cached result may be copied
-        instead.
-
-        Raises:
-            SetupInterrupted: A recognized command has failed for a reason that is unrelated to the workspace's files.
+        instead, unless ``reinstall`` is set.
         """
         is_first, self._setup = self._setup is None, recognize_setup_command(script)
         command = self.command(("sh", "-c", script))
@@ -233,9 +230,7 @@ class GitWorkspace:
             output,
         )
         installation = SetupRun(*parts, partial(self._run_setup_command, command, output))
-        ended = await installation.install_packages(SETUP_TIMEOUT_SECONDS, is_untouched=is_first)
-        _raise_if_setup_interrupted(f"the setup command `{script}`", ended, output)
-        return ended
+        return await installation.install_packages(SETUP_TIMEOUT_SECONDS, is_untouched=is_first, reinstall=reinstall)
 
     async def update_dependencies(self, saved: SavedWork, rules: TaskRules) -> bool:
         """If the ``saved`` work changes the project's dependencies, update the lock files and installed packages.
@@ -416,9 +411,7 @@ class GitWorkspace:
         with self._convert_to_repository_error("cannot be made"):
             output = self._open_setup_log()
             ended = await self._run_setup_command(self.command(words, is_hook=True), output)
-            _raise_if_setup_interrupted(what, ended, output)
-            if not ended.succeeded:
-                raise SetupFailed(_format_command_failure(what, ended, output))
+            _raise_if_failed(what, " ".join(words), ended, output)
 
     def _open_setup_log(self, on_line: Callable[[str], None] | None = None) -> CommandOutputFile:
         append, self._has_log = self._has_log, True
@@ -458,10 +451,10 @@ def _join_project_commands(rules: TaskRules) -> str:
     return f"{rules.setup or ''}\n{rules.check}"
 
 
-def _format_command_failure(what: str, ended: CommandExit, output: CommandOutputFile) -> str:
-    return f"{what} {ended} (all output: {output.path}):\n{output.read_sanitized_tail() or 'it printed nothing'}"
-
-
-def _raise_if_setup_interrupted(what: str, ended: CommandExit, output: CommandOutputFile) -> None:
-    if cause := detect_external_setup_failure(ended, output.read_raw_tail()):
-        raise SetupInterrupted(f"{_format_command_failure(what, ended, output)}\n{ADVICE_BY_INTERRUPTION[cause]}")
+def _raise_if_failed(what: str, script: str, ended: CommandExit, output: CommandOutputFile) -> None:
+    if ended.succeeded:
+        return
+    message = f"{what} {ended} (all output: {output.path}):\n{output.read_sanitized_tail() or 'it printed nothing'}"
+    if (cause := classify_setup_failure(script, ended, output.read_raw_tail())) is SetupFailureCause.PROJECT:
+        raise SetupFailed(message)
+    raise SetupInterrupted(f"{message}\n{ADVICE_BY_SETUP_FAILURE[cause]}")

@@ -13,6 +13,7 @@ from cluster.agents.interfaces import SandboxMode
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
+from tests.helpers import scripted_claude
 from tests.helpers.merging import sure
 from tests.helpers.needs import needs
 from tests.helpers.scripts import Story, until
@@ -79,6 +80,38 @@ async def test_a_task_cannot_escape_its_acceptance_command_by_changing_nothing(s
     assert not await story.run("alice", "echo COMPLETE")
     task = await story.task("parser")
     assert (task.state, task.claims, task.failures) == ("STUCK", 1, 2) and "cat: answer" in task.reasons[-1]
+
+
+@pytest.mark.parametrize("command", ["no-such-program answer", "no-such-program | grep 42", "cat (answer"])
+async def test_work_waits_for_a_person_if_the_shell_cannot_start_its_acceptance_command(story, command):
+    await add_with_acceptance(story, command)
+    assert await story.run("alice", "echo 42 > answer")
+    task = await story.task("parser")
+    assert task.failures == 0 and "cannot start its acceptance command" in task.holds[0]
+
+
+async def test_an_acceptance_command_that_cannot_start_for_a_new_reason_sends_the_work_back(story):
+    await add_with_acceptance(story, "./answer")
+    assert not await story.run("alice", "echo true > answer")
+    assert "Permission denied" in (await story.task("parser")).reasons[-1]
+
+
+@pytest.mark.parametrize(("failures", "state"), [(1, "DONE"), (2, "STUCK")])
+async def test_a_package_manager_that_fails_for_an_unknown_reason_starts_no_agent(
+    story, tmp_path, monkeypatch, failures, state
+):
+    monkeypatch.setattr("cluster.agents.runner.worker.PACKAGE_MANAGER_PAUSES", (0,))
+    monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=":")
+    scripted_claude.script(
+        tmp_path / "bin" / "uv", f'echo >>"$0.runs"; echo 418 teapot; test $(wc -l <"$0.runs") -gt {failures}'
+    )
+    story.atlas.commit({"pyproject.toml": "[project]\n", "uv.lock": "\n"})
+    await story.add("parser", check="uv run pytest")
+    await story.run("alice", f"echo run >>{tmp_path}/runs; echo 'dependencies = []' >>pyproject.toml")
+    task = await story.task("parser")
+    assert (task.state, task.failures, (tmp_path / "runs").read_text()) == (state, 0, "run\n")
+    assert state == "DONE" or "418 teapot" in task.wait.reason
+    assert "dependencies" in story.atlas.git("show", "swoosh/tasks/parser:pyproject.toml")
 
 
 async def test_an_acceptance_command_that_hangs_has_an_unknown_result(story):

@@ -47,7 +47,7 @@ class Checker:
     async def write_combined_commit(self, base, commit, files):
         return {"app.py": "new_tests", "pytest.ini": "old_settings"}.get(files.restored[0], "old_tests")
 
-    async def run_command_on_commit(self, commit, rules, command, *, alone, with_report):
+    async def run_command_on_commit(self, commit, rules, command, *, alone, with_report, reinstall):
         name = commit if command == rules.check else f"accept_{commit}"
         self.calls.append(name + " alone" * alone)
         await asyncio.sleep(0)

@@ -52,7 +52,7 @@ async def test_a_failing_setup_is_an_error(atlas):
 
 async def test_files_that_would_become_part_of_every_submission_are_named(atlas):
     setup, check = (await trial(atlas, setup="echo 2 > lock", check="mkdir out; touch out/a out/b")).warnings
-    assert setup.startswith("the setup command writes") and ": lock." in setup
+    assert setup.startswith("the setup command rewrites committed files: lock.") and ".gitignore" not in setup
     assert check.startswith("the check writes") and ": out/." in check
 
 

@@ -336,3 +336,13 @@ async def test_work_waits_while_the_signing_program_fails_or_asks(team, tmp_path
     team.git("config", "swoosh.sign", "false")
     await team.help()
     assert ((await team.task()).is_delivered, is_signed(team)) == (True, False)
+
+
+async def test_no_request_is_opened_for_work_that_fails_its_acceptance_command_on_the_newest_base(team):
+    sure(await team.board("op").revise([{"id": "parser", "acceptance": "test ! -e news || grep news parser"}]))
+    attempt = await team.attempt()
+    team.push("main", {"news": "text\n"})
+    await team.hand_in(attempt, {"parser": "first\n"})
+    await team.help()
+    assert "acceptance command" in (await team.task()).reasons[-1] and not team.forge.pulls()
+    assert [await team.deliver({"parser": "news\n"})] == team.forge.pulls()

@@ -8,6 +8,7 @@ import os
 
 import pytest
 
+from cluster.agents.checks.result import CheckStatus
 from cluster.agents.checks.running import run_check
 from cluster.agents.interfaces import AgentIdentity, SandboxMode, SetupFailed, SetupInterrupted
 from cluster.agents.local.cleaning.items import Removability
@@ -69,7 +70,7 @@ async def test_a_copy_names_its_own_workspace_and_has_no_edit_of_an_agent(user, 
     assert inside(second, "echo second >readme; tool; cat .venv/link .venv/installed; git status --short").split(
         "\n"
     ) == [*("second", "second", "dependencies = []", " M readme")]
-    assert (await run_check(await user.workspaces(sandbox), "main", WITH_UV, 60)).passed
+    assert (await run_check(await user.workspaces(sandbox), "main", WITH_UV, 60, reinstall=False)).passed
     assert runs(user) == 1
     assert (second.folder / ".venv" / "installed").stat().st_nlink == 1
 
@@ -87,11 +88,13 @@ async def test_the_setup_runs_again_only_for_other_inputs(user, monkeypatch):
         (ADD.format("pad"), 2),
         ("mkdir new; touch new/__init__.py", 3),
         ("echo 'import os' >new/__init__.py", 3),
-        ("echo '# maturin' >>pyproject.toml", 4),
-        ("echo more >>parser.py", 5),
+        ("echo -r new/a.in >requirements.txt; echo -c b.in >new/a.in; echo -r a.in >new/b.in", 4),
+        ("echo pad==2 >>new/b.in", 5),
+        ("echo '# maturin' >>pyproject.toml", 6),
+        ("echo more >>parser.py", 7),
     ]:
         user.sh(f"{change}; {COMMIT} Change --allow-empty")
-        assert (await run_check(await user.workspaces(), "main", WITH_UV, 60)).passed
+        assert (await run_check(await user.workspaces(), "main", WITH_UV, 60, reinstall=False)).passed
         assert runs(user) == count, change
     assert len(await kept(user)) == 2
 
@@ -130,15 +133,32 @@ async def test_a_killed_setup_runs_again_without_what_it_has_left(user):
 
 @pytest.mark.parametrize(
     ("trouble", "advice"),
-    [("sleep 60", "may wait for"), ("kill -9 $$", "lack of memory"), ("echo dns error; exit 2", "check the network")],
+    [
+        ("sleep 60", "may wait for"),
+        ("kill -9 $$", "lack of memory"),
+        ("echo dns error; exit 2", "check the network"),
+        ("echo 429 Too Many Requests; exit 2", "It is unknown whether"),
+    ],
 )
 async def test_a_setup_that_is_interrupted_is_no_failure_of_the_check(user, monkeypatch, trouble, advice):
     if "sleep" in trouble:
         monkeypatch.setattr("cluster.agents.workspace.workspace.SETUP_TIMEOUT_SECONDS", 0.1)
     (user.home_folder / "trouble").write_text(trouble)
     with pytest.raises(SetupInterrupted, match=advice):
-        await run_check(await user.workspaces(), "main", WITH_UV, 60)
+        await user.open(setup=SETUP)
+    result = await run_check(await user.workspaces(), "main", WITH_UV, 60)
+    assert result.status is CheckStatus.SETUP_INCONCLUSIVE and advice in result.text
     assert not await kept(user)
+
+
+async def test_the_check_gets_the_packages_of_a_file_that_the_key_misses_and_so_do_later_workspaces(user):
+    (user.home_folder / "trouble").write_text('touch ".venv/$(cat readme)"')
+    await user.open(setup=SETUP)
+    user.sh(f"echo pad-2 >readme; {COMMIT} Upgrade")
+    rules = TaskRules(check="test -e .venv/pad-2 -a ! -e .venv/hello", setup=SETUP)
+    for reinstall, count in [(True, 2), (False, 3), (True, 4), (False, 4)]:
+        assert (await run_check(await user.workspaces(), "main", rules, 60, reinstall=reinstall)).passed
+        assert runs(user) == count
 
 
 async def test_clean_removes_results_and_downloads(user):

@@ -151,7 +151,9 @@ class _TestRunComparer:
 
     def _derive_acceptance_findings(self) -> Iterator[Finding]:
         after = self._results.get(RunKind.ACCEPTANCE_AFTER)
-        if after and not after.passed:
+        if after and after.start_error and after.outcome is RunOutcome.CANNOT_START:
+            yield build_finding(FindingKind.ACCEPTANCE_CANNOT_START, [after.start_error])
+        elif after and not after.passed:
             yield build_finding(FindingKind.ACCEPTANCE_UNKNOWN, _list_first_output_line(after))
         elif self._get_result(RunKind.ACCEPTANCE_BEFORE).passed:
             yield build_finding(FindingKind.ACCEPTANCE_PROVES_NOTHING)

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from cluster.agents.evidence.policy.reports import NoReportReason, RunnerReport
 from cluster.agents.policy import text
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
+from cluster.agents.policy.submissions.acceptance import find_shell_start_error
 from swoosh.state import EvidenceRun, RunKind, RunOutcome
 
 _BUILD_FAILURE_PATTERN = re.compile(
@@ -36,6 +37,7 @@ class RunResult:
         seconds: how long the last run of the command itself took.
         starts: how many times the command was started for this result.
         total_seconds: the total time spent on this result, including the creation of workspaces.
+        start_error: the message with which the shell has refused to start the command, if it has.
     """
 
     outcome: RunOutcome
@@ -45,6 +47,7 @@ class RunResult:
     seconds: float = 0.0
     starts: int = 0
     total_seconds: float = 0.0
+    start_error: str | None = None
 
     @property
     def passed(self) -> bool:
@@ -92,7 +95,8 @@ class RunResult:
 def make_run_result(command: str, ended: CommandExit, report: RunnerReport | NoReportReason, output: str) -> RunResult:
     """Return the result of a command from its exit status, its test report and its ``output``."""
     message = "" if ended.succeeded else f"`{text.to_short_line(command)}` {ended}:\n{_excerpt_failure_output(output)}"
-    return RunResult(_classify_outcome(ended, report, output), report, message, seconds=ended.seconds)
+    outcome, start_error = _classify_outcome(ended, report, output), find_shell_start_error(command, ended, output)
+    return RunResult(outcome, report, message, seconds=ended.seconds, start_error=start_error)
 
 
 def _classify_outcome(ended: CommandExit, report: RunnerReport | NoReportReason, output: str) -> RunOutcome:

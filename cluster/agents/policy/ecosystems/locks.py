@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from posixpath import basename, dirname, join
@@ -11,12 +10,6 @@ from cluster.agents.policy.ecosystems.files import DEPENDENCY_SECTIONS_BY_FILE, 
 from cluster.agents.policy.ecosystems.model import Ecosystem, ProjectFiles
 from cluster.agents.policy.ecosystems.table import ECOSYSTEMS
 from cluster.agents.policy.paths import matches_path_patterns
-
-_NETWORK_ERROR_PATTERN = re.compile(
-    r"ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|dns error|connection refused|could(?: not|n't) resolve host"
-    r"|failure in name resolution|network is unreachable|all attempts to connect|no such host|service unavailable",
-    re.IGNORECASE,
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,8 +69,3 @@ def find_nearest_lock_files(manifests: Iterable[str], paths: Collection[str], co
                 found += [each for each in locks if each.ecosystem.is_mentioned_in_script(commands)] or locks
                 break
     return list(dict.fromkeys(found))
-
-
-def mentions_network_error(output: str) -> bool:
-    """Return whether a package manager's output says that it could not reach its registry."""
-    return _NETWORK_ERROR_PATTERN.search(output) is not None

@@ -10,17 +10,12 @@ import re
 import shlex
 from collections.abc import Iterable
 from dataclasses import dataclass
-from enum import Enum, auto
 
-from cluster.agents.policy.ecosystems.locks import mentions_network_error
 from cluster.agents.policy.ecosystems.model import Ecosystem, PackageInstallRecipe, ProjectFiles
 from cluster.agents.policy.ecosystems.table import ECOSYSTEMS
 from cluster.agents.policy.paths import matches_path_patterns
-from cluster.agents.policy.runs import CommandEndCause, CommandExit
 
 _ARGUMENTS_PATTERN = r"(?: [\w./=\[\]',-]+)*(?: && |\Z)"
-_KILLED_EXIT_CODES = (128 + 9, 128 + 15)
-"""A shell or a sandbox reports SIGKILL and SIGTERM with these exit codes."""
 
 
 def build_setup_command(setup: PackageInstallRecipe, files: ProjectFiles) -> str:
@@ -95,32 +90,3 @@ def recognize_setup_command(command: str) -> RecognizedSetupCommand | None:
         else:
             return None
     return RecognizedSetupCommand(command, tuple(parts)) if parts else None
-
-
-class ExternalSetupFailure(Enum):
-    """Names a reason for a package manager's failure that is independent of the project's files."""
-
-    KILLED = auto()
-    TIMEOUT = auto()
-    NO_NETWORK = auto()
-
-
-ADVICE_BY_INTERRUPTION = {
-    ExternalSetupFailure.KILLED: "Something has killed it, perhaps for lack of memory.",
-    ExternalSetupFailure.TIMEOUT: "It may wait for a registry, a lock or a password; try it in your checkout.",
-    ExternalSetupFailure.NO_NETWORK: "It could not reach its registry; check the network and your proxy settings.",
-}
-
-
-def detect_external_setup_failure(ended: CommandExit, output: str) -> ExternalSetupFailure | None:
-    """Return the external cause of a package manager's failure: a kill, a timeout or a network error.
-
-    Return None if the command succeeded, or if the project's files may be the cause.
-    """
-    if ended.stop is CommandEndCause.SIGNAL or (
-        ended.stop is CommandEndCause.EXITED and ended.code in _KILLED_EXIT_CODES
-    ):
-        return ExternalSetupFailure.KILLED
-    if ended.stop is not CommandEndCause.EXITED:
-        return ExternalSetupFailure.TIMEOUT
-    return ExternalSetupFailure.NO_NETWORK if not ended.succeeded and mentions_network_error(output) else None

@@ -155,15 +155,18 @@ def format_full_warning(warning: MergeWarning) -> str:
     return f"{text}{separator}{warning.advice}" if warning.advice else text
 
 
-def build_rewritten_files_warning(paths: Sequence[str]) -> MergeWarning:
+def build_rewritten_files_warning(paths: Sequence[str], *, has_check: bool) -> MergeWarning:
     """Build the warning that the setup command or the check has modified the tracked files ``paths``.
 
     The content that passed the check then differs from the content that is merged.
     """
-    text = f"The setup or the check rewrites {format_path_list(paths)}, so it has passed on files that are not merged"
-    return MergeWarning(
-        MergerProblem.FILES_REWRITTEN, text, advice="Run it in your checkout, and commit or ignore the files."
+    names = format_path_list(paths)
+    text = (
+        f"The setup or the check rewrites {names}, so the check has passed on files that are not merged"
+        if has_check
+        else f"The setup rewrites {names}, and that change is not merged"
     )
+    return MergeWarning(MergerProblem.FILES_REWRITTEN, text, advice="Run it in your checkout, and commit the result.")
 
 
 def build_submission_error_warning(task: str, why: str) -> MergeWarning:

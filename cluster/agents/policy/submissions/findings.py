@@ -45,6 +45,9 @@ _DESCRIPTION_BY_FINDING_KIND: Mapping[str, _FindingDescription] = {
     FindingKind.FILES_REWRITTEN: _FindingDescription(
         60, "the setup or the check rewrites tracked files, and that is not merged"
     ),
+    FindingKind.ACCEPTANCE_CANNOT_START: _FindingDescription(
+        59, "`sh` cannot start its acceptance command, with or without the work"
+    ),
     FindingKind.ACCEPTANCE_UNKNOWN: _FindingDescription(58, "it is unknown whether it passes its acceptance command"),
     FindingKind.OLD_TESTS_BROKEN: _FindingDescription(55, "old tests no longer build or import, so they prove nothing"),
     FindingKind.REPORT_UNREADABLE: _FindingDescription(
@@ -80,6 +83,7 @@ _LABEL_BY_RUN_OUTCOME: Mapping[str, str] = {
     RunOutcome.FLAKY: "failed once and passed once",
     RunOutcome.TIMED_OUT: "unknown, stopped at the time limit",
     RunOutcome.UNKNOWN: "unknown",
+    RunOutcome.CANNOT_START: "could not be started",
     RunOutcome.NOT_NEEDED: "not needed",
     RunOutcome.TOO_SLOW: "not run, because the check takes too long",
     RunOutcome.NOT_RUN: "not run",
@@ -205,8 +209,8 @@ class SubmissionEvidence:
     def holds(self) -> tuple[str, ...]:
         """These are the reasons why only a person may approve the submission.
 
-        They are the findings which say that it weakens the check.
-
-        Once merged, such a submission would weaken the check for every later task.
+        A submission that weakens the check would do so for every later task. And only a person can do without an
+        acceptance command that cannot be started.
         """
-        return tuple(format_finding(each) for each in self.findings if each.kind == FindingKind.CHECK_WEAKENED)
+        kinds = (FindingKind.CHECK_WEAKENED, FindingKind.ACCEPTANCE_CANNOT_START)
+        return tuple(format_finding(each) for each in self.findings if each.kind in kinds)
