@@ -22,7 +22,7 @@ from cluster.agents.forges.base import (
 )
 from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.forge_type import ForgeType, RunForgeProgram
-from cluster.agents.forges.github_checks import read_check_runs
+from cluster.agents.forges.github_checks import GitHubCheckReader
 from cluster.agents.forges.github_style import GitHubStyleClient, extract_quoted_lines, parse_comment
 from cluster.agents.forges.http import ForgeHttpConventions, RequestRejected
 from cluster.agents.forges.interface import ForgeError, ForgeItemNotFound, TokenLacksPermission
@@ -99,8 +99,8 @@ class GitHubClient(GitHubStyleClient):
     DRAFT_PREFIX, DRAFT_TITLE = "[Draft] ", re.compile(r"^\[Draft\] ")  # only where the repository has no drafts
 
     @cached_property
-    def _failed_jobs(self) -> dict[int, LenientJson]:
-        return {}
+    def _checks(self) -> GitHubCheckReader:
+        return GitHubCheckReader(self._http)
 
     async def read_repository(self) -> ForgeRepository:
         reply = await self._http.request("GET", "")
@@ -304,7 +304,7 @@ class GitHubClient(GitHubStyleClient):
         return set()
 
     async def read_commit_checks(self, commit: str) -> list[ForgeCheck]:
-        return await self._read_commit_statuses(commit) + await read_check_runs(self._http, commit, self._failed_jobs)
+        return await self._read_commit_statuses(commit) + await self._checks.read_check_runs(commit)
 
     async def read_check_log(self, check: ForgeCheck) -> str | None:
         if check.id.startswith("job-"):

@@ -7,6 +7,7 @@ the conclusion ``failure`` too, and only its steps show the difference.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 
 from cluster.agents.forges.documents import LenientJson
@@ -28,46 +29,55 @@ _JOBLESS_WORKFLOW_CONCLUSIONS = ("action_required", "startup_failure")
 _CACHED_JOBS_MAX = 1_024
 
 
-async def read_check_runs(http: ForgeHttpClient, commit: str, known_jobs: dict[int, LenientJson]) -> list[ForgeCheck]:
-    """Read the check runs of a commit, except the jobs of workflow runs that a later run has replaced.
+class GitHubCheckReader:
+    """Reads the check runs of commits. It caches failed jobs, since the steps of a job that has ended do not change."""
 
-    ``known_jobs`` caches failed jobs by their numbers, since the steps of a job that has ended do not change.
-    """
-    try:
-        runs = await http.list_all_items(f"/commits/{commit}/check-runs", member="check_runs")
-    except TokenLacksPermission:  # a fine-grained token cannot be given the permission Checks
-        workflows = _select_latest_runs(await _read_workflow_runs(http, commit))
-        jobs = [
-            _parse_job_as_check(job, workflow)
-            for workflow in workflows
-            for job in await _read_workflow_jobs(http, workflow)
-        ]
-        return jobs + _build_jobless_workflow_checks(workflows)
-    try:
-        all_workflows = await _read_workflow_runs(http, commit)
-    except (TokenLacksPermission, ForgeItemNotFound):  # Actions is turned off, or the token may not read it
-        all_workflows = []
-    workflows, by_suite, checks = (
-        _select_latest_runs(all_workflows),
-        {each["check_suite_id"].number: each for each in all_workflows},
-        [],
-    )
-    if len(known_jobs) >= _CACHED_JOBS_MAX:
-        known_jobs.clear()
-    unread = (run for run in runs if run["conclusion"].text == "failure" and run["id"].number not in known_jobs)
-    unread_suites = {run["check_suite"]["id"].number for run in unread}
-    for each in workflows:
-        if each["check_suite_id"].number in unread_suites and each["conclusion"].text != "success":
-            read = await _read_jobs_if_allowed(http, each)
-            known_jobs.update((job["id"].number, job) for job in read if job["conclusion"].text == "failure")
-    for run in runs:
-        if run["app"]["slug"].text != "github-actions":
-            checks.append(_parse_check_run("check", run))
-        elif (workflow := by_suite.get(run["check_suite"]["id"].number)) is None:
-            checks.append(_parse_check_run("job", run))
-        elif workflow in workflows:
-            checks.append(_parse_job_as_check(known_jobs.get(run["id"].number, run), workflow))
-    return checks + _build_jobless_workflow_checks(workflows)
+    def __init__(self, http: ForgeHttpClient) -> None:
+        self._http = http
+        self._failed_jobs = dict[int, LenientJson]()
+
+    async def read_check_runs(self, commit: str) -> list[ForgeCheck]:
+        """Read the check runs of a commit, except the jobs of workflow runs that a later run has replaced."""
+        try:
+            runs = await self._http.list_all_items(f"/commits/{commit}/check-runs", member="check_runs")
+        except TokenLacksPermission:  # a fine-grained token cannot be given the permission Checks
+            workflows = _select_latest_runs(await _read_workflow_runs(self._http, commit))
+            jobs = [
+                _parse_job_as_check(job, workflow)
+                for workflow in workflows
+                for job in await _read_workflow_jobs(self._http, workflow)
+            ]
+            return jobs + _build_jobless_workflow_checks(workflows)
+        try:
+            all_workflows = await _read_workflow_runs(self._http, commit)
+        except (TokenLacksPermission, ForgeItemNotFound):  # Actions is turned off, or the token may not read it
+            all_workflows = []
+        workflows, by_suite, checks = (
+            _select_latest_runs(all_workflows),
+            {each["check_suite_id"].number: each for each in all_workflows},
+            [],
+        )
+        await self._read_new_failed_jobs(runs, workflows)
+        for run in runs:
+            if run["app"]["slug"].text != "github-actions":
+                checks.append(_parse_check_run("check", run))
+            elif (workflow := by_suite.get(run["check_suite"]["id"].number)) is None:
+                checks.append(_parse_check_run("job", run))
+            elif workflow in workflows:
+                checks.append(_parse_job_as_check(self._failed_jobs.get(run["id"].number, run), workflow))
+        return checks + _build_jobless_workflow_checks(workflows)
+
+    async def _read_new_failed_jobs(self, runs: list[LenientJson], workflows: list[LenientJson]) -> None:
+        """Cache the jobs behind the failed check ``runs``. Unlike check runs, jobs list their steps."""
+        if len(self._failed_jobs) >= _CACHED_JOBS_MAX:
+            self._failed_jobs.clear()
+        new = [run for run in runs if run["conclusion"].text == "failure" and run["id"].number not in self._failed_jobs]
+        for workflow in workflows:
+            jobs = [run for run in new if run["check_suite"]["id"].number == workflow["check_suite_id"].number]
+            if jobs and workflow["conclusion"].text != "success":
+                with suppress(TokenLacksPermission, ForgeItemNotFound):  # the check runs are cached instead
+                    jobs = await _read_workflow_jobs(self._http, workflow)
+                self._failed_jobs.update((job["id"].number, job) for job in jobs if job["conclusion"].text == "failure")
 
 
 async def _read_workflow_runs(http: ForgeHttpClient, commit: str) -> list[LenientJson]:
@@ -76,17 +86,6 @@ async def _read_workflow_runs(http: ForgeHttpClient, commit: str) -> list[Lenien
 
 async def _read_workflow_jobs(http: ForgeHttpClient, workflow: LenientJson) -> list[LenientJson]:
     return await http.list_all_items(f"/actions/runs/{workflow['id'].number}/jobs", member="jobs")
-
-
-async def _read_jobs_if_allowed(http: ForgeHttpClient, workflow: LenientJson) -> list[LenientJson]:
-    """Read the jobs of a workflow run. Unlike check runs, jobs list their steps.
-
-    Return an empty list if the token may not read them.
-    """
-    try:
-        return await _read_workflow_jobs(http, workflow)
-    except (TokenLacksPermission, ForgeItemNotFound):
-        return []
 
 
 def _select_latest_runs(workflows: list[LenientJson]) -> list[LenientJson]:
