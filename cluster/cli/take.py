@@ -34,7 +34,7 @@ from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import MergeQueue
 
 _CHECK_STATE_MESSAGES = {
-    TakeCheckState.NOT_NEEDED: "The project has no check.",
+    TakeCheckState.NOT_NEEDED: "Nothing was tested, because the project has no check.",
     TakeCheckState.PASSED_IN_QUEUE: "The merge queue has checked exactly these files.",
     TakeCheckState.DUE: "The check would run first, since these files were never checked together.",
     TakeCheckState.PASSED: "The check has passed.",

@@ -125,3 +125,9 @@ async def test_a_joined_cluster_is_asked(machine, operator):
         ClusterMembershipFile((operator.url,), "default"), Key.generate()
     )
     assert read(await typed("doctor", machine.top, "-o", "json"))["cluster"] == f"ok: it answers at {operator.url}"
+
+
+def test_the_check_is_shown_but_not_run(machine):
+    assert machine.examined()["check"].startswith("warning: SWOOSH found no test command")
+    machine.repository.commit({"Makefile": "test:\n\tfalse\n"})
+    assert machine.examined()["check"].startswith("ok: `make test`, found in Makefile")

@@ -12,11 +12,11 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.agents.home import ClusterMembershipFile, RepositoryHome, find_repository_home
+from cluster.agents.local.check_search import find_check_candidates
 from cluster.agents.local.membership import ClusterJoinOptions, join_cluster
 from cluster.agents.local.monitor import RunLog, RunMonitor
 from cluster.agents.local.node_ports import choose_base_port
 from cluster.agents.local.project import raise_if_target_ahead_of_new_base
-from cluster.agents.local.trial import detect_test_commands
 from cluster.agents.names import try_lock_file
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.reports.report import RunRecord
@@ -106,7 +106,7 @@ async def test_the_check_is_found_in_committed_files_only(tmp_path: Path) -> Non
     atlas = Repository(tmp_path / "atlas")
     commit = atlas.commit({"tests/test_parser.py": "", "justfile/readme": "test:\n"})
     (atlas.path / "Makefile").write_text("test:\n")
-    (found,) = await detect_test_commands(await find_repository_home(atlas.path), commit)
+    (found,) = (await find_check_candidates(await find_repository_home(atlas.path), commit)).detected
     assert (found.command, found.source) == ("python3 -m pytest", "tests/test_parser.py")
 
 

@@ -140,7 +140,7 @@ def test_a_found_check_that_already_fails_does_not_block_the_work(user):
     done = user.types(*user.up, "--until-done")
     assert done.returncode == 0 and {"parser.txt", "docs.txt"} <= user.merged_files()
     for said in (done.stderr, done.stdout, user.types("report").stdout):
-        assert "WITHOUT A CHECK, because `make test` already fails" in said and "no database" in said
+        assert "WITHOUT A CHECK. `make test` already fails" in said and "no database" in said
     user.atlas.commit({"Makefile": "test:\n\t@true\n"})
     user.atlas.commit({"PLAN.md": "- [ ] License\n"})
     scripted_claude.install(user.bin, work="cp Makefile seen; echo Done.")
@@ -185,7 +185,7 @@ def test_a_machine_without_sandbox_or_inhibitor_says_so_once_and_works(user):
 def test_a_repository_without_tests_is_reported_as_unchecked(user):
     user.atlas.commit({"Makefile": "all:\n"})
     done = user.types("up", "--agent", "claude", "--port", user.up[-1], "--until-done")
-    assert "WITHOUT A CHECK, because SWOOSH found no test command" in done.stdout
+    assert "WITHOUT A CHECK. SWOOSH found no test command" in done.stdout
 
 
 @pytest.mark.extended

@@ -21,11 +21,13 @@ from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import RepositoryHome, find_repository_home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import node_ports
-from cluster.agents.local.files import get_forge_settings_path, get_listen_address_path
+from cluster.agents.local.check_search import find_check_candidates
+from cluster.agents.local.files import get_check_disabled_marker_path, get_forge_settings_path, get_listen_address_path
 from cluster.agents.local.forge_use import FORGE_SETUP_ERRORS, ForgeConnector, ForgeOptions, describe_forge_connection
 from cluster.agents.local.readiness import probe_built_in_sandbox, run_probe_command
-from cluster.agents.local.records import read_last_base_branch
+from cluster.agents.local.records import load_run_record, read_last_base_branch
 from cluster.agents.policy.attempts import memory
+from cluster.agents.policy.startup.trial_run import describe_suggested_check, explain_missing_check
 from cluster.agents.policy.text import sanitize_text, to_one_line, to_short_line
 from cluster.agents.workspace import ports, resources, sandbox
 from cluster.network.ports import is_port_in_use
@@ -75,6 +77,8 @@ async def run_diagnostics(
         try:
             home = await find_repository_home(folder)
             found.append(await _check_repository(home))
+            if commit := await Git(home.top).resolve_revision("HEAD"):
+                found.append(await _check_test_command(home, commit))
         except GitError as error:
             found.append(DoctorFinding("repository", DoctorSeverity.WARNING, str(error)))
     if home and (
@@ -112,6 +116,22 @@ async def _check_repository(home: RepositoryHome) -> DoctorFinding:
         text = f"{home.top} has no commit yet; make one with `git commit --allow-empty -m Begin`"
         return DoctorFinding("repository", DoctorSeverity.PROBLEM, text)
     return DoctorFinding("repository", DoctorSeverity.OK, str(home.top))
+
+
+async def _check_test_command(home: RepositoryHome, commit: str) -> DoctorFinding:
+    """Say which check `swoosh up` would use. Do not run it."""
+    if (record := load_run_record(home)) and record.rules.check:
+        command = to_one_line(sanitize_text(record.rules.check))
+        return DoctorFinding("check", DoctorSeverity.OK, f"`{command}`, as in the last run")
+    if get_check_disabled_marker_path(home).exists():
+        text = "nothing is tested, because of an earlier --check ''; name a test command with --check 'COMMAND'"
+        return DoctorFinding("check", DoctorSeverity.WARNING, text)
+    found = await find_check_candidates(home, commit)
+    if usable := next((each for each in found.detected if not each.missing), None):
+        text = f"`{usable.command}`, found in {usable.source}; `swoosh up` tries it before any agent starts"
+        return DoctorFinding("check", DoctorSeverity.OK, to_one_line(text))
+    sentences = explain_missing_check(found.detected, None), *map(describe_suggested_check, found.suggested[:1])
+    return DoctorFinding("check", DoctorSeverity.WARNING, " ".join(sentences))
 
 
 async def _check_forge(home: RepositoryHome, options: ForgeOptions, clock: Clock) -> DoctorFinding:

@@ -79,7 +79,8 @@ async def build_ready_message(
         lines.append("Not all of your changes are committed. Agents see only what is committed.")
     if detached:
         lines.append(f"Log:          {get_up_log_path(home)}")
-        return [*lines, f"It goes on in the background. In {home.top}, type `swoosh report` or `swoosh stop`."]
+        lines.append(f"It goes on in the background. In {home.top}, type `swoosh report` or `swoosh stop`.")
+        return lines if rules.check else [*lines, "Nothing will be tested, because the project has no check."]
     stop = "Ctrl-C stops everything; nothing is lost." if runs_nodes else "Ctrl-C stops it."
     return [*lines, f"Type the commands in {home.top}, in another terminal. {stop}"]
 

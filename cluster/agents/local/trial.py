@@ -1,13 +1,13 @@
 """Detects a check command if the board has none, and tries the setup and the check once before `swoosh up` starts
 agents.
 
-``cluster.agents.policy.startup.trial_run`` decides what follows from a failure.
+A check that the user has chosen is kept even if it fails. A detected one that fails is dropped, since the merger would
+otherwise refuse all work because of a command that nobody chose. A user who is present is asked first.
 """
 
 from __future__ import annotations
 
 import asyncio
-import shutil
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from itertools import chain, repeat
@@ -16,29 +16,30 @@ from msgspec.structs import replace
 
 from cluster.agents.checks.result import CheckResult
 from cluster.agents.git.branches import SharedBranches
-from cluster.agents.git.command import Git, does_git_command_succeed
+from cluster.agents.git.command import does_git_command_succeed
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.local import passed_trial
+from cluster.agents.local.check_search import CheckCandidates, find_check_candidates
 from cluster.agents.local.trial_run import TrialProgress, TrialRunResult, run_trial
 from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerger
 from cluster.agents.policy.ecosystems.detection import (
     DetectedCheckCommand,
-    detect_check_commands,
-    is_content_needed_for_detection,
 )
-from cluster.agents.policy.ecosystems.model import ProjectFiles
 from cluster.agents.policy.rules import BoardRuleOptions
 from cluster.agents.policy.startup.start import StartupDecision
+from cluster.agents.policy.startup.suggested_checks import SuggestedCheck
 from cluster.agents.policy.startup.trial_run import (
-    FailedTrialDecision,
-    decide_after_failed_trial,
+    NOT_STARTED_WITHOUT_CHECK,
     describe_detected_check,
+    describe_suggested_check,
+    explain_missing_check,
     format_broken_target_warning,
     format_check_already_failing_error,
     format_missing_programs_error,
     format_no_check_warning,
+    format_suggestion_question,
 )
 from cluster.agents.policy.text import format_name_list, sanitize_text, to_short_line
 from cluster.agents.workspace.factory import WorkspaceFactory
@@ -50,15 +51,18 @@ from swoosh.state import TaskRules
 ConfirmCallback = Callable[[str], Awaitable[bool]]
 
 PROGRESS_INTERVALS_SECONDS = (5, 10, 15, 30)
-_NO_TEST_COMMAND_REASON = "because SWOOSH found no test command. Name one with --check 'COMMAND'."
 
 
 @dataclass(frozen=True, slots=True)
 class RulesAfterTrialRun:
-    """Holds the project rules to store after a trial run, and the trial's warnings, which `swoosh report` repeats."""
+    """Holds the project rules to store after a trial run, and the trial's warnings, which `swoosh report` repeats.
+
+    If no check was found, ``check_suggestion`` may hold the options that choose a command from the project's files.
+    """
 
     rules: TaskRules
     warnings: tuple[str, ...] = ()
+    check_suggestion: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +80,14 @@ class _TrialOutcome:
     @property
     def is_usable(self) -> bool:
         return self.passes_on_branch or (isinstance(self.trial, TrialRunResult) and self.trial.check.passed)
+
+    def predicts_failure_of(self, rules: TaskRules) -> bool:
+        """Return whether a trial of ``rules`` would only repeat this failed one."""
+        return rules.setup == self.rules.setup if isinstance(self.trial, SetupFailed) else rules == self.rules
+
+    def describe_failure(self) -> str:
+        output = str(self.trial) if isinstance(self.trial, SetupFailed) else self.trial.check.text
+        return f"{format_check_already_failing_error(self.rules)}\n{output}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,66 +108,91 @@ class TrialRunner:
         Raises:
             SetupFailed: the setup command fails or its program is missing, so no agent could work.
             RepositoryError: no workspace can be made.
-            ValueError: the check fails, and the user does not want to go on without it.
+            ValueError: no check passes, and the user does not want to go on without one.
         """
         home, commit = self.workspaces.home, await compute_start_commit(self.workspaces, rules)
         own = await _find_commit_without_agent_work(home, rules, commit)
-        needs_check = start.finds_check and not rules.check
-        found = await detect_test_commands(home, own) if needs_check else []
-        if needs_check and not found and own != commit:
-            found = await detect_test_commands(home, commit)
-        outcome = await (
-            self._try_candidate_checks(found, rules, start.options.rules, commit, own)
-            if found
-            else self._run_trial_of_rules(rules, commit, own)
-        )
-        tried, trial = outcome.rules, outcome.trial
-        if isinstance(trial, SetupFailed):
-            advice = "Fix the cause, name another command with --setup 'COMMAND', or go without one: --setup ''"
-            if own != commit and await self._passes_without_agent_work(own, replace(tried, check="")):
-                advice = format_broken_target_warning(tried, str(tried.setup))
-            raise SetupFailed(f"{trial}\nNo agent was started. {advice}")
-        result = RulesAfterTrialRun(tried, trial.warnings)
-        if needs_check and not found:
-            result = RulesAfterTrialRun(
-                tried, (f"{format_no_check_warning(rules)}, {_NO_TEST_COMMAND_REASON}", *trial.warnings)
-            )
-        elif not trial.check.passed:
-            passes, can_ask = outcome.passes_on_branch, self.confirm is not None
-            decided = decide_after_failed_trial(passes_on_branch=passes, is_new=bool(found), can_ask=can_ask)
-            result = await self._handle_failed_check(decided, tried, trial)
+        if start.finds_check and not rules.check:
+            result = await self._find_check(rules, start.options.rules, commit, own)
+        else:
+            result = await self._keep_rules(await self._run_trial_of_rules(rules, commit, own), commit, own)
         for warning in result.warnings:
             self.say(f"Warning: {warning}")
         return result
 
-    async def _try_candidate_checks(
-        self, found: Sequence[DetectedCheckCommand], rules: TaskRules, options: BoardRuleOptions, commit: str, own: str
-    ) -> _TrialOutcome:
-        """Try each detected test command in ``found``, and return the outcome of the first command that works.
+    async def _find_check(
+        self, rules: TaskRules, options: BoardRuleOptions, commit: str, own: str
+    ) -> RulesAfterTrialRun:
+        """Try the detected test commands, then the suggested ones that the user accepts, and keep the first to pass."""
+        found = await find_check_candidates(self.workspaces.home, own)
+        if not found.detected and own != commit:
+            with_work = await find_check_candidates(self.workspaces.home, commit)
+            found = CheckCandidates(with_work.detected, found.suggested)
+        if rules.setup or options.setup is not None:
+            found = found.without_setups()
+        outcome = await self._try_detected_checks(found.detected, rules, commit, own)
+        if outcome and outcome.is_usable:
+            return await self._keep_rules(outcome, commit, own)
+        reason = explain_missing_check(found.detected, outcome.describe_failure() if outcome else None)
+        if self.confirm:
+            self.say(reason)
+            if accepted := await self._offer_suggested_checks(self.confirm, found.suggested, rules, commit, own):
+                return await self._keep_rules(accepted, commit, own)
+        if found.detected and found.detected[0].is_standard:  # agents cannot work without the project's packages
+            if found.detected[0].missing:
+                raise SetupFailed(format_missing_programs_error(found.detected[0]))
+            if outcome and isinstance(outcome.trial, SetupFailed):
+                raise await self._explain_failed_setup(outcome, commit, own)
+        if self.confirm and not await self.confirm(f"Start the agents anyway? Then {format_no_check_warning(rules)}."):
+            raise ValueError(NOT_STARTED_WITHOUT_CHECK)
+        if outcome and isinstance(outcome.trial, TrialRunResult):
+            unchecked = RulesAfterTrialRun(replace(outcome.rules, check=""), outcome.trial.warnings[1:])
+        else:
+            unchecked = await self._keep_rules(await self._run_trial_of_rules(rules, commit, own), commit, own)
+        lines = f"{format_no_check_warning(rules)}. {reason}", *map(describe_suggested_check, found.suggested)
+        suggestion = next((each.options for each in found.suggested if not each.has_placeholders), None)
+        return RulesAfterTrialRun(unchecked.rules, ("\n".join(lines), *unchecked.warnings), suggestion)
 
-        If no command works, return the outcome of the first failure.
+    async def _try_detected_checks(
+        self, found: Sequence[DetectedCheckCommand], rules: TaskRules, commit: str, own: str
+    ) -> _TrialOutcome | None:
+        """Try each detected test command, and return the outcome of the first that works, or else the first failure.
+
+        Return None if no command could be tried.
         """
-        chooses_setup = not rules.setup and options.setup is None
         failed: list[_TrialOutcome] = []
         for each in found:
-            if each.missing and chooses_setup:
+            if each.missing:
                 if each is not found[-1]:
                     self.say(f"`{each.command}` cannot run, because {format_name_list(each.missing)} is not installed.")
                 continue
-            setup = each.setup if each.setup and chooses_setup else rules.setup
-            tried = replace(rules, check=each.command, setup=setup)
-            if any(tried == outcome.rules for outcome in failed):
+            tried = replace(rules, check=each.command, setup=each.setup or rules.setup)
+            if any(outcome.predicts_failure_of(tried) for outcome in failed):
                 continue
             if failed:
                 self.say("That has failed. There is another way to run these tests.")
-            for line in describe_detected_check(each, with_setup=chooses_setup):
+            for line in describe_detected_check(each):
                 self.say(line)
+            if each.omitted_suites and self.confirm and not await self.confirm("Use it anyway, if it passes?"):
+                break
             if (outcome := await self._run_trial_of_rules(tried, commit, own)).is_usable:
                 return outcome
             failed.append(outcome)
-        if found[0].missing and chooses_setup:
-            raise SetupFailed(format_missing_programs_error(found[0]))
-        return failed[0]
+        return next(iter(failed), None)
+
+    async def _offer_suggested_checks(
+        self, confirm: ConfirmCallback, suggested: Sequence[SuggestedCheck], rules: TaskRules, commit: str, own: str
+    ) -> _TrialOutcome | None:
+        """Try each suggestion to which the user agrees, and return the outcome of the first that works, if any."""
+        for each in suggested:
+            if each.has_placeholders:
+                self.say(describe_suggested_check(each))
+            elif await confirm(format_suggestion_question(each)):
+                tried = replace(rules, check=each.command, setup=each.setup or rules.setup)
+                if (outcome := await self._run_trial_of_rules(tried, commit, own)).is_usable:
+                    return outcome
+                self.say(outcome.describe_failure())
+        return None
 
     async def _run_trial_of_rules(self, rules: TaskRules, commit: str, own: str) -> _TrialOutcome:
         try:
@@ -166,23 +203,22 @@ class TrialRunner:
             rules, trial, not trial.check.passed and own != commit and await self._passes_without_agent_work(own, rules)
         )
 
-    async def _handle_failed_check(
-        self, decided: FailedTrialDecision, rules: TaskRules, trial: TrialRunResult
-    ) -> RulesAfterTrialRun:
-        failure, (_, *others) = trial.check.text, trial.warnings
-        if decided is FailedTrialDecision.KEEP:
+    async def _keep_rules(self, outcome: _TrialOutcome, commit: str, own: str) -> RulesAfterTrialRun:
+        """Return the tried rules with the trial's warnings. Raise SetupFailed if their setup has failed."""
+        rules, trial = outcome.rules, outcome.trial
+        if isinstance(trial, SetupFailed):
+            raise await self._explain_failed_setup(outcome, commit, own)
+        if not outcome.passes_on_branch:
             return RulesAfterTrialRun(rules, trial.warnings)
-        if decided is FailedTrialDecision.TARGET_BROKEN:
-            stays = "The check stays on, so only work that makes it pass is merged."
-            return RulesAfterTrialRun(
-                rules, (f"{format_broken_target_warning(rules, rules.check)} {stays}\n{failure}", *others)
-            )
-        if decided is FailedTrialDecision.ASK and self.confirm:
-            self.say(f"{failure}\n\n{format_check_already_failing_error(rules)}")
-            if not await self.confirm(f"Start the agents anyway? Then {format_no_check_warning(rules)}."):
-                raise ValueError("No agent was started. To go without a check and not be asked, add --check ''")
-        warning = f"{format_no_check_warning(rules)}, because {format_check_already_failing_error(rules)}\n{failure}"
-        return RulesAfterTrialRun(replace(rules, check=""), (warning, *others))
+        stays = "The check stays on, so only work that makes it pass is merged."
+        broken = f"{format_broken_target_warning(rules, rules.check)} {stays}\n{trial.check.text}"
+        return RulesAfterTrialRun(rules, (broken, *trial.warnings[1:]))
+
+    async def _explain_failed_setup(self, outcome: _TrialOutcome, commit: str, own: str) -> SetupFailed:
+        advice = "Fix the cause, name another command with --setup 'COMMAND', or go without one: --setup ''"
+        if own != commit and await self._passes_without_agent_work(own, replace(outcome.rules, check="")):
+            advice = format_broken_target_warning(outcome.rules, str(outcome.rules.setup))
+        return SetupFailed(f"{outcome.trial}\nNo agent was started. {advice}")
 
     async def has_same_trial_passed(self, commit: str, rules: TaskRules) -> bool:
         """Return whether a trial run with the same files, rules and environment has already passed, so that it need
@@ -278,17 +314,3 @@ async def compute_start_commit(workspaces: WorkspaceFactory, rules: TaskRules) -
     async with TrialMerger(workspaces) as merges:
         merged = await merges.merge(tip, newest, rules)
     return newest if isinstance(merged, MergeConflict) else merged.commit
-
-
-async def detect_test_commands(home: RepositoryHome, commit: str) -> list[DetectedCheckCommand]:
-    """Return the usual test commands of the repository at this commit, with the likeliest first."""
-    repository = Git(home.git_folder)
-    entries = [line.partition("\t") for line in await repository.read_nul_terminated_entries("ls-tree", "-rtz", commit)]
-    blobs = {
-        path: about.split()[2]
-        for about, _, path in entries
-        if " blob " in about and is_content_needed_for_detection(path)
-    }
-    contents = {path: await repository("cat-file", "blob", blob) for path, blob in blobs.items()}
-    files = ProjectFiles({path for _, _, path in entries}, contents)
-    return detect_check_commands(files, lambda program: shutil.which(program) is not None)

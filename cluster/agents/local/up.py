@@ -296,6 +296,7 @@ class _SwooshUpRun:
             plans=last_run.plans if last_run else self.plans.plan_names,
             tag=last_run.tag if last_run else self.request.tag,
             warnings=(*self.log.warnings, *tried.warnings),
+            check_suggestion=tried.check_suggestion,
         )
 
     async def _decide_startup_actions(self) -> StartupDecision:

@@ -85,13 +85,14 @@ Work in {folder}, a git repository of your own, and nowhere else. Do not push.
 Then call `done` with a summary of the whole task, including earlier attempts, or `give_back` if you cannot do it.
 Somebody else will review the work, and then it is merged."""
 _ADD_TASK_COMMAND = "`swoosh task add 'TITLE' --text 'DETAILS'`"
-_FURTHER_WORK_INSTRUCTIONS = "If the project needs further work, name it in your summary."
+_FURTHER_WORK_INSTRUCTIONS = "If the project needs further work, name it in your summary, in a line `FURTHER WORK: `."
 _PULL_REQUEST_FEEDBACK_INSTRUCTIONS = """\
 This task has had a pull request. What people have said there, and which checks have failed, is among the reasons,
 comments and messages above. Answer it in your summary, which they will read. If it needs no change, as with a question
 or a check that has failed by chance, say why, and change nothing."""
 _VERDICT_INSTRUCTIONS = """\
 Judge whether this does all that the task asks for, and breaks nothing. Whatever you change here is thrown away.
+If the work is acceptable, but the project's owner should know something about it, add a line `WARNING: ` and what.
 End with the line `APPROVE`, or with `REJECT: ` and what is wrong, so that the next attempt can fix it.
 Use only one of these two words in your answer."""
 _COMMENT_ADVICE_FOR_WORKER = "Deal with each, unless an earlier attempt has done so."
@@ -494,7 +495,10 @@ def _format_follow_up_task_permission(task: BoardTask, board: BoardSnapshot, too
     if tool is None:
         return _FURTHER_WORK_INSTRUCTIONS
     limit = "" if left is None else f" All agents together may add {left} more."
-    return f"If the project needs further work that no task covers, you may add a task with {tool}.{limit}"
+    return (
+        f"If the project needs further work that no task covers, you may add a task with {tool}.{limit}"
+        " Or else name it in your summary, in a line `FURTHER WORK: `."
+    )
 
 
 def _find_last_rejection_with_comments(task: BoardTask) -> PastVerdict | None:

@@ -238,9 +238,9 @@ class Reviewer(PoolAgent):
         self, review: _ReviewState, verdict: ReviewerApproval | ReviewerRejection
     ) -> AgentTurnOutcome:
         name, work = review.name, review.task.commit or review.task.evidence
-        word, reason = (REJECT, verdict.reason) if isinstance(verdict, ReviewerRejection) else (APPROVE, "")
+        word = REJECT if isinstance(verdict, ReviewerRejection) else APPROVE
         outcome = await self.connection.propose_step_with_text(
-            lambda why, key: self.connection.board.judge(name, work, word, why, idem_key=key), reason
+            lambda why, key: self.connection.board.judge(name, work, word, why, idem_key=key), verdict.reason
         )
         if isinstance(outcome, Accepted):
             return await self._finish_with_verdict(review, verdict)

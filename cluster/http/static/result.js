@@ -36,10 +36,12 @@ export function findingIcon({ serious }) {
 
 /** The card on the board. Nothing if no work waits. */
 export function resultSection(result, project, folding) {
-  const { read_first: entries, tasks } = result;
-  if (!entries.length && !tasks.length) return null;
+  const { read_first: entries, tasks, notes } = result;
+  if (!entries.length && !tasks.length && !notes.length) return null;
   const serious = seriousCount(result);
   const first = entries.slice(0, Math.max(SHOWN, Math.min(serious, SERIOUS_SHOWN)));
+  const firstNotes = notes.slice(0, SHOWN);
+  const hidden = entries.length - first.length + notes.length - firstNotes.length;
   const lighter = entries.length - serious;
   const summary = [
     lighter > 0 && `${plural(lighter, "task")} with ${serious ? "lighter " : ""}findings`,
@@ -53,7 +55,7 @@ export function resultSection(result, project, folding) {
     element(
       "div",
       { class: "card-head" },
-      element("h2", { id: "result-title" }, entries.length ? "Read first" : "Ready to take"),
+      element("h2", { id: "result-title" }, entries.length || !tasks.length ? "Read first" : "Ready to take"),
       serious > 0 && badge(`The check is in doubt for ${plural(serious, "task")}`, "bad"),
       element("p", { class: "muted small" }, summary.filter(Boolean).join(" · ")),
       tasks.length > 0 &&
@@ -63,9 +65,9 @@ export function resultSection(result, project, folding) {
       "ol",
       { class: "plain result-list" },
       (folding.isUnfolded ? entries : first).map((entry) => row(entry, project)),
+      (folding.isUnfolded ? notes : firstNotes).map((note, index) => noteRow(note, index, project)),
     ),
-    first.length < entries.length &&
-      element("div", { class: "list-end" }, foldButton(folding, entries.length - first.length)),
+    hidden > 0 && element("div", { class: "list-end" }, foldButton(folding, hidden)),
     tasks.length > 0 && figures(result, project),
   );
 }
@@ -83,6 +85,16 @@ function row({ task, title, status, findings: [first, ...others] }, project) {
       others.length > 0 && element("span", { class: "count" }, `+${plural(others.length, "finding")}`),
       status && badge(status),
     ),
+  );
+}
+
+function noteRow({ task, kind, label, text }, index, project) {
+  return element(
+    "li",
+    { key: `note ${index}`, class: "result-row result-note" },
+    kind === "warning" ? icon("alert", "warn") : icon("info"),
+    element("a", { class: "truncate", href: taskHref(project, task) }, task),
+    element("p", {}, element("span", { class: "muted" }, `${label}: `), text),
   );
 }
 

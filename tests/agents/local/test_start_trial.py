@@ -131,7 +131,7 @@ async def test_files_that_tasks_name_are_reported_until_they_are_committed(atlas
 
 
 async def test_a_missing_package_manager_stops_the_start(atlas, monkeypatch):
-    monkeypatch.setattr(trial.shutil, "which", lambda _: None)
+    monkeypatch.setattr("shutil.which", lambda _: None)
     atlas.git("rm", "Makefile")
     atlas.commit({"build.zig": ""})
     with pytest.raises(SetupFailed, match=r"`zig build test`, as build\.zig shows, but zig is not on your PATH"):
@@ -146,3 +146,29 @@ async def test_another_way_to_run_the_tests_is_tried(atlas, tmp_path, monkeypatc
     atlas.commit({"tox.ini": "[testenv]\n[pytest]\n"})
     tried = await start(atlas, no)
     assert (tried.rules.check, tried.rules.setup or None, tried.warnings) == ("python3 -m pytest", None, ())
+
+
+async def test_a_suggested_command_runs_only_after_the_user_has_seen_it_and_agreed(atlas, tmp_path):
+    async def refuse(question):
+        questions.append(question)
+        return False
+
+    questions = []
+    atlas.git("rm", "Makefile")
+    atlas.commit({"AGENTS.md": "Run `sh all-tests`, or `sh all-tests $NAME`.", "all-tests": f"touch {tmp_path}/ran"})
+    unattended = await start(atlas)
+    assert not unattended.rules.check and unattended.check_suggestion == "--check 'sh all-tests'"
+    with pytest.raises(ValueError, match="No agent was started"):
+        await start(atlas, refuse)
+    assert "\n  sh all-tests\n" in questions[0] and "WITHOUT A CHECK" in questions[1]
+    assert not (tmp_path / "ran").exists()
+    assert (await start(atlas, yes)).rules.check == "sh all-tests" and (tmp_path / "ran").exists()
+
+
+async def test_a_failed_setup_for_an_unusual_layout_does_not_stop_an_unattended_run(atlas, tmp_path, monkeypatch):
+    script(tmp_path / "bin" / "go", "exit 1")
+    monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=os.pathsep)
+    atlas.git("rm", "Makefile")
+    atlas.commit({"server/go.mod": ""})
+    tried = await start(atlas)
+    assert not (tried.rules.check or tried.rules.setup) and "WITHOUT A CHECK" in tried.warnings[0]

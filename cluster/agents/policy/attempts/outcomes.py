@@ -22,6 +22,7 @@ from cluster.agents.policy.attempts.replies import (
     QuestionSignal,
     ReviewerApproval,
     ReviewerRejection,
+    extract_approval_reason,
     has_verdict_wording,
     parse_agent_signal,
     parse_review_verdict,
@@ -105,7 +106,9 @@ def decide_reviewer_run_outcome(
         return ReviewerApproval() if run.succeeded else ReviewerRejection(_describe_run_error(run))
     if not run.succeeded:
         return _classify_run_error(run, slept=False, is_early=verdict is None)
-    return verdict or build_failed_ending(f"it gave no clear verdict, APPROVE or REJECT; {_describe_last_output(run)}")
+    if verdict:
+        return ReviewerApproval(extract_approval_reason(run.reply))
+    return build_failed_ending(f"it gave no clear verdict, APPROVE or REJECT; {_describe_last_output(run)}")
 
 
 def replies_in_natural_language(run: FinishedAgentRun) -> bool:

@@ -5,6 +5,8 @@
     COMPLETE              the earlier work, or that of the tasks before this one, needs no further change
     SUBJECT: text         the subject of the commit that SWOOSH makes of its work
     UNVERIFIED: text      something that it could not verify
+    FURTHER WORK: text    something that the project needs, and that no task covers
+    WARNING: text         something that a reviewer wants the user to know, although it approves
     APPROVE               a reviewer accepts the submission
     REJECT: reason        a reviewer does not
 
@@ -20,7 +22,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from cluster.agents.policy.text import sanitize_text, strip_terminal_effects
+from cluster.agents.policy.text import CHARS, sanitize_text, sanitize_text_beginning, strip_terminal_effects
 
 SUBJECT_CHARS_MAX = 200
 _CODE_FENCE_PATTERN = re.compile(r" {0,3}(`{3,}+|~{3,}+)([^`]*+)")
@@ -79,6 +81,15 @@ _UNVERIFIED_PATTERN = re.compile(
     rf"{_NOT_FOLLOWED_BY_NONE_PATTERN}[*_`]*+:(.*+(?:\n[*-] .*+)*+)",
     re.MULTILINE,
 )
+_FURTHER_WORK_PATTERN, _WARNING_PATTERN = (
+    re.compile(
+        rf"(?:^(?:[*-] )?{_KEYWORD_DECORATION_PATTERN}|(?<=[.!] ))`?(?i:{keyword}){_NOT_FOLLOWED_BY_NONE_PATTERN}"
+        r"[*_`]*+(?::|$)[*_]*+[ \t]*+(\n?.*+(?:\n(?![^\w\n]*+[A-Z ]{5,}+(?:[*_`:]|$)).++)*)",
+        re.MULTILINE,
+    )
+    for keyword in ("(?:further|follow-up|future) work|follow-ups?", "warnings?")
+)
+"""Each matches a label or heading, and the paragraph after it, up to the next line that begins with a keyword."""
 _NEEDS_PATTERN = re.compile(r"^[^\w\n]*NEEDS[*_`]*:(.*)$", re.MULTILINE)
 
 _REJECT_PATTERN = re.compile(
@@ -133,7 +144,9 @@ class CompleteSignal:
 
 @dataclass(frozen=True, slots=True)
 class ReviewerApproval:
-    """A reviewer accepts a submission."""
+    """A reviewer accepts a submission. ``reason`` is whatever else it has said."""
+
+    reason: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,6 +196,30 @@ def parse_unverified_items(reply: str) -> list[str]:
     lines = "\n".join(_UNVERIFIED_PATTERN.findall(_mask_code_blocks(strip_terminal_effects(reply)))).split("\n")
     items = (line.strip("*- \t").removeprefix("UNVERIFIED: ") for line in lines)
     return [each for each in items if each.lower().rstrip(".") not in ("", "nothing")]
+
+
+def parse_further_work(summary: str) -> list[str]:
+    """Return the further work that a worker names in its ``summary``."""
+    return _parse_labelled_paragraphs(_FURTHER_WORK_PATTERN, summary)
+
+
+def parse_warnings(reply: str) -> list[str]:
+    """Return the warnings in a reviewer's ``reply``."""
+    return _parse_labelled_paragraphs(_WARNING_PATTERN, reply)
+
+
+def _parse_labelled_paragraphs(pattern: re.Pattern[str], text: str) -> list[str]:
+    paragraphs = (text[slice(*found.span(1))].strip() for found in pattern.finditer(_mask_code_blocks(text)))
+    return [each for each in paragraphs if each.lower().rstrip(".") not in ("", "nothing", "none")]
+
+
+def extract_approval_reason(reply: str) -> str:
+    """Return what a reviewer has said besides APPROVE. Of a long reply, keep the warnings, or else the end."""
+    reply = _APPROVE_PATTERN.sub("", strip_terminal_effects(reply))
+    if len(reply) > CHARS and (warnings := parse_warnings(reply)):
+        return sanitize_text_beginning("\n".join(f"WARNING: {each}" for each in warnings))
+    text = extract_work_summary(reply)
+    return text if len(text) <= CHARS else f"… {text[2 - CHARS :]}"
 
 
 def extract_work_summary(reply: str) -> str:

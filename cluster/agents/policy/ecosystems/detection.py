@@ -10,10 +10,11 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import groupby
 
-from cluster.agents.policy.ecosystems.files import MANIFEST_FILE_PATTERNS, SHARED_LOCK_FILE_NAMES
+from cluster.agents.policy.ecosystems.files import MANIFEST_FILE_PATTERNS, SHARED_LOCK_FILE_NAMES, TEST_DATA_PATTERNS
 from cluster.agents.policy.ecosystems.model import Ecosystem, ProjectFiles
-from cluster.agents.policy.ecosystems.setups import build_setup_command
+from cluster.agents.policy.ecosystems.setups import PLAIN_FOLDER_PATTERN, build_setup_command, run_in_folder
 from cluster.agents.policy.ecosystems.table import ECOSYSTEMS, TASK_RUNNER_FILES
 from cluster.agents.policy.ecosystems.targets import TaskRunnerTarget, find_test_targets
 from cluster.agents.policy.paths import matches_path_patterns
@@ -22,9 +23,12 @@ _CONTENT_FILE_PATTERNS = (
     *(name for names in TASK_RUNNER_FILES.values() for name in names),
     *MANIFEST_FILE_PATTERNS,
     *SHARED_LOCK_FILE_NAMES,
-    "tox.ini",
-    "CMakeLists.txt",
+    *("tox.ini", "noxfile.py", "tests.py", "CMakeLists.txt"),
 )
+_AUXILIARY_FOLDERS = (*TEST_DATA_PATTERNS, "doc", "docs", "example*", "vendor", "third_party", "node_modules")
+"""The tests of a project in such a folder say nothing about the repository's own code."""
+_FOLDER_DEPTH_MAX = 2
+_COMMAND_CHARS_MAX = 1_000
 _INVOKED_SCRIPT_PATTERN = re.compile(
     r"(?m)(?:^[ \t@+-]*|[;&|] *|\b(?:(?:ba)?sh|python3?|node|perl|run) +)(?:\./)?([\w./-]+)"
 )
@@ -39,6 +43,8 @@ class DetectedCheckCommand:
         setup: It is the setup command that must run first.
         missing: It lists the programs that either command needs but that are not installed.
         ignored_locks: It lists the lock files of other package managers for the same packages.
+        omitted_suites: These files show tests in other languages, which the command does not run.
+        is_standard: The project has its tool's standard layout, so agents certainly need the setup too.
     """
 
     command: str
@@ -46,15 +52,22 @@ class DetectedCheckCommand:
     setup: str | None = None
     missing: tuple[str, ...] = ()
     ignored_locks: tuple[str, ...] = ()
+    omitted_suites: tuple[str, ...] = ()
+    is_standard: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class _TestSuite:
+    """Holds one way to run an ecosystem's tests, and the file that suggests it."""
+
+    ecosystem: Ecosystem
+    command: str
+    source: str
 
 
 def is_content_needed_for_detection(path: str) -> bool:
     """Return whether detecting the test command requires the content of the file at ``path``, and not just its name."""
-    return (
-        ("/" not in path or path.endswith(".txt"))
-        and path.count("/") < 2
-        and matches_path_patterns(_CONTENT_FILE_PATTERNS, path)
-    )
+    return path.count("/") <= _FOLDER_DEPTH_MAX + 1 and matches_path_patterns(_CONTENT_FILE_PATTERNS, path)
 
 
 def detect_check_commands(files: ProjectFiles, is_installed: Callable[[str], bool]) -> list[DetectedCheckCommand]:
@@ -62,20 +75,34 @@ def detect_check_commands(files: ProjectFiles, is_installed: Callable[[str], boo
 
     ``files`` also has the paths of folders. The list is empty if nothing suggests a command.
     """
-    used = _sort_ecosystems_by_preference(
-        [each for each in ECOSYSTEMS if _is_ecosystem_used(each, files)], files, is_installed
-    )
-    suites = [(each, source) for each in used if (source := _find_file_indicating_tests(each, files))]
-    suites.sort(
-        key=lambda suite: matches_path_patterns(("test_*.py",), suite[1])
-    )  # projects of all languages have such scripts
+    return _detect_at_top_level(files, is_installed) or _detect_in_folders(files, is_installed)
+
+
+def choose_setup_for_command(command: str, files: ProjectFiles) -> str | None:
+    """Return the setup that installs the project's packages for a test ``command`` that is not in the table.
+
+    A command that names no known tool, such as a script, may need the packages of any language.
+    """
+    used = _list_used_ecosystems(files, lambda _: True)
+    named = [
+        each for each in used if each.is_mentioned_in_script(command) or each.language.is_needed_by_script(command)
+    ]
+    rows = [each for each in named or used if each.setup and each.setup.serves_targets]
+    return _join_setups([next(same) for _, same in groupby(rows, lambda each: each.language)], files)
+
+
+def _detect_at_top_level(files: ProjectFiles, is_installed: Callable[[str], bool]) -> list[DetectedCheckCommand]:
+    used = _list_used_ecosystems(files, is_installed)
+    suites = list(_find_test_suites(used, files))
+    # Projects of all languages have scripts named test_*.py.
+    languages = {each.ecosystem.language for each in suites if not matches_path_patterns(("test_*.py",), each.source)}
+    suites = [each for each in suites if each.ecosystem.language in languages] or suites
+    is_standard = any(_find_file_indicating_tests(each, files) for each in used)
 
     def found(command: str, source: str, needed: Sequence[Ecosystem]) -> DetectedCheckCommand:
-        setup = " && ".join(build_setup_command(each.setup, files) for each in needed if each.setup)
         missing = tuple(each.program for each in needed if not is_installed(each.program))
-        return DetectedCheckCommand(
-            command, source, setup or None, missing, _find_other_managers_lock_files(needed, files)
-        )
+        ignored = _find_other_managers_lock_files(needed, files)
+        return DetectedCheckCommand(command, source, _join_setups(needed, files), missing, ignored)
 
     for target in find_test_targets(files):
         if not suites or _may_run_test_suite(target, files, used):
@@ -85,9 +112,75 @@ def detect_check_commands(files: ProjectFiles, is_installed: Callable[[str], boo
             return [*checks, replace(checks[0], setup=None, missing=())] if is_optional else checks
     if not suites:
         return []
-    first = suites[0][0]
-    same = suites[:1] if first.locks else [suite for suite in suites if suite[0].language == first.language]
-    return list({each.check: found(each.check, source, [each]) for each, source in same}.values())
+    first = suites[0].ecosystem
+    same = [
+        each
+        for each in suites
+        if (each.ecosystem is first if first.locks else each.ecosystem.language == first.language)
+    ]
+    checks = [replace(found(each.command, each.source, [each.ecosystem]), is_standard=is_standard) for each in same]
+    others = {
+        each.ecosystem.language: found(each.command, each.source, [each.ecosystem])
+        for each in reversed(suites)
+        if each.ecosystem.language != first.language
+    }
+    omitted = tuple(each.source for each in others.values())
+    alone = list({each.command: replace(each, omitted_suites=omitted) for each in checks}.values())
+    return [_combine_checks([checks[0], *others.values()]), *alone] if others else alone
+
+
+def _detect_in_folders(files: ProjectFiles, is_installed: Callable[[str], bool]) -> list[DetectedCheckCommand]:
+    """Return one command that tests all projects in the repository's folders, such as backend/ and frontend/."""
+    manifests = (path for path in files.contents if matches_path_patterns(MANIFEST_FILE_PATTERNS, path))
+    parts = dict[str, DetectedCheckCommand]()
+    for folder in sorted({path.rpartition("/")[0] for path in manifests}):
+        if (
+            not re.fullmatch(PLAIN_FOLDER_PATTERN, folder)
+            or folder.count("/") >= _FOLDER_DEPTH_MAX
+            or matches_path_patterns(_AUXILIARY_FOLDERS, folder)
+            or folder.partition("/")[0] in parts
+        ):
+            continue
+        if found := _detect_at_top_level(files.select_folder(folder), is_installed):
+            best = min(found, key=lambda each: (bool(each.missing), each.setup is None))
+            setup = best.setup and run_in_folder(folder, best.setup)
+            command, source = run_in_folder(folder, best.command), f"{folder}/{best.source}"
+            parts[folder] = DetectedCheckCommand(command, source, setup, best.missing)
+    if not parts:
+        return []
+    combined = _combine_checks(list(parts.values()))
+    return [combined] if max(len(combined.command), len(combined.setup or "")) <= _COMMAND_CHARS_MAX else []
+
+
+def _combine_checks(parts: Sequence[DetectedCheckCommand]) -> DetectedCheckCommand:
+    return DetectedCheckCommand(
+        " && ".join(each.command for each in parts),
+        ", ".join(each.source for each in parts),
+        " && ".join(each.setup for each in parts if each.setup) or None,
+        tuple(dict.fromkeys(name for each in parts for name in each.missing)),
+        tuple(name for each in parts for name in each.ignored_locks),
+        is_standard=False,
+    )
+
+
+def _join_setups(needed: Sequence[Ecosystem], files: ProjectFiles) -> str | None:
+    return " && ".join(build_setup_command(each.setup, files) for each in needed if each.setup) or None
+
+
+def _list_used_ecosystems(files: ProjectFiles, is_installed: Callable[[str], bool]) -> list[Ecosystem]:
+    used = [each for each in ECOSYSTEMS if _is_ecosystem_used(each, files)]
+    return _sort_ecosystems_by_preference(used, files, is_installed)
+
+
+def _find_test_suites(used: Sequence[Ecosystem], files: ProjectFiles) -> Iterator[_TestSuite]:
+    for each in used:
+        source = _find_file_indicating_tests(each, files)
+        suites = [_TestSuite(each, each.check, source)] if source else []
+        for layout in each.layouts:
+            if found := layout.find(files):
+                suite = _TestSuite(each, layout.check.format(found.argument), found.source)
+                suites.insert(0 if layout.is_preferred else len(suites), suite)
+        yield from suites
 
 
 def _is_ecosystem_used(ecosystem: Ecosystem, files: ProjectFiles) -> bool:

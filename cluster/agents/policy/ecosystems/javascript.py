@@ -10,11 +10,14 @@ from cluster.agents.policy.ecosystems.model import (
     Ecosystem,
     KnownTestRunner,
     LanguageConventions,
+    LayoutMatch,
     PackageInstallRecipe,
     ProjectFiles,
+    ProjectLayout,
     ToolCache,
     prefix_subcommands_with_program,
 )
+from cluster.agents.policy.paths import matches_path_patterns
 
 PACKAGE_JSON, YARN_LOCK = "package.json", "yarn.lock"
 _INSTALL_SCRIPT_NAMES = ("preinstall", "install", "postinstall", "prepublish", "preprepare", "prepare", "postprepare")
@@ -62,10 +65,46 @@ JAVASCRIPT = LanguageConventions(
 )
 
 
-def _find_manifest_with_test_script(files: ProjectFiles) -> str | None:
-    script = files.read_config_value(PACKAGE_JSON, "scripts.test")
+def _find_manifest_with_test_script(files: ProjectFiles, path: str = PACKAGE_JSON) -> str | None:
+    script = files.read_config_value(path, "scripts.test")
     is_real = isinstance(script, str) and script.strip() and "no test specified" not in script  # from `npm init`
-    return PACKAGE_JSON if is_real else None
+    return path if is_real else None
+
+
+def _find_workspace_tests(files: ProjectFiles) -> LayoutMatch | None:
+    """Find a workspace package with tests. Without one, the command for all packages would pass and test nothing."""
+    declared = files.read_config_value(PACKAGE_JSON, "workspaces.packages") or files.read_config_value(
+        PACKAGE_JSON, "workspaces"
+    )
+    globs = re.findall(r"""(?m)^\s*- *['"]?([\w./*@-]+)""", files.get_file_content("pnpm-workspace.yaml"))
+    globs += map(str, declared if isinstance(declared, list) else ())
+    patterns = [f"/{each.removeprefix('./').rstrip('/')}/{PACKAGE_JSON}" for each in globs]
+    members = (path for path in sorted(files.contents) if matches_path_patterns(patterns, path))
+    return next((LayoutMatch(path) for path in members if _find_manifest_with_test_script(files, path)), None)
+
+
+def _list_layouts(run: str, run_in_workspaces: str) -> tuple[ProjectLayout, ...]:
+    """List the layouts for a tool that runs a script with ``run``, or that of each package with the other command."""
+
+    def find_workspaces(files: ProjectFiles) -> LayoutMatch | None:
+        return None if _find_manifest_with_test_script(files) else _find_workspace_tests(files)
+
+    def find_build(files: ProjectFiles) -> LayoutMatch | None:
+        builds = [path for path in files.contents if path.endswith(PACKAGE_JSON) and _has_build_script(files, path)]
+        has_test = _find_manifest_with_test_script(files)
+        if not ((has_test and PACKAGE_JSON in builds) or (builds and _find_workspace_tests(files))):
+            return None
+        build, test = (run if at_top else run_in_workspaces for at_top in (PACKAGE_JSON in builds, has_test))
+        return LayoutMatch(PACKAGE_JSON, f"{build} build && {test} test")
+
+    return (
+        ProjectLayout("workspaces with test scripts", f"{run_in_workspaces} test", find_workspaces),
+        ProjectLayout("tests that need the script build first", "{}", find_build),
+    )
+
+
+def _has_build_script(files: ProjectFiles, path: str) -> bool:
+    return "build" in files.read_config_table(path, "scripts")
 
 
 def _does_install_build_project(files: ProjectFiles) -> bool:
@@ -108,6 +147,7 @@ NPM = Ecosystem(
     program="npm",
     markers=("package-lock.json", "npm-shrinkwrap.json"),
     check="npm test",
+    layouts=_list_layouts("npm run", "npm run --workspaces --if-present"),
     suite=_find_manifest_with_test_script,
     setup=_build_node_package_setup("npm ci --no-fund --no-audit --no-progress"),
     manifests=(PACKAGE_JSON,),
@@ -136,6 +176,7 @@ PNPM = Ecosystem(
     program="pnpm",
     markers=("pnpm-lock.yaml",),
     check="pnpm test",
+    layouts=_list_layouts("pnpm run", "pnpm -r run"),
     suite=_find_manifest_with_test_script,
     setup=_build_node_package_setup("pnpm install --frozen-lockfile --reporter=append-only", ".pnpmfile.*"),
     manifests=(PACKAGE_JSON, "pnpm-workspace.yaml"),
@@ -163,6 +204,7 @@ YARN_CLASSIC = Ecosystem(
     program="yarn",
     markers=(YARN_LOCK,),
     check="yarn test",
+    layouts=_list_layouts("yarn run", "yarn workspaces run"),
     suite=_find_manifest_with_test_script,
     setup=_build_node_package_setup("yarn install --no-progress --frozen-lockfile", ".yarnrc"),
     manifests=(PACKAGE_JSON,),
@@ -182,6 +224,7 @@ YARN_CLASSIC = Ecosystem(
 YARN = replace(
     YARN_CLASSIC,
     markers=(YARN_LOCK, ".yarnrc.yml"),
+    layouts=_list_layouts("yarn run", "yarn workspaces foreach --all --topological run"),
     fits_lock=lambda files: not _has_classic_yarn_lock(files),
     # What it installs has relative paths to its cache, and so cannot be moved.
     setup=PackageInstallRecipe("yarn install --immutable"),
@@ -193,6 +236,7 @@ BUN = Ecosystem(
     program="bun",
     markers=("bun.lock", "bun.lockb"),
     check="bun run test",
+    layouts=_list_layouts("bun run", "bun run --filter '*'"),
     suite=_find_manifest_with_test_script,
     setup=_build_node_package_setup("bun install --frozen-lockfile --backend=copyfile", "bunfig.toml"),
     manifests=(PACKAGE_JSON,),

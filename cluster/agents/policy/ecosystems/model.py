@@ -22,6 +22,14 @@ class ProjectFiles:
         """Return the content of a file, or an empty string if it is missing."""
         return self.contents.get(name, "")
 
+    def select_folder(self, folder: str) -> ProjectFiles:
+        """Return the files below ``folder``, with paths that are relative to it."""
+        start = f"{folder}/"
+        return ProjectFiles(
+            {path.removeprefix(start) for path in self.paths if path.startswith(start)},
+            {path.removeprefix(start): text for path, text in self.contents.items() if path.startswith(start)},
+        )
+
     def find_top_level_file(self, *patterns: str) -> str | None:
         """Return the project's top-level file that matches the earliest of ``patterns``, or None if no file matches."""
         top = sorted(path for path in self.paths if "/" not in path)
@@ -155,6 +163,30 @@ class PackageInstallRecipe:
 
 
 @dataclass(frozen=True, slots=True)
+class LayoutMatch:
+    """Holds the file ``source`` that shows a project's layout, and the ``argument`` for that layout's command."""
+
+    source: str
+    argument: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class ProjectLayout:
+    """Describes a kind of project, such as a monorepo, whose tests the usual command of its ecosystem may not run.
+
+    Attributes:
+        check: It is the test command, with ``{}`` where the argument of a match goes.
+        find: It returns a match if a project has this layout.
+        is_preferred: The command is tried before the usual one.
+    """
+
+    name: str
+    check: str
+    find: Callable[[ProjectFiles], LayoutMatch | None]
+    is_preferred: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Ecosystem:
     """Describes a package manager or build tool.
 
@@ -163,6 +195,7 @@ class Ecosystem:
         markers: Any of these file names shows that a project uses it.
         check: It is the usual test command.
         suite: It finds the file which shows that ``check`` has tests to run. Without it, a marker is enough.
+        layouts: These kinds of projects have test commands of their own.
         manifests: These patterns match the files in which people declare dependencies.
         locks: These are the names of its lock files.
         fits_lock: It says whether a project's lock file has this tool's format, if another tool uses the same name.
@@ -180,6 +213,7 @@ class Ecosystem:
     markers: tuple[str, ...]
     check: str
     suite: Callable[[ProjectFiles], str | None] | None = None
+    layouts: tuple[ProjectLayout, ...] = ()
     setup: PackageInstallRecipe | None = None
     manifests: tuple[str, ...] = ()
     locks: tuple[str, ...] = ()

@@ -15,12 +15,13 @@ from cluster.agents.policy.ecosystems.model import (
     ToolCache,
     prefix_subcommands_with_program,
 )
+from cluster.agents.policy.ecosystems.python_layouts import build_nox_layout, find_nox_session, list_python_layouts
 
 _PYPROJECT_TOML = "pyproject.toml"
 _MANIFEST_FILE_NAMES = (_PYPROJECT_TOML, "setup.py", "setup.cfg")
 _REQUIREMENTS_FILE_GLOBS = ("*requirements*.txt", "**/requirements/*.txt", "constraints*.txt")
 _TEST_REQUIREMENTS_FILE_PATTERN = re.compile(
-    r"requirements(?:[-_./](?:dev|tests?|testing))?\.txt|(?:dev|tests?)[-_/]requirements\.txt"
+    r"requirements(?:[-_./](?:dev|development|local|tests?|testing))?\.txt|(?:dev|tests?)[-_/]requirements\.txt"
 )
 _PYTEST_SECTION_BY_FILE = {_PYPROJECT_TOML: "[tool.pytest", "setup.cfg": "[tool:pytest]", "tox.ini": "[pytest]"}
 _BUILD_STEP_PATTERN = re.compile(
@@ -45,7 +46,7 @@ PYTHON = LanguageConventions(
         "setup.cfg": ("tool:pytest", "coverage"),
     },
     dependency_sections={_PYPROJECT_TOML: ("project", "dependency-groups", "build-system", "tool.uv", "tool.poetry")},
-    generated=(".venv", ".tox", "__pycache__", "*.egg-info", ".pytest_cache", ".mypy_cache", ".ruff_cache"),
+    generated=(".venv", ".tox", ".nox", "__pycache__", "*.egg-info", ".pytest_cache", ".mypy_cache", ".ruff_cache"),
     tools=(
         *(f"{folder}{tool}" for folder in ("", ".venv/bin/") for tool in _DEV_TOOL_NAMES.split() if tool != "unittest"),
         *(
@@ -146,6 +147,7 @@ def _build_pip_install_arguments(files: ProjectFiles) -> list[str]:
         "--hash=" in files.get_file_content(name) for name in _find_test_requirements_files(files)
     ):  # pip then refuses all that has no hash
         return words
+    words += ["nox"] if find_nox_session(files) else []
     if extra := _find_extra_with_pytest(files):
         return [*words, "-e", f".[{extra}]"]
     words += ["-e", "."] if _is_installable_package(files) else []
@@ -195,6 +197,7 @@ UV = Ecosystem(
     program="uv",
     markers=("uv.lock",),
     check="uv run pytest",
+    layouts=(*list_python_layouts("uv run python"), build_nox_layout("uvx nox")),
     suite=_find_file_indicating_uv_or_poetry_tests,
     setup=replace(
         _VENV_SETUP_TEMPLATE,
@@ -223,6 +226,7 @@ POETRY = Ecosystem(
     program="poetry",
     markers=("poetry.lock",),
     check="poetry run pytest",
+    layouts=list_python_layouts("poetry run python"),
     suite=_find_file_indicating_uv_or_poetry_tests,
     setup=replace(
         _VENV_SETUP_TEMPLATE,
@@ -264,6 +268,7 @@ PIP = Ecosystem(
     markers=("*requirements*.txt", "requirements", *_MANIFEST_FILE_NAMES),
     check=".venv/bin/python -m pytest",
     suite=_find_file_indicating_pip_tests,
+    layouts=list_python_layouts(".venv/bin/python"),
     setup=replace(
         _VENV_SETUP_TEMPLATE,
         command="python3 -m venv --upgrade-deps .venv && .venv/bin/pip --no-input install",  # older ones lack --group
@@ -273,7 +278,9 @@ PIP = Ecosystem(
     caches=(_PIP_CACHE,),
     commands=(".venv/bin/pip", ".venv/bin/python"),  # a bare `pip` would install into the user's environment
 )
-PIP_FOR_ANY_PACKAGE = replace(PIP, suite=_find_file_indicating_package_tests)
+PIP_FOR_ANY_PACKAGE = replace(
+    PIP, suite=_find_file_indicating_package_tests, layouts=(build_nox_layout(".venv/bin/nox"),)
+)
 """Describes how pip installs and tests a Python package that does not declare its test dependencies.
 
 It is a fallback: running pytest in the user's own environment is tried first.

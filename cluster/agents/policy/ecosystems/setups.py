@@ -9,18 +9,26 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from cluster.agents.policy.ecosystems.model import Ecosystem, PackageInstallRecipe, ProjectFiles
 from cluster.agents.policy.ecosystems.table import ECOSYSTEMS
 from cluster.agents.policy.paths import matches_path_patterns
 
 _ARGUMENTS_PATTERN = r"(?: [\w./=\[\]',-]+)*(?: && |\Z)"
+PLAIN_FOLDER_PATTERN = r"\w[\w./-]*"
+"""Matches the path of a folder that needs no quotes in a shell."""
+_IN_FOLDER_PATTERN = re.compile(rf"\(cd {PLAIN_FOLDER_PATTERN} && ([^()]+)\)(?: && |\Z)")
 
 
 def build_setup_command(setup: PackageInstallRecipe, files: ProjectFiles) -> str:
     """Build the setup command with its arguments for one project."""
     return " ".join([setup.command, *map(shlex.quote, setup.arguments(files))])
+
+
+def run_in_folder(folder: str, command: str) -> str:
+    """Return the shell command that runs ``command`` in ``folder``, which must match ``PLAIN_FOLDER_PATTERN``."""
+    return f"(cd {folder} && {command})"
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +90,11 @@ def recognize_setup_command(command: str) -> RecognizedSetupCommand | None:
     """
     parts, rest = list[tuple[Ecosystem, PackageInstallRecipe]](), command
     while rest:
+        if (found := _IN_FOLDER_PATTERN.match(rest)) and (inner := recognize_setup_command(found[1])):
+            # A recipe's paths are relative to the top level, so what it installs elsewhere is not kept.
+            parts += [(each, replace(setup, folder=None, programs=None)) for each, setup in inner.parts]
+            rest = rest[found.end() :]
+            continue
         for each in ECOSYSTEMS:
             if each.setup and (found := re.match(re.escape(each.setup.command) + _ARGUMENTS_PATTERN, rest)):
                 parts.append((each, each.setup))

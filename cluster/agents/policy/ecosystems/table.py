@@ -13,8 +13,10 @@ from cluster.agents.policy.ecosystems.model import (
     Ecosystem,
     KnownTestRunner,
     LanguageConventions,
+    LayoutMatch,
     PackageInstallRecipe,
     ProjectFiles,
+    ProjectLayout,
     ToolCache,
     prefix_subcommands_with_program,
 )
@@ -27,6 +29,21 @@ def _find_cmake_file_enabling_tests(files: ProjectFiles) -> str | None:
         if re.search(signs, files.get_file_content("CMakeLists.txt"), re.IGNORECASE | re.MULTILINE)
         else None
     )
+
+
+def _find_cargo_workspace(files: ProjectFiles) -> LayoutMatch | None:
+    """Find a workspace with a package at its top, where a plain `cargo test` would test only that package."""
+    has_both = all(files.read_config_value("Cargo.toml", each) for each in ("package", "workspace.members"))
+    return LayoutMatch("Cargo.toml") if has_both else None
+
+
+def _find_phpunit_settings(files: ProjectFiles) -> LayoutMatch | None:
+    return LayoutMatch(name) if (name := files.find_top_level_file("phpunit.xml*", "phpunit.dist.xml")) else None
+
+
+def _find_rails_tests(files: ProjectFiles) -> LayoutMatch | None:
+    has_tests = "bin/rails" in files.paths and any(re.fullmatch(r"test/.+_test\.rb", each) for each in files.paths)
+    return LayoutMatch("bin/rails") if has_tests else None
 
 
 def _build_cmake_arguments(files: ProjectFiles) -> list[str]:
@@ -61,6 +78,7 @@ CARGO = Ecosystem(
     program="cargo",
     markers=("Cargo.toml",),
     check="cargo test",
+    layouts=(ProjectLayout("a workspace", "cargo test --workspace", _find_cargo_workspace, is_preferred=True),),
     setup=PackageInstallRecipe("cargo fetch"),
     manifests=("Cargo.toml",),
     locks=("Cargo.lock",),
@@ -141,6 +159,7 @@ _COMPOSER = Ecosystem(
     program="composer",
     markers=("composer.json",),
     check="composer test",
+    layouts=(ProjectLayout("PHPUnit, as in Laravel and Symfony", "vendor/bin/phpunit", _find_phpunit_settings),),
     suite=lambda files: "composer.json" if files.read_config_value("composer.json", "scripts.test") else None,
     setup=PackageInstallRecipe("composer install --no-interaction"),
     manifests=("composer.json",),
@@ -232,6 +251,7 @@ ECOSYSTEMS = (
         program="bundle",
         markers=(".rspec", "Gemfile"),
         check="bundle exec rspec",
+        layouts=(ProjectLayout("Rails", "bin/rails test", _find_rails_tests),),
         suite=lambda files: files.find_top_level_file(".rspec"),
         setup=PackageInstallRecipe("bundle install"),
         manifests=("Gemfile", "*.gemspec"),
@@ -317,7 +337,7 @@ ECOSYSTEMS = (
 )
 """Lists all package managers and build tools that SWOOSH knows.
 
-If a project uses several of them, the earliest in this table provides the project's test command.
+If a project uses several of them for one language, the earliest in this table provides that language's test command.
 """
 
 LANGUAGES = tuple(dict.fromkeys(each.language for each in ECOSYSTEMS))

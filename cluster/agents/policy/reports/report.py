@@ -19,6 +19,8 @@ from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.plans.goals import map_goals_to_added_tasks
 from cluster.agents.policy.reports.result_text import (
     REVIEW_MERGED_COMMAND,
+    describe_untested_work,
+    format_agent_notes,
     format_read_first_section,
     format_size_and_test_results,
 )
@@ -100,6 +102,7 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
         plans: These are the synced plans, as paths from the top of the repository.
         tag: It is the chosen tag of a Task Master file.
         warnings: They describe problems at the start, such as a missing sandbox.
+        check_suggestion: These options choose a test command that the project's files name, if the run has no check.
         agents: These are the run's agents. One that was halted when the run ended keeps that status.
         names: It maps each principal in ``pools`` to its registered name.
         halted: 0.7.0 stored this instead of ``agents``. It maps an agent's name to the reason it paused or stopped.
@@ -120,6 +123,7 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     plans: tuple[str, ...] = ()
     tag: str | None = None
     warnings: tuple[str, ...] = ()
+    check_suggestion: str | None = None
     notices: tuple[UserNotice, ...] = ()
     agents: tuple[LocalAgent, ...] = ()
     names: dict[str, str] = {}
@@ -220,6 +224,8 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
         target_outdated: That command would bring back commits that the user has removed from their branch.
         start_first: This command lets the agents go on, if the cluster is not running.
         council: It describes the life of the project, if a council works on its board.
+        has_check: The project has a check.
+        check_suggestion: These options of `swoosh up` choose a test command that the project's files name.
     """
 
     project: str
@@ -247,6 +253,8 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     start_first: str | None
     log: str
     council: CouncilReport | None = None
+    has_check: bool = True
+    check_suggestion: str | None = None
 
 
 def build_run_report(
@@ -304,6 +312,8 @@ def build_run_report(
         start_first=None if cluster_answers or not source.has_ended else record.restart_command,
         log=log,
         council=_build_council_report(source),
+        has_check=bool(record.rules.check),
+        check_suggestion=record.check_suggestion,
     )
 
 
@@ -434,7 +444,8 @@ def format_needs_you_section(entries: Iterable[NeedsYouEntry]) -> Iterator[str]:
 def format_run_report(report: RunReport, columns: int | None = None) -> Iterator[str]:
     """Yield the lines of the text report. ``columns`` is the width of the terminal, if there is one."""
     age = f" This is the board as it was {duration_text(report.age_ms)} ago." if report.age_ms >= 1_000 else ""
-    yield f"{report.project}: {_describe_run_state(report)}{age}"
+    untested = describe_untested_work(report.result, has_check=report.has_check)
+    yield " ".join(filter(None, (f"{report.project}: {_describe_run_state(report)}", untested))) + age
     if any(report.counts.values()) or not report.removed:
         approved = len(report.council.approved) if report.council else 0
         yield (
@@ -452,6 +463,7 @@ def format_run_report(report: RunReport, columns: int | None = None) -> Iterator
     if report.needs_you:
         yield "\nNeeds you:"
         yield from format_needs_you_section(report.needs_you)
+    yield from format_agent_notes(report.result.notes)
     yield from _format_finished_tasks(report)
     if report.waiting:
         more = len(report.waiting) - LISTED_TASKS_MAX
@@ -465,6 +477,8 @@ def format_run_report(report: RunReport, columns: int | None = None) -> Iterator
     if report.start_first and not report.finished:
         yield f"Go on:     {report.start_first}"
     yield f"Log:       {report.log}"
+    if untested and not report.has_check:
+        yield f"{untested} To test work, start with " + (report.check_suggestion or "--check 'COMMAND'")
 
 
 def _format_result_summary(report: RunReport) -> Iterator[str]:

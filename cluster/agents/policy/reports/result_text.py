@@ -5,16 +5,18 @@ The text is short, so that it fits on one screen of a terminal.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
+from cluster.agents.policy.status.agent_notes import AgentNote, AgentNoteKind
 from cluster.agents.policy.status.result import TaskWithFindings, UntakenWorkSummary
-from cluster.agents.policy.text import format_count_with_noun
+from cluster.agents.policy.text import format_count_with_noun, to_short_line
 
 REVIEW_MERGED_COMMAND = "swoosh review --merged"
 LISTED, SERIOUS_LISTED = 10, 30
 """So many tasks are listed, and more only for their serious findings."""
 _ID_COLUMN_CHARS_MAX = 28
 _SUBJECT_CHARS_MIN = 8
+_COMMENT_CHARS_MAX = 400
 
 
 def format_read_first_section(result: UntakenWorkSummary, columns: int | None) -> Iterator[str]:
@@ -44,6 +46,26 @@ def _format_read_first_line(entry: TaskWithFindings, width: int, columns: int | 
     if columns is not None and len(why) > (room := columns - len(start) - len(end)):
         why = f"{why[: room - 1]}…" if room >= len(first.headline) + _SUBJECT_CHARS_MIN else first.headline
     return start + why + end
+
+
+def format_agent_notes(notes: Sequence[AgentNote]) -> Iterator[str]:
+    """Yield the report's section with what agents have written for the user. Only comments are shortened."""
+    important = sum(each.kind is not AgentNoteKind.COMMENT for each in notes)
+    shown = notes[: max(LISTED, min(important, SERIOUS_LISTED))]
+    if shown:
+        yield "\nNotes from the agents:"
+    for each in shown:
+        text = to_short_line(each.text, _COMMENT_CHARS_MAX) if each.kind is AgentNoteKind.COMMENT else each.text
+        yield f"  {each.task}: {each.label}: {text}"
+    if more := len(notes) - len(shown):
+        yield f"  and {more:,} more, on the page and in `swoosh report -o json`"
+
+
+def describe_untested_work(result: UntakenWorkSummary, *, has_check: bool) -> str | None:
+    """Return the sentence that warns of work on which no check has run, or None if there is no such work."""
+    if not has_check and result.unchecked == len(result.tasks):
+        return "Nothing was tested."
+    return f"{format_count_with_noun(result.unchecked, 'task')} merged untested." if result.unchecked else None
 
 
 def format_size_and_test_results(result: UntakenWorkSummary) -> Iterator[str]:

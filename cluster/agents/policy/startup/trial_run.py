@@ -1,59 +1,61 @@
-"""Decides what happens if the check command fails in its trial run, and formats the messages for the user.
+"""Formats the messages about the search for a check, and about its trial run.
 
 The trial run takes place before any agent has worked.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from enum import Enum, auto
+from collections.abc import Iterator, Sequence
 
 from cluster.agents.policy.ecosystems.detection import DetectedCheckCommand
-from cluster.agents.policy.text import format_name_list
+from cluster.agents.policy.startup.suggested_checks import SuggestedCheck
+from cluster.agents.policy.text import format_name_list, to_short_line
 from swoosh.state import TaskRules
 
-
-class FailedTrialDecision(Enum):
-    """Says what happens to a check command that has failed in the trial run."""
-
-    TARGET_BROKEN = auto()
-    """The check passes on the user's branch, so the check command is correct and is kept. The target branch is
-    broken.
-    """
-    KEEP = auto()
-    """The check command is kept, because the user has chosen it or it has passed before."""
-    ASK = auto()
-    DROP = auto()
-    """The detected check command is dropped, because no user is there to confirm it.
-
-    Otherwise the merger would refuse all work because of a command that the user never chose.
-    """
+NOT_STARTED_WITHOUT_CHECK = (
+    "No agent was started. Name your test command with --check 'COMMAND'. To go without a check and not be asked, "
+    "add --check ''"
+)
 
 
-def decide_after_failed_trial(*, passes_on_branch: bool, is_new: bool, can_ask: bool) -> FailedTrialDecision:
-    """Decide whether to keep or drop a check command that has failed its trial run, or to ask the user.
-
-    ``is_new`` says that SWOOSH has detected the command during this start of `swoosh up`.
-    """
-    if passes_on_branch:
-        return FailedTrialDecision.TARGET_BROKEN
-    if not is_new:
-        return FailedTrialDecision.KEEP
-    return FailedTrialDecision.ASK if can_ask else FailedTrialDecision.DROP
-
-
-def describe_detected_check(found: DetectedCheckCommand, *, with_setup: bool) -> Iterator[str]:
+def describe_detected_check(found: DetectedCheckCommand) -> Iterator[str]:
     """Yield the lines that tell the user about a detected check and its setup."""
     how = "Change it with --check 'COMMAND', or --check '' for none."
     yield f"Check: `{found.command}`, found in {found.source}. {how}"
-    if found.setup and with_setup:
+    if found.omitted_suites:
+        yield f"It does NOT run the tests that {format_name_list(found.omitted_suites)} shows."
+    if found.setup:
         yield f"Setup: `{found.setup}`, which it needs. Change it with --setup 'COMMAND', or --setup '' for none."
-    if found.ignored_locks and with_setup:
+    if found.ignored_locks:
         yield (
             f"The project has lock files of several package managers. SWOOSH neither installs nor updates "
             f"{format_name_list(found.ignored_locks)}. Delete the one that you do not use, "
             "or choose with --check and --setup."
         )
+
+
+def explain_missing_check(detected: Sequence[DetectedCheckCommand], failure: str | None) -> str:
+    """Say why none of the ``detected`` commands is the check. ``failure`` describes the first that was tried."""
+    if failure:
+        return failure
+    if detected:
+        return f"`{detected[0].command}` cannot run, because {format_name_list(detected[0].missing)} is not installed."
+    return "SWOOSH found no test command. Name one with --check 'COMMAND'."
+
+
+def describe_suggested_check(suggested: SuggestedCheck) -> str:
+    """Tell the user how to choose a command that the project's files name."""
+    advice = "Fill in its variables, whose values are unknown" if suggested.has_placeholders else "To use it"
+    return f"{to_short_line(suggested.source)} names a command that may run the tests. {advice}: {suggested.options}"
+
+
+def format_suggestion_question(suggested: SuggestedCheck) -> str:
+    """Format the question whether to try a command that the project's files name. It shows all that would run."""
+    setup = f"\nThe project's packages would be installed first:\n  {suggested.setup}" if suggested.setup else ""
+    return (
+        f"{to_short_line(suggested.source)} names this command:\n  {suggested.command}{setup}\n"
+        "Run it now, and use it as the check if it passes?"
+    )
 
 
 def format_missing_programs_error(found: DetectedCheckCommand) -> str:

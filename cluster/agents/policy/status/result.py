@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
+from cluster.agents.policy.status.agent_notes import AgentNote, list_agent_notes
 from cluster.agents.policy.status.usage import UsageSummary, get_task_usage_total, summarize_usage
 from cluster.agents.policy.submissions import findings
 from cluster.agents.policy.tasks import revert
@@ -117,6 +118,7 @@ class UntakenWorkSummary(msgspec.Struct, frozen=True, kw_only=True):
         untested: It counts the tasks that may lack findings, because a test run was not made or has no result.
         unchecked: It counts the tasks that were merged without a check.
         usage: It is the usage of the tasks' attempts and reviews.
+        notes: Agents have written these about the tasks, and about accepted tasks that are not merged.
     """
 
     read_first: list[TaskWithFindings]
@@ -127,6 +129,7 @@ class UntakenWorkSummary(msgspec.Struct, frozen=True, kw_only=True):
     tests: PassingTestCounts
     usage: UsageSummary
     command: str | None
+    notes: list[AgentNote] = []
 
 
 def summarize_untaken_work(board: BoardSnapshot, outstanding: WorkMissingFromUserBranch | None) -> UntakenWorkSummary:
@@ -168,7 +171,16 @@ def summarize_untaken_work(board: BoardSnapshot, outstanding: WorkMissingFromUse
         tests=_count_passing_tests(list(kept.values())),
         usage=summarize_usage(budgets.summed([get_task_usage_total(task) for task in kept.values()])),
         command=outstanding.command if outstanding else None,
+        notes=list_agent_notes(kept | _select_recent_accepted_tasks(board, merged)),
     )
+
+
+def _select_recent_accepted_tasks(board: BoardSnapshot, untaken: Sequence[str]) -> dict[str, BoardTask]:
+    """Select the accepted tasks. One that needed no change is never taken, so it counts until later work is."""
+    taken = set(board.in_state(TaskState.MERGED)).difference(untaken)
+    taken_ms = max((board.tasks[name].since_ms for name in taken), default=0)
+    accepted = ((name, board.tasks[name]) for name in board.in_state(TaskState.ACCEPTED))
+    return {name: task for name, task in accepted if not task.is_finished or task.since_ms >= taken_ms}
 
 
 def list_review_concerns(task: BoardTask) -> list[ReviewConcern]:

@@ -14,6 +14,8 @@ PLACEHOLDER = json.dumps({"scripts": {"test": 'echo "Error: no test specified" &
 PYTEST = "[tool.pytest.ini_options]\n"
 CTEST = {"CMakeLists.txt": 'option(ATLAS_BUILD_TESTS "Build the tests" OFF)\nenable_testing()\n'}
 EXAMPLE = "EXAMPLE = demo\ntest: $(EXAMPLE)\n\t./$(EXAMPLE)\n\n$(EXAMPLE): test.c\n\t$(CC) test.c\n"
+DJANGO = {"manage.py": "", "requirements.txt": "", "shop/__init__.py": "", "shop/tests.py": "def test_price(): ..."}
+WORKSPACES = {"package.json": '{"workspaces": ["packages/*"]}', "packages/a/package.json": JEST}
 IN_VENV = ".venv/bin/python -m pytest"
 
 
@@ -62,6 +64,16 @@ def found_in(files, missing=()):
         ({"tests/test_bindings.py": "", "go.mod": ""}, "go test ./...", "go list"),
         ({"pom.xml": "", "mvnw": ""}, "./mvnw --batch-mode test", None),
         ({"build.gradle.kts": "", "gradlew": ""}, "./gradlew test", None),
+        (DJANGO, ".venv/bin/python manage.py test", "-r requirements.txt"),
+        ({**DJANGO, "uv.lock": ""}, "uv run python manage.py test", "uv sync"),
+        ({**DJANGO, "requirements.txt": "pytest-django"}, f"{IN_VENV} shop/tests.py", "-r requirements.txt"),
+        ({"requirements.txt": "", "tests.py": "def test_a(): ..."}, f"{IN_VENV} tests.py", "-r requirements.txt"),
+        ({"setup.py": "", "noxfile.py": "def tests(session): ..."}, ".venv/bin/nox -s tests", "install nox"),
+        (WORKSPACES, "npm run --workspaces --if-present test", "npm install"),
+        ({"pnpm-lock.yaml": "", "pnpm-workspace.yaml": "packages:\n- 'a'", "a/package.json": JEST}, "pnpm -r", "pnpm"),
+        ({"Cargo.toml": '[package]\nname="a"\n[workspace]\nmembers=["b"]'}, "cargo test --workspace", "cargo fetch"),
+        ({"Gemfile": "", "bin/rails": "", "test/a_test.rb": ""}, "bin/rails test", "bundle install"),
+        ({"composer.json": "{}", "phpunit.xml": ""}, "vendor/bin/phpunit", "composer install"),
         ({"mix.exs": ""}, "mix test", "mix deps.get"),
         ({"Atlas.sln": ""}, "dotnet test", None),
     ],
@@ -70,6 +82,24 @@ def test_a_check_is_found_with_the_setup_that_it_needs(files, command, setup):
     found = found_in(files)
     assert found.command.startswith(command) and found.source in files
     assert (setup in found.setup and recognize_setup_command(found.setup)) if setup else found.setup is None
+
+
+def test_tests_that_fail_are_tried_again_after_a_build():
+    found = all_found_in({"package.json": '{"scripts": {"test": "jest", "build": "tsc"}}'})
+    assert [each.command for each in found] == ["npm test", "npm run build && npm run test"]
+
+
+def test_all_projects_in_folders_are_tested():
+    (found,) = all_found_in({"services/api/go.mod": "", "web/package.json": JEST, "web/theme/package.json": JEST})
+    assert found.command == "(cd services/api && go test ./...) && (cd web && npm test)"
+    setup = recognize_setup_command(found.setup)
+    assert "node_modules" in setup.list_generated_file_patterns([]) and not setup.is_result_reusable
+
+
+def test_an_application_in_two_languages_is_tested_in_both():
+    both, one = all_found_in({**DJANGO, "package.json": JEST})
+    assert both.command == "npm test && .venv/bin/python manage.py test --noinput" and not both.omitted_suites
+    assert (one.command, one.omitted_suites) == ("npm test", ("manage.py",))
 
 
 def test_a_target_gets_the_setup_of_each_language():
@@ -129,6 +159,9 @@ def test_a_setup_of_the_user_or_of_an_earlier_version_is_not_taken_for_a_known_o
         {"package.json": "[" * 100_000},
         {"tox.ini": "[flake8]\n", "pyproject.toml": "[project]\n", "uv.lock": ""},
         {"tests/Atlas.sln": ""},
+        {**DJANGO, "shop/tests.py": "# Create your tests here."},
+        {**WORKSPACES, "packages/a/package.json": "{}", "examples/b/package.json": JEST},
+        {"a; touch b/go.mod": ""},
     ],
 )
 def test_nothing_is_made_up(files):

@@ -75,7 +75,7 @@ def test_while_agents_run_only_what_they_cannot_do_needs_the_user():
 
 def test_after_the_end_it_says_how_old_it_is_and_what_to_start_first():
     lines = "\n".join(format_run_report(report(now_ms=3 * 3_600_000, state=RunState.STOPPED))).splitlines()
-    assert lines[0] == "atlas: `swoosh up` was stopped. This is the board as it was 3 h ago."
+    assert lines[0] == "atlas: `swoosh up` was stopped. Nothing was tested. This is the board as it was 3 h ago."
     assert lines.count("Needs you:") == 1 and "  parser: Write it Needs you: (unchecked)" in lines
     for subject, command in {
         "asked: the agent asks: Which language?": "swoosh task answer asked",

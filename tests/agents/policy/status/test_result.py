@@ -3,10 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
+from cluster.agents.policy.attempts.replies import extract_approval_reason
 from cluster.agents.policy.reports.report import RunRecord, RunState, build_run_report, format_run_report
 from cluster.agents.policy.status.result import ChangeSize, WorkMissingFromUserBranch, summarize_untaken_work
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.state import BoardTask, Check, EvidenceRun, Finding, TaskRules, Usage, UsageTotal
+from swoosh.state import BoardTask, Check, EvidenceRun, Finding, TaskRules, Usage, UsageTotal, Verdict
 
 LOST = Finding("tests_lost", (f"tests/test_fees.py::test_{'long_' * 30}",), 40)
 
@@ -116,3 +117,28 @@ def test_nothing_waits_after_a_squash():
     tasks = {"fees": merged(LOST)}
     text = printed(tasks, untaken(tasks, taken=tasks))
     assert "Read first" not in text and "Take over: nothing waits" in text
+
+
+def test_what_agents_tell_the_user_is_in_the_report_until_the_work_is_taken():
+    def approved(reply):
+        return merged(verdicts={"ada": Verdict("approve", extract_approval_reason(reply))})
+
+    tasks = {
+        "plain": approved("This will annoy customers in Oslo.\nAPPROVE"),
+        "silent": approved("**APPROVE**"),
+        "worker": merged(note="Done.\n\n## Further work\n- Migrate old rows\nUNVERIFIED: the mails"),
+        "long": approved(f"**Warning:** fees are rounded\ndown now.\n\n{'It is fine. ' * 500}\nAPPROVE"),
+    }
+    assert [(each.task, each.kind, each.text) for each in result(**tasks).notes] == [
+        ("long", "warning", "fees are rounded down now."),
+        ("worker", "further_work", "- Migrate old rows"),
+        ("plain", "comment", "This will annoy customers in Oslo."),
+    ]
+    assert "  long: Reviewer's warning: fees are rounded down now.\n" in printed(tasks, untaken(tasks))
+    assert not result(taken=tasks, **tasks).notes
+
+
+def test_the_first_and_the_last_line_say_that_nothing_was_tested():
+    tasks = {"one": replace(merged(), checks=())}
+    first, *_, last = printed(tasks, untaken(tasks)).splitlines()
+    assert first.endswith("Nothing was tested.") and last.startswith("Nothing was tested.") and "--check" in last

@@ -1,0 +1,61 @@
+"""Finds the tests of Python projects that a plain `pytest` at the top level does not run."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from itertools import accumulate
+
+from cluster.agents.policy.ecosystems.model import LayoutMatch, ProjectFiles, ProjectLayout
+
+_TEST_MODULE_PATTERN = re.compile(r"(?:\w+/)*test\w*\.py")
+
+
+def list_python_layouts(python: str) -> tuple[ProjectLayout, ...]:
+    """List the layouts for an environment whose interpreter the command ``python`` starts."""
+    return (
+        ProjectLayout("Django", f"{python} {{}}", _find_django_tests, is_preferred=True),
+        ProjectLayout("tests.py, or tests inside a package", f"{python} -m pytest {{}}", _find_tests_beside_code),
+    )
+
+
+def build_nox_layout(nox: str) -> ProjectLayout:
+    """Build the layout for nox, which the command ``nox`` starts. Few machines have all of a session's interpreters."""
+    return ProjectLayout("a nox session named test or tests", f"{nox} -s {{}} --force-python python3", find_nox_session)
+
+
+def find_nox_session(files: ProjectFiles) -> LayoutMatch | None:
+    """Find the session of noxfile.py that runs the tests."""
+    session = re.search(r"(?m)^def (tests?|pytest|unit(?:_tests?)?)\(", files.get_file_content("noxfile.py"))
+    return LayoutMatch("noxfile.py", session[1]) if session else None
+
+
+def _find_django_tests(files: ProjectFiles) -> LayoutMatch | None:
+    """Find a manage.py whose runner would discover tests. It succeeds if it finds none, which would be no check."""
+    if any("pytest-django" in text for text in files.contents.values()):  # Django's runner skips pytest's functions
+        return None
+    for script in sorted(filter(re.compile(r"(?:\w+/)?manage\.py").fullmatch, files.paths), key=len):
+        folder = script.removesuffix("manage.py")
+        if _list_importable_test_modules(files.select_folder(folder.rstrip("/")) if folder else files):
+            return LayoutMatch(script, f"{script} test --noinput {folder}".rstrip())
+    return None
+
+
+def _find_tests_beside_code(files: ProjectFiles) -> LayoutMatch | None:
+    in_source_folder = (f"src/{each}" for each in _list_importable_test_modules(files.select_folder("src")))
+    modules = [*_list_importable_test_modules(files), *in_source_folder]
+    if not modules or any(re.match(r"tests?/|test_", each) for each in modules):  # the plain command runs those
+        return None
+    # Pytest collects a file named tests.py only if it is an argument.
+    paths = dict.fromkeys(each if each.endswith("tests.py") else each.partition("/")[0] for each in modules)
+    return LayoutMatch(modules[0], shlex.join(paths))
+
+
+def _list_importable_test_modules(files: ProjectFiles) -> list[str]:
+    """List the test modules at the top level and in packages. A new Django app has a tests.py without any test."""
+    return [
+        path
+        for path in sorted(filter(_TEST_MODULE_PATTERN.fullmatch, files.paths))
+        if (path.rpartition("/")[2].startswith("test_") or "def test" in files.get_file_content(path))
+        and all(f"{folder}__init__.py" in files.paths for folder in accumulate(re.findall(r"\w+/", path)))
+    ]

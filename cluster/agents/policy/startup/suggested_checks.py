@@ -1,0 +1,133 @@
+"""Finds the test commands that a project's CI files and its instructions for agents name.
+
+Such a command can do anything, so it is only a suggestion: it runs after the user has seen it and agreed. The words
+below merely choose what is worth showing, and nothing relies on them for safety.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+import yaml
+
+from cluster.agents.policy.ecosystems.detection import choose_setup_for_command
+from cluster.agents.policy.ecosystems.model import ProjectFiles
+from cluster.agents.policy.ecosystems.table import LANGUAGES
+from cluster.agents.policy.paths import matches_path_patterns
+from cluster.agents.policy.text import sanitize_text
+
+SUGGESTIONS_MAX = 3
+_COMMAND_CHARS_MAX, _FILE_CHARS_MAX = 300, 100_000
+_INSTRUCTION_FILES = ("/AGENTS.md", "/CLAUDE.md", "/GEMINI.md", "/.github/copilot-instructions.md", "/CONTRIBUTING.md")
+_CI_FILES = (
+    *(f"/.{forge}/workflows/*.y*ml" for forge in ("github", "gitea", "forgejo")),
+    *("/.gitlab-ci.yml", "/.circleci/config.yml", "/.travis.yml", "/.woodpecker.y*ml", "/.woodpecker/*.y*ml"),
+    *("/azure-pipelines.yml", "/bitbucket-pipelines.yml"),
+)
+_SCRIPT_KEYS = ("run", "script", "command", "commands", "bash")
+_TEST_WORDS = {"test", "tests", "runtests", "spec", *(name for each in LANGUAGES for name in each.test_programs)}
+_CHECK_WORDS = {"check", "verify", "validate"}
+_UNWANTED_PATTERN = re.compile(
+    r"(?i)(?<![a-z])(?:publish|deploy|upload|push|install|sudo|watch|secrets?|token|password)(?![a-z])|\|\||;|\s\|\s"
+    r"|^(?:(?:echo|export|if|for|while|test|mkdir|rm|cp|mv|cat|chmod|curl|wget|git|def|from|import)\s|[^\w.$])"
+)
+"""Matches a line that does more than test, hides its exit code, or only prepares something."""
+_PLACEHOLDER_PATTERN = re.compile(r"\$|<<|<[\w/ .-]+>|\bpath/to/")
+_CODE_PATTERN = re.compile(r"(?ms)^ *```(\w*)\n(.*?)^ *```|`([^`\n]+)`")
+_SHELL_LANGUAGES = ("", "sh", "bash", "shell", "zsh", "console")
+
+
+@dataclass(frozen=True, slots=True)
+class SuggestedCheck:
+    """Holds a command from the file ``source`` that may run the tests, and the ``setup`` that installs packages."""
+
+    command: str
+    source: str
+    setup: str | None = None
+
+    @property
+    def has_placeholders(self) -> bool:
+        """Return whether the command needs values that SWOOSH does not know, such as those of a CI matrix."""
+        return _PLACEHOLDER_PATTERN.search(self.command) is not None
+
+    @property
+    def options(self) -> str:
+        """These are the options of `swoosh up` that choose this command."""
+        return shlex.join(("--check", self.command, *(("--setup", self.setup) if self.setup else ())))
+
+
+def may_name_test_commands(path: str) -> bool:
+    """Return whether ``path`` is a CI file, or has instructions for agents."""
+    return matches_path_patterns((*_INSTRUCTION_FILES, *_CI_FILES), path)
+
+
+def find_suggested_checks(files: ProjectFiles) -> list[SuggestedCheck]:
+    """Return the commands that may run the project's tests, the most likely first."""
+    sources = dict[str, str]()
+    for path in sorted(filter(may_name_test_commands, files.contents)):
+        text = files.contents[path][:_FILE_CHARS_MAX].removeprefix("\ufeff").replace("\r\n", "\n")
+        for script, folder in _read_markdown_scripts(text) if path.endswith(".md") else _read_ci_scripts(text):
+            for command in _select_test_commands(script, folder):
+                sources.setdefault(command, path)
+    found = [SuggestedCheck(each, path, choose_setup_for_command(each, files)) for each, path in sources.items()]
+    return sorted(found, key=lambda each: (not _mentions(each.command, _TEST_WORDS), each.has_placeholders))
+
+
+def _select_test_commands(script: str, folder: str) -> Iterator[str]:
+    prefix = "" if folder == "." else f"cd {shlex.quote(folder)} && "
+    for raw in script.replace("\\\n", " ").split("\n"):
+        line = " ".join(raw.partition(" #")[0].split()).removeprefix("$ ")
+        if len(prefix + line) > _COMMAND_CHARS_MAX:
+            continue
+        if re.fullmatch(r"cd \S+", line):
+            prefix += f"{line} && "
+        elif _mentions(line, _TEST_WORDS | _CHECK_WORDS) and not _UNWANTED_PATTERN.search(line):
+            command = prefix + line
+            if command.isprintable() and sanitize_text(command) == command:  # what the user sees is what runs
+                yield command
+
+
+def _mentions(command: str, words: set[str]) -> bool:
+    return not words.isdisjoint(re.findall(r"[a-z]+", command))
+
+
+def _read_markdown_scripts(text: str) -> Iterator[tuple[str, str]]:
+    """Yield the shell code of a Markdown text, each piece with the folder in which it runs."""
+    for language, block, inline in _CODE_PATTERN.findall(text):
+        if block and language in _SHELL_LANGUAGES:
+            yield block, "."
+        elif " " in inline or inline.startswith("./"):  # a single word is usually the name of a file or tool
+            yield inline, "."
+
+
+def _read_ci_scripts(text: str) -> Iterator[tuple[str, str]]:
+    """Yield the scripts of a CI file, each with the folder in which it runs. A malformed file has none."""
+    try:
+        pending = [(yaml.compose(text, yaml.BaseLoader), ".", False)]
+    except (yaml.YAMLError, RecursionError):
+        return
+    visited = set[tuple[int, bool]]()  # aliases can repeat a node endlessly
+    while pending:
+        node, folder, is_script = pending.pop()
+        if (id(node), is_script) in visited:
+            continue
+        visited.add((id(node), is_script))
+        if isinstance(node, yaml.MappingNode):
+            own = _read_text(node, "working-directory") or _read_text(node, "defaults", "run", "working-directory")
+            pending += [(value, own or folder, key.value in _SCRIPT_KEYS) for key, value in reversed(node.value)]
+        elif isinstance(node, yaml.SequenceNode):
+            if is_script:  # the items of such a list run in one shell
+                yield "\n".join(filter(None, map(_read_text, node.value))), folder
+            pending += [(each, folder, is_script) for each in reversed(node.value) if _read_text(each) is None]
+        elif is_script:
+            yield node.value, folder
+
+
+def _read_text(node: yaml.Node | None, *keys: str) -> str | None:
+    for key in keys:
+        pairs = node.value if isinstance(node, yaml.MappingNode) else ()
+        node = next((value for name, value in pairs if name.value == key), None)
+    return node.value if isinstance(node, yaml.ScalarNode) else None
