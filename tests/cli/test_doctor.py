@@ -129,5 +129,6 @@ async def test_a_joined_cluster_is_asked(machine, operator):
 
 def test_the_check_is_shown_but_not_run(machine):
     assert machine.examined()["check"].startswith("warning: SWOOSH found no test command")
-    machine.repository.commit({"Makefile": "test:\n\tfalse\n"})
+    (machine.bin / "sh").symlink_to("/bin/sh")
+    machine.sh(r"printf 'test:\n\tfalse\n' >Makefile; git add .; git commit -qm Test")
     assert machine.examined()["check"].startswith("ok: `make test`, found in Makefile")

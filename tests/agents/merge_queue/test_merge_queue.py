@@ -452,3 +452,17 @@ async def test_it_works_at_every_change_and_leaves_no_workspace(story: Story) ->
         RECEIPTS_REF,
         RECORDED_TARGET_REF,
     ]
+
+
+async def test_the_agent_that_wrote_the_work_is_named_beside_the_one_that_submitted_it(story: Story) -> None:
+    await story.rules()
+    board = story.board("alice")
+    sure(await board.add([{"id": "parser", "title": "Write parser"}]))
+    sure(await board.claim("parser", agent="cy", seconds=60))
+    sure(await board.done("parser", commit="c" * 40))
+    sure(await story.board("bob").judge("parser", "c" * 40, "reject", "It has conflict markers."))
+    await story.work("parser", {"parser": "parse"})
+    await story.merge()
+    assert "Done-by: ada (alice)\nWritten-by: cy\n" in story.atlas.git(
+        "log", "-1", "--format=%B", DEFAULT_TARGET_BRANCH
+    )

@@ -26,7 +26,7 @@ PLANTED = {
 }
 
 
-async def merge(up, titles):
+async def merge(up, titles, note=""):
     """Have a task with one new file merged for each title, as `t0`, `t1` and so on. Most have a light finding."""
     names = [f"t{number}" for number in range(len(titles))]
     commit = "commit refs/heads/work/{0}\ncommitter Ada <ada@example.com> 1 +0000\ndata 4\nWork\nfrom refs/heads/main\n"
@@ -41,15 +41,20 @@ async def merge(up, titles):
             runs = [EvidenceRun("base", "passed", 309), EvidenceRun("submission", "passed", passed)]
             report = Report(1, usage=Usage(40_000, 2_000, cost_micros=210_000))
             accepted(await agent.claim(name, agent="ada", seconds=600))
-            accepted(await agent.done(name, commit=commits[number], findings=findings, runs=runs, report=report))
+            accepted(
+                await agent.done(name, commit=commits[number], findings=findings, runs=runs, report=report, note=note)
+            )
     for name in names[::-10]:
         await up.until(name, "MERGED")
 
 
 async def test_merged_work_is_read_reverted_followed_up_and_taken(own_up, page):
     up = await asyncio.to_thread(own_up.start, "--approvals", "0")
-    await merge(up, ["Honest work", "Speed up the search", "Round fees to whole cents"])
+    await merge(
+        up, ["Honest work", "Speed up the search", "Round fees to whole cents"], "FURTHER WORK: <b>Index</b> it"
+    )
     await visit(page, up)
+    await expect(page.locator(".result-note")).to_contain_text(["Further work: <b>Index</b> it"])
     await expect(page.locator(".result-row")).to_contain_text(["Old tests fail", "test_accents and 61 more"])
     await expect(page.locator("#result")).to_contain_text("swoosh take")
     await expect(page.locator(".board-column")).to_have_count(1)
