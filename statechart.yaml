@@ -325,7 +325,7 @@ project:
       unseen: true
       logged: [on_board, brief_owner]
       effect: set_board_rule
-      why: An operator lets the council work on the board, or takes that back. It also sets the brief's owner and the deadlines.
+      why: An operator lets the council work on the board, or undoes that. It also sets the brief's owner and the deadlines.
     COUNCIL_SEAT_CLAIMED:
       region: council
       from: [TOOLING_SYNC, READY]
@@ -493,7 +493,7 @@ project:
       unseen: true
       effect: complete_task_v3
       aliases: [EXECUTION_TASK_COMPLETE]
-      why: The task's owner reports that it is done, and says where the evidence is. This is taken in any window.
+      why: The task's owner reports that it is done, and says where the evidence is. This is accepted in any window.
     EXECUTION_TASK_COMPLETED_LATE:
       region: execution
       from: [WORK, REVIEW]
@@ -751,7 +751,7 @@ project:
       unseen: true
       logged: [task]
       effect: count_failed_try
-      why: The work has failed the check or its acceptance command before the review. That costs a try, and the same agent goes on.
+      why: The work has failed the check or its acceptance command before the review. That counts as a failed attempt, and the same agent continues.
     TASK_DONE:
       region: tasks
       from: [OPEN]
@@ -763,7 +763,7 @@ project:
       unseen: true
       logged: [task, commit]
       effect: finish_task_with_evidence_v2
-      why: The agent hands in its work, as a commit or as a link to the result.
+      why: The agent submits its work, as a commit or as a link to the result.
     TASK_DONE_LATE:
       region: tasks
       from: [OPEN]
@@ -775,7 +775,7 @@ project:
       unseen: true
       logged: [task, commit]
       effect: finish_task_late
-      why: A caller of WHOOSH's routes hands in its work after its claim has ended. That counts if nobody has claimed the task since.
+      why: A caller of WHOOSH's routes submits its work after its claim has ended. That counts if nobody has claimed the task since.
     TASK_RETURNED:
       region: tasks
       from: [OPEN]
@@ -787,7 +787,7 @@ project:
       unseen: true
       logged: [task, outcome, cause, failed]
       effect: return_task_v3
-      why: An attempt has ended without a submission, or its claim has expired. Only a failure costs the task a try.
+      why: An attempt has ended without a submission, or its claim has expired. Only a failure counts toward the task's retry limit.
     TASK_ATTEMPT_RECORDED:
       region: tasks
       from: [OPEN]
@@ -847,7 +847,7 @@ project:
       unseen: true
       logged: [task, commit]
       effect: record_push
-      why: A submission that only its machine had is on the shared remote now.
+      why: A submission that was only on its agent's machine has been pushed to the shared remote.
     TASK_PUSH_FAILED:
       region: tasks
       from: [OPEN]
@@ -918,7 +918,7 @@ project:
       unseen: true
       logged: [task]
       effect: stop_task
-      why: A person stops the work on a task. The task waits until somebody retries it, and that costs no try.
+      why: A person stops the work on a task. The task waits until somebody retries it. That does not count as a failed attempt.
     TASK_MESSAGED:
       region: tasks
       from: [OPEN]
@@ -1066,7 +1066,7 @@ project:
       inputs: RebuildRequest
       unseen: true
       effect: request_rebuild
-      why: A person wants the target rebuilt on their branch, and says what becomes of work that is in doubt.
+      why: A person wants the target rebuilt on their branch, and says what becomes of work that may have been removed.
     TARGET_REBUILT:
       region: tasks
       from: [OPEN]
@@ -1144,7 +1144,7 @@ project:
       unseen: true
       logged: [task, number]
       effect: decline_task
-      why: A person has closed the task's pull request. The task waits until somebody retries it, and that costs no try.
+      why: A person has closed the task's pull request. The task waits until somebody retries it. That does not count as a failed attempt.
     TASK_MERGED_AT_FORGE:
       region: tasks
       from: [OPEN]
@@ -1291,7 +1291,7 @@ project:
       unseen: true
       logged: [seq, record_hash, archived]
       effect: remove_records
-      why: The oldest records leave the nodes, with their idempotency keys. Checks of the chain now start with the hashes that this step names.
+      why: Removes the oldest records from the nodes, with their idempotency keys. Checks of the chain now start with the hashes that this step names.
     PROJECT_ERASED:
       region: retention
       erases: true
@@ -1441,7 +1441,7 @@ cluster:
       guards: [change_unsealed]
       inputs: ChangeName
       effect: cancel_member_change
-      why: An admin gives up a change of members that is not sealed.
+      why: An admin cancels a change of members that is not sealed.
     MEMBER_CHANGE_SEALED:
       region: members
       from: [OPEN]
@@ -1486,7 +1486,7 @@ cluster:
       by: [admin, node]
       inputs: StopSign
       effect: halt_rollout
-      why: Halts the rollout from WHOOSH, because a stop sign (one of its conditions for halting) was seen. It never resumes by itself.
+      why: Halts the rollout from WHOOSH, because one of its stop conditions was met. It never resumes by itself.
     ROLLOUT_PLANNED:
       region: rollout
       from: [OPEN]

@@ -369,7 +369,7 @@ paths:
         Send the `version` from your previous response as `since`, to any node. A node remembers the latest 4,096
         versions of the boards that were read from it. If it does not know your version, it sends the whole board.
       parameters:
-        - {name: since, in: query, description: "The `version` of an earlier answer", schema: {type: string}}
+        - {name: since, in: query, description: "The `version` of an earlier response", schema: {type: string}}
         - {$ref: "#/components/parameters/project"}
         - {$ref: "#/components/parameters/consistency"}
         - {$ref: "#/components/parameters/maxStaleness"}
@@ -2216,7 +2216,7 @@ components:
       properties:
         stage: {enum: [catching_up, sealed]}
         begun_at: {type: integer, description: The log index at which it began}
-        members: {type: array, items: {type: string}, description: The whole next set}
+        members: {type: array, items: {type: string}, description: All members after the change}
         adding: {type: array, items: {type: string}}
         removing: {type: array, items: {type: string}}
         waiting_for: {type: object, additionalProperties: {type: string}, description: Why each of these nodes holds up the seal}
@@ -2321,7 +2321,7 @@ components:
                 properties:
                   erased_at: {type: integer, description: "The log index of the newest erasure that it has applied; 0 for none"}
                   cleaned: {type: integer, description: "The log index of the last erasure after which it has cleaned up"}
-                  stage: {type: string, description: "What it is doing, for people"}
+                  stage: {type: string, description: "A readable description of what it is doing"}
                   error: {type: [string, "null"], description: "Why the last attempt has failed; the node keeps trying"}
                   needs_free_bytes: {type: [integer, "null"], description: "While it waits for disk space, how much must be free"}
                 additionalProperties: false
@@ -2340,7 +2340,7 @@ components:
         required: [what, who, step, remedies, opens_in_ms]
         properties:
           what: {type: string, description: "Text for people"}
-          who: {enum: [operator, admin, policy signer, agents, members, electors, helper, leader, effect receiver, clock]}
+          who: {enum: [operator, admin, policy signer, agents, members, electors, helper, leader, provisioner, clock]}
           step: {type: [string, "null"], description: "The transition that ends the wait"}
           opens_in_ms: {type: [integer, "null"], description: "While the window of that transition is closed, the time until it opens"}
           remedies:
@@ -2513,7 +2513,7 @@ components:
                 properties:
                   id: {type: string}
                   Title: {type: string}
-                  State: {enum: [CLAIMED, OPEN, DONE, ACCEPTED, MERGED, STUCK, DROPPED], description: "A STUCK task waits for a person. It has used up its tries, or `Wait` gives another reason"}
+                  State: {enum: [CLAIMED, OPEN, DONE, ACCEPTED, MERGED, STUCK, DROPPED], description: "A STUCK task waits for a person. It has reached its retry limit, or `Wait` gives another reason"}
                   Owner: {type: string}
                   WaitsFor: {type: array, items: {type: string}}
                   CheckStatus: {enum: [checked, flaky, unchecked, merged at the forge], description: "Only for a merged task. `flaky` means that the check failed and then passed on the same files. `merged at the forge` means that a forge merged its pull request"}
@@ -2550,7 +2550,7 @@ components:
       required: [Forge, Reopens]
       properties:
         Forge: {type: string, description: "The forge's API: github, gitlab or gitea. Forgejo counts as gitea"}
-        Reopens: {type: boolean, description: "If true, closing a pull request reopens its task and costs a try. If false, the task waits for a person"}
+        Reopens: {type: boolean, description: "If true, closing a pull request reopens its task and counts as a failed attempt. If false, the task waits for a person"}
         Stacks: {type: boolean, description: "If true, a task may begin once the tasks before it are in open pull requests"}
 
     PullRequest:
@@ -2887,7 +2887,7 @@ components:
           additionalProperties: false
         disk:
           type: object
-          description: "What takes the node's disk, and when it will be full"
+          description: "What uses the node's disk, and when it will be full"
           required: [free_bytes, used_bytes, live_bytes, trend, bytes_per_day, full_in_s]
           properties:
             free_bytes: {type: integer}
@@ -3000,7 +3000,7 @@ components:
         started_ms: {type: integer, description: "When this process has started, in milliseconds since 1970"}
         time_gaps:
           type: array
-          description: The parts of the log's time that no leader has lived through, and no admin has accepted (docs/retention.md)
+          description: The parts of the log's time that no leader has observed, and no admin has accepted (docs/retention.md)
           items:
             type: object
             required: [start_ms, end_ms]

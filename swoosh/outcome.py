@@ -107,13 +107,13 @@ ADVICE: dict[Code, RefusalAdvice] = {
         True, "Read GET /state, decide again and send the proposal with the new state_hash."
     ),
     Code.HLC_REGRESSION: RefusalAdvice(
-        True, "Set your HLC later than this answer's hlc_last and send the proposal again."
+        True, "Set your HLC later than this response's hlc_last and send the proposal again."
     ),
     Code.HLC_TIE: RefusalAdvice(
-        True, "Raise your HLC's counter above this answer's hlc_last and send the proposal again."
+        True, "Raise your HLC's counter above this response's hlc_last and send the proposal again."
     ),
     Code.HLC_SKEW: RefusalAdvice(
-        True, "Set your clock right, or take the time from this answer's Date, and send it again."
+        True, "Correct your clock, or take the time from this response's Date, and send it again."
     ),
     Code.TERMINATED: RefusalAdvice(False, "Create a new project: this one has ended."),
     Code.QUARANTINED: RefusalAdvice(
@@ -129,9 +129,9 @@ ADVICE: dict[Code, RefusalAdvice] = {
     Code.NOT_LICENSED: RefusalAdvice(
         True, "Wait for the license. The leader's GET /health says in providers what is missing."
     ),
-    Code.WRONG_PHASE: RefusalAdvice(False, "Propose a transition that GET /next-steps lists for the present phases."),
+    Code.WRONG_PHASE: RefusalAdvice(False, "Propose a transition that GET /next-steps lists for the current phases."),
     Code.GUARD_REJECTED: RefusalAdvice(True, "Fix the listed problems and try again."),
-    Code.INTERNAL: RefusalAdvice(False, "Nothing was applied. Report this fault with the idem_key and the node's log."),
+    Code.INTERNAL: RefusalAdvice(False, "Nothing was applied. Report this bug with the idem_key and the node's log."),
     Code.CHART_MISMATCH: RefusalAdvice(
         True, "Send the proposal again: the statechart changed while it was on its way."
     ),
@@ -168,13 +168,13 @@ ADVICE: dict[Code, RefusalAdvice] = {
     Code.NO_LEADER: RefusalAdvice(
         True, "Wait for as long as Retry-After says, then try again: a leader is being elected."
     ),
-    Code.NO_QUORUM: RefusalAdvice(True, "Try again once most nodes can reach each other."),
+    Code.NO_QUORUM: RefusalAdvice(True, "Try again once a majority of the nodes can reach each other."),
     Code.COLD: RefusalAdvice(
-        True, "Ask another node, or try again after Retry-After: this one is catching up, or is no member."
+        True, "Ask another node, or try again after Retry-After: this one is catching up, or is not a member."
     ),
     Code.OVERLOADED: RefusalAdvice(True, "Wait for as long as Retry-After says, then send fewer requests at a time."),
     Code.CLOCK: RefusalAdvice(
-        True, "Set the clocks of the nodes right. If they are, an admin runs `swoosh clock accept`."
+        True, "Correct the nodes' clocks. If they are right, an admin runs `swoosh clock accept`."
     ),
     Code.HALTED: RefusalAdvice(True, "Call an operator: the nodes computed different states, and no majority agrees."),
     Code.DISK_SLOW: RefusalAdvice(

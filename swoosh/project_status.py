@@ -231,7 +231,7 @@ class _ProjectWaitReasonFinder:
             )
             yield WaitReason("a repository to ingest", ResponsibleParty.OPERATOR, step, (name,))
             return
-        failure = f" (the last try failed: {ingestion.last_error})" if ingestion.last_error else ""
+        failure = f" (the last attempt failed: {ingestion.last_error})" if ingestion.last_error else ""
         yield self._describe_wait_for_helper(f"its content to be ingested{failure}", steps[ingestion.phase])
 
     def _iter_council_wait_reasons(self, *, wants_tools: bool = True) -> Iterator[WaitReason]:
@@ -278,19 +278,19 @@ class _ProjectWaitReasonFinder:
         is_current = environment.phase == "READY" and environment.basis == ingestion.content_hash
         if environment.phase == "PROVISION":
             yield WaitReason(
-                "its assets to be created or removed", ResponsibleParty.EFFECT_RECEIVER, "ENVIRONMENT_PROVISIONED"
+                "its assets to be created or removed", ResponsibleParty.PROVISIONER, "ENVIRONMENT_PROVISIONED"
             )
         elif is_current or environment.phase == "DEGRADED" or ingestion.phase != "READY":
             return
         elif environment.assets:
             yield WaitReason(
-                "a report that its environment is healthy", ResponsibleParty.EFFECT_RECEIVER, "ENVIRONMENT_HEALTHY"
+                "a report that its environment is healthy", ResponsibleParty.PROVISIONER, "ENVIRONMENT_HEALTHY"
             )
         elif self._predict_guard_refusals("ENVIRONMENT_HEALTHY", {"content_hash": ingestion.content_hash}):
             none = SuggestedCommand(
                 "To say that it needs none", self._format_command("worker", "provision", "--no-assets")
             )
-            what = "its assets to be allocated, since the cluster has an effect receiver"
+            what = "its assets to be allocated, since the cluster has a provisioner"
             yield WaitReason(what, ResponsibleParty.OPERATOR, "ENVIRONMENT_CAPACITY_ALLOCATED", (none,))
         else:
             yield self._describe_wait_for_helper("its environment to be prepared", "ENVIRONMENT_HEALTHY")
@@ -304,7 +304,7 @@ class _ProjectWaitReasonFinder:
             what = "its environment to be put back into service"
             yield WaitReason(what, ResponsibleParty.OPERATOR, step, (SuggestedCommand("To put it back", command),))
         else:
-            who = ResponsibleParty.EFFECT_RECEIVER if environment.assets else ResponsibleParty.HELPER
+            who = ResponsibleParty.PROVISIONER if environment.assets else ResponsibleParty.HELPER
             yield WaitReason("its degraded environment to be healthy again", who, step)
 
     def _list_board_council_wait_reasons(self, council: BoardCouncil) -> list[WaitReason]:

@@ -119,40 +119,40 @@ SETTINGS: dict[str, Setting] = {
     "license_grace_ms": Setting(
         DAY_MS,
         "ms",
-        "how long a project goes on after its license ends",
+        "how long a project continues after its license expires",
         _build_integer_range_validator(0, 90 * DAY_MS),
     ),
     **{  # the usual limit of facts; other limits follow
         f"{kind}_age_ms": Setting(
             10 * 60_000,
             "ms",
-            f"greatest age at which {kind} facts are accepted",
+            f"maximum age at which {kind} facts are accepted",
             _build_integer_range_validator(1, DAY_MS),
         )
         for kind in KINDS
     },
     "license_age_ms": Setting(
-        DAY_MS, "ms", "greatest age at which a license fact is accepted", _build_integer_range_validator(1, 90 * DAY_MS)
+        DAY_MS, "ms", "maximum age at which a license fact is accepted", _build_integer_range_validator(1, 90 * DAY_MS)
     ),
     "bar_report_age_ms": Setting(
-        DAY_MS, "ms", "greatest age at which a bar report is accepted", _build_integer_range_validator(1, 90 * DAY_MS)
+        DAY_MS, "ms", "maximum age at which a bar report is accepted", _build_integer_range_validator(1, 90 * DAY_MS)
     ),
     "policy_age_ms": Setting(
         30 * DAY_MS,
         "ms",
-        "greatest age at which a policy fact is accepted",
+        "maximum age at which a policy fact is accepted",
         _build_integer_range_validator(1, 365 * DAY_MS),
     ),
     "finding_age_ms": Setting(
         DAY_MS,
         "ms",
-        "greatest age at which a policy finding is accepted",
+        "maximum age at which a policy finding is accepted",
         _build_integer_range_validator(1, 365 * DAY_MS),
     ),
     "tool_age_ms": Setting(
         10 * 60_000,
         "ms",
-        "greatest age at which a tool probe is accepted, and from which guards ignore it",
+        "maximum age at which a tool probe is accepted, and from which guards ignore it",
         _build_integer_range_validator(1, DAY_MS),
     ),
     "tool_age_beats": Setting(

@@ -21,7 +21,7 @@ class ResponsibleParty(StrEnum):
     ELECTORS = "electors"
     HELPER = "helper"
     LEADER = "leader"
-    EFFECT_RECEIVER = "effect receiver"
+    PROVISIONER = "provisioner"
     CLOCK = "clock"
 
 

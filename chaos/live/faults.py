@@ -30,7 +30,7 @@ HEAD = """<!-- Written by `make faults`. Change the program, not this page. -->
 
 This table helps operators recognise a fault. Each row is a fault that `make faults` caused in a cluster of three real
 nodes, on a machine with two shared cores. It shows what `swoosh status` reported when another node was asked, in the
-column TROUBLE or as its overall verdict. If the faulty node exited, the row also has its exit code. The last column
+column PROBLEM or as its overall verdict. If the faulty node exited, the row also has its exit code. The last column
 links to the steps for recovery.
 
 | fault | `swoosh status` shows | shown after | healthy again | what to do |

@@ -114,5 +114,5 @@ def reserve_agent_name(folder: Path, name: str) -> ReservedName:
     """
     lock = try_lock_agent_name(folder, name)
     if lock is None:
-        raise OSError(f"an agent named {name} is at work already; choose another --name")
+        raise OSError(f"an agent named {name} is already running; choose another --name")
     return ReservedName(name, lock)

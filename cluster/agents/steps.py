@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable
 
 from swoosh.client import Outcome, Refused
 
-FORBIDDEN_TEXT_PLACEHOLDER = "the policy of the nodes forbids to show what was printed"
+FORBIDDEN_TEXT_PLACEHOLDER = "the cluster's policy forbids showing what was printed"
 
 
 async def propose_with_text_or_placeholder(step: Callable[[str], Awaitable[Outcome]], text: str) -> Outcome:

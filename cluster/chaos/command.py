@@ -101,7 +101,7 @@ def chaos(
 
     Without --endpoint, it makes a throwaway cluster on this machine. With it, it tests your own; see docs/chaos.md.
 
-    The exit code is 0 if all promises held, 1 if one was broken, and 3 if the run proves nothing or could not start.
+    The exit code is 0 if all guarantees held, 1 if one was violated, and 3 if the run is inconclusive or cannot start.
     """
     if endpoints and not (key and (commands or repair)):
         raise click.UsageError("--endpoint needs --key and --commands; see docs/chaos.md")

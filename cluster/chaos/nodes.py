@@ -117,7 +117,7 @@ class ObservedCluster:
             ended = {node: code for node in self.running if (code := self.get_node_exit_code(node)) is not None}
             if ended:
                 raise ExpectationFailed(
-                    f"waiting for {what}: ended by themselves with {ended}{self.format_log_tails()}"
+                    f"waiting for {what}: nodes exited unexpectedly with {ended}{self.format_log_tails()}"
                 )
             if time.monotonic() > deadline:
                 raise ExpectationFailed(f"waited {timeout:g} s for {what}{self.format_log_tails()}")

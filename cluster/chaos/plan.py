@@ -167,7 +167,7 @@ class Plan(_PlanStruct, frozen=True, kw_only=True):
         disk_mb: Sets the size of a node's own file system, if it has one.
     """
 
-    why: str = "Nothing that was acknowledged is lost, and all answers fit one order of events."
+    why: str = "Nothing that was acknowledged is lost, and the history is linearizable."
     steps: tuple[FaultStep, ...]
     name: str = ""
     nodes: int = 3
@@ -226,11 +226,11 @@ def read_chaos_plan(path: Path) -> Plan:
 def _find_plan_problems(plan: Plan) -> list[str]:
     problems = []
     if not plan.steps:
-        problems.append("a plan without steps")
+        problems.append("the plan has no steps; add at least one")
     if plan.nodes not in (3, 5):
-        problems.append("nodes is 3 or 5, since a single node serves nobody during a fault")
+        problems.append("nodes must be 3 or 5, since a single node serves nobody during a fault")
     if plan.callers < 0 or plan.pause < 0:
-        problems.append("callers and pause are not negative")
+        problems.append("callers and pause must not be negative")
     for number, step in enumerate(plan.steps, start=1):
         unknown = set(step.ends_with) - set(ALLOWED_EXIT_CODES)
         if unknown:
@@ -238,11 +238,11 @@ def _find_plan_problems(plan: Plan) -> list[str]:
                 f"step {number}: no exit code {', '.join(sorted(unknown))}; there are {', '.join(ALLOWED_EXIT_CODES)}"
             )
         if min(step.after, step.hold, step.period) < 0 or step.times < 1:
-            problems.append(f"step {number}: times are not negative, and a step happens at least once")
+            problems.append(f"step {number}: durations must not be negative, and a step must happen at least once")
         if step.do is FaultKind.CLOCK and not step.offset_ms:
-            problems.append(f"step {number}: a clock jumps by offset_ms")
+            problems.append(f"step {number}: a clock jump needs offset_ms")
         if step.do in DESTRUCTIVE_FAULTS and step.to in (FaultTarget.ALL, FaultTarget.MAJORITY):
-            problems.append(f"step {number}: {step.do} of more than one node of three loses data, and rightly so")
+            problems.append(f"step {number}: {step.do} of more than one node of three loses data; choose one node")
         if step.do in (FaultKind.BRIDGE, FaultKind.HALVE) and plan.nodes < 3:
             problems.append(f"step {number}: {step.do} needs three nodes")
     return problems

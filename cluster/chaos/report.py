@@ -22,9 +22,9 @@ With more faults, the labels would overlap. Hovering over a bar always shows the
 """
 MAX_AXIS_TICKS = 16
 VERDICT_STYLES = {
-    RunVerdict.HELD: ("held", "#2a7", "Nothing that was promised was broken."),
-    RunVerdict.VIOLATED: ("violated", "#c33", "A promise was broken:"),
-    RunVerdict.INVALID: ("invalid", "#e90", "The run proves nothing:"),
+    RunVerdict.HELD: ("held", "#2a7", "No guarantee was violated."),
+    RunVerdict.VIOLATED: ("violated", "#c33", "A guarantee was violated:"),
+    RunVerdict.INVALID: ("invalid", "#e90", "The run is inconclusive:"),
 }
 REPORT_CSS = """
 body { font: 15px/1.5 system-ui, sans-serif; max-width: 1000px; margin: 2em auto; padding: 0 1em; color: #222 }
@@ -72,11 +72,11 @@ def render_html_report(result: ChaosResult, pictures: str = "", more: str = "") 
         "<h2>Faults</h2>",
         _render_fault_table(result),
         _render_bullet_list([f"skipped: {reason}" for reason in result.skipped]),
-        "<h2>What callers were told</h2>",
+        "<h2>Responses to callers</h2>",
         _render_count_table(result.told),
         "<h2>What was checked</h2>",
         _render_count_table(result.counts),
-        "<h2>Latency of what was acknowledged</h2>",
+        "<h2>Latency of acknowledged writes</h2>",
         render_percentiles([latency * 1000 for latency in result.latencies], "ms"),
         "<h2>From each fault to the next acknowledgement</h2>",
         render_percentiles([gap for gap in result.gaps if gap is not None], "s"),
@@ -246,7 +246,7 @@ def _render_fault_table(result: ChaosResult) -> str:
         f"<td class=n>{_format_seconds(gap)}"
         for fault, gap in zip(result.faults, result.gaps, strict=True)
     )
-    head = "<tr><th>at<th>fault<th>nodes<th>details<th>ended by itself<th>next acknowledgement after"
+    head = "<tr><th>at<th>fault<th>nodes<th>details<th>exit codes<th>next acknowledgement after"
     return f"<table>{head}{''.join(rows)}</table>"
 
 

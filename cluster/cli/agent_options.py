@@ -19,7 +19,8 @@ def _parse_size_option(_context: click.Context, _option: click.Parameter, value:
 allow_commands_option = click.option(
     ALLOW_COMMANDS_FLAG,
     is_flag=True,
-    help="Let the agents run any command, except in a stranger's task. This makes --sandbox strict the default, and "
+    help="Let the agents run any command, except in tasks from outside contributors. "
+    "This makes --sandbox strict the default, and "
     "hides Docker and your cloud credentials from them. Default: the project's own tools, and local git commands.",
 )
 memory_option = click.option(

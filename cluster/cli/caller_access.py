@@ -43,7 +43,7 @@ async def find_caller_access_problems(
             if isinstance(answer, Rejected) and expected and all(isinstance(each, Rejected) for each in expected):
                 continue  # the present members do not answer to their own names either
             if isinstance(answer, ClientError):
-                problems.setdefault(node, str(answer).removeprefix("no answer to /health: "))
+                problems.setdefault(node, str(answer).removeprefix("the request failed: "))
             elif (answer.get("cluster_id"), answer.get("node")) != (cluster_id, node):
                 problems.setdefault(node, f"another node answers at {url}")
     return problems

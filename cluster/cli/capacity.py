@@ -98,7 +98,7 @@ def estimate_retained_storage(
     type=click.FloatRange(1),
     default=lambda: MEASURED_TRANSITIONS_PER_SECOND,  # a measurement, which is no promise of a release
     show_default=f"{MEASURED_TRANSITIONS_PER_SECOND:,}",
-    help="Transitions per second that three nodes on your machines took in `make bench`, with 128 callers.",
+    help="Transitions per second that three nodes on your machines reached in `make bench`, with 128 callers.",
 )
 @click.option(
     "--retention-days",

@@ -57,6 +57,6 @@ async def _fetch_clock_report(connection: CommandConnection) -> dict[str, Any]:
     found = await fetch_health_of_members(connection)
     reports: list[HealthReport] = sorted(found.reports.values(), key=lambda each: each["consensus"]["role"] != "leader")
     if not reports:
-        exit_with_error("no node answers; see swoosh status")
+        exit_with_error("no node responds; see `swoosh status`")
     seen: dict[str, Any] = reports[0]["consensus"]
     return seen

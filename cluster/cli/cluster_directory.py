@@ -257,7 +257,7 @@ class ClusterDirectory:
         now = datetime.fromtimestamp(SystemClock().wall_us() // 1_000_000, UTC)
         until = min(now + CERTIFICATE_LIFETIME, certificates.get_latest_expiry(issuer.certificate))
         if until <= now:
-            raise Misconfigured(f"{trusted} has expired; `swoosh certs renew` prolongs it")
+            raise Misconfigured(f"{trusted} has expired; `swoosh certs renew` extends it")
         name = PeerName(node, self.cluster_id)
         made = certificates.issue_node_certificate(issuer, name, not_before=now - CLOCK_SKEW_ALLOWANCE, not_after=until)
         certificates.write_node_certificates(home, issuer.certificate, made)

@@ -183,7 +183,7 @@ def add_connection_options(command: CommandFunction) -> CommandFunction:
         type=click.FloatRange(min=0.1),
         default=10.0,
         show_default=True,
-        help="Seconds to wait for the cluster's answer.",
+        help="Seconds to wait for the cluster's response.",
     )
     @functools.wraps(command)
     def wrapped(endpoints: tuple[str, ...], token: str | None, output: str, timeout: float, **arguments: Any) -> Any:

@@ -77,10 +77,10 @@ _WRITE_ACCESS_HINT = (
 @click.option(
     "--sample",
     is_flag=True,
-    help="Bring a sample project, whose council turns a design brief into merged work in about a minute. Its members "
+    help="Add a sample project, whose council turns a design brief into merged work in about a minute. Its members "
     "are scripts, so it needs no login. Windows last seconds.",
 )
-@click.option("--agent", metavar="NAME", help="With --sample: a real coding agent for the seats, such as claude.")
+@click.option("--agent", metavar="NAME", help="With --sample: a real coding agent for the council, such as claude.")
 def dev(data: Path | None, port: int | None, kill_leader: bool, sample: bool, agent: str | None) -> None:
     """Run three nodes and the helper on this machine, for trials and development.
 

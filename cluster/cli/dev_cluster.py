@@ -178,6 +178,6 @@ async def _wait_until_all_nodes_serve(folder: Path, clock: Clock) -> str:
         if clock.monotonic() > deadline:
             states = (f"{node}: {each.get('reason') or each['status']}" for node, each in found.reports.items())
             why = "; ".join([*found.silent.values(), *states])
-            raise ServiceFailed(f"not all nodes serve after {STARTUP_TIMEOUT_SECONDS:g} s: {why}")
+            raise ServiceFailed(f"not all nodes are ready after {STARTUP_TIMEOUT_SECONDS:g} s: {why}")
         await clock.sleep(SURVEY_INTERVAL_SECONDS)
     raise ServiceFailed(dev_record.DEV_NOT_RUNNING_MESSAGE)

@@ -107,7 +107,7 @@ def certify(connection: CommandConnection, yes: bool, key: Key) -> None:
     if due and not yes:
         for principal, each in due.items():
             print_message(f"{each.name} ({', '.join(each.roles)}): {principal}")
-        click.confirm("Vouch for these keys?", abort=True, err=True)
+        click.confirm("Certify these keys?", abort=True, err=True)
     state_hash = registry.state_hash
     for principal, each in due.items():
         outcome = connection.run_with_client(

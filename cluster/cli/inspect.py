@@ -51,7 +51,7 @@ STATUS_COLUMNS = (
     "LAST-CONTACT",
     "STATE-HASH",
     "VERSION",
-    "TROUBLE",
+    "PROBLEM",
 )
 _OPEN_READ_WARNINGS = (
     (
@@ -374,7 +374,7 @@ async def _get_once_or_error(
 def status(connection: CommandConnection, watch: bool) -> None:
     """Show each node with its problems and its disk, and how many more nodes may fail.
 
-    It also lists the projects that are held or degraded, or wait for a person, with what to type.
+    It also lists the projects that are on hold or degraded, or wait for a person, with the command to run.
 
     Exit 2 without a majority, 3 if nodes disagree, 4 if no node answers.
     """
@@ -420,10 +420,10 @@ def print_cluster_status(found: ClusterHealthSurvey, *, as_json: bool = False) -
     print_table(STATUS_COLUMNS, found.iter_table_rows())
     print_disk_table(found.reports)
     for endpoint, reason in found.silent.items():
-        print_message(f"{endpoint} is silent: {reason}")
+        print_message(f"{endpoint} is unavailable: {reason}")
     if found.refusal:
         print_message(
-            f"The column TROUBLE is incomplete, because the members' reports cannot be read: {found.refusal}. "
+            f"The column PROBLEM is incomplete, because the members' reports cannot be read: {found.refusal}. "
             "Give --token-file or SWOOSH_TOKEN."
         )
     for warning in found.iter_warnings():
@@ -438,7 +438,7 @@ def print_cluster_status(found: ClusterHealthSurvey, *, as_json: bool = False) -
         missing = f": {', '.join(found.unreachable_members)} cannot be reached" if found.unreachable_members else " yet"
         print_message(f"NO MAJORITY{missing}. Nothing can be written until a majority of the members is connected.")
     click.echo(f"leader: {found.leader or 'no leader'}")
-    click.echo(f"faults left: {found.fault_tolerance}")
+    click.echo(f"fault tolerance: {found.fault_tolerance}")
     click.echo(f"agree: {agreement or 'no node has verified its state yet'}")
 
 
@@ -456,7 +456,7 @@ def health(connection: CommandConnection, project: str) -> None:
     else:
         click.echo(found.overall_health.name.lower())
     for endpoint, reason in found.silent.items():
-        print_message(f"{endpoint} is silent: {reason}")
+        print_message(f"{endpoint} is unavailable: {reason}")
     for node, report in sorted(found.reports.items()):
         if report.get("reason"):
             print_message(f"{node}: {report['reason']}")
@@ -478,7 +478,7 @@ def health(connection: CommandConnection, project: str) -> None:
 def projects(connection: CommandConnection) -> None:
     """List all projects with their phases, and what each waits for.
 
-    `swoosh explain --project NAME` says more, and what to type.
+    `swoosh explain --project NAME` says more, and which command to run.
     """
 
     async def ask(client: Client) -> list[dict[str, Any]]:

@@ -92,9 +92,7 @@ def invite(
     print_message(f"\n{name} may then {invitation.rights.text} in {project}.")
     print_message(f"That machine must reach {invitation.repository} and {', '.join(invitation.endpoints)}.")
     if all(map(is_loopback_url, invitation.endpoints)):
-        print_message(
-            "The latter works only here or through an SSH tunnel. For another address, invite again with --address."
-        )
+        print_message("The cluster's address works only here or through an SSH tunnel. To change it, use --address.")
     warn_of_plain_http(invitation.endpoints)
 
 

@@ -105,7 +105,7 @@ def recipients(home: Path, output: str) -> None:
     print_result(
         output, document, ("RECIPIENT", ""), [(each, "this node" if each == own else "offline") for each in listed]
     )
-    print_message(f"This node opens its {len(secrets)} secrets.")
+    print_message(f"This node can decrypt its {len(secrets)} secrets.")
     if own not in listed:
         exit_with_error(
             f"{home / RECIPIENTS_FILE_NAME} does not name this node's identity, {own}; "

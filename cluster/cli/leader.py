@@ -39,14 +39,14 @@ def transfer(connection: CommandConnection, successor: str | None, key: Key) -> 
     if connection.is_json_output:
         print_json({"from": before, "leader": after})
     else:
-        print_message(f"{after} leads; {before} handed over")
+        print_message(f"leadership moved from {before} to {after}")
 
 
 async def _transfer_leadership(connection: CommandConnection, key: Key, successor: str | None) -> tuple[str, str]:
     """Transfer the leadership, and return the names of the old and the new leader."""
     before, endpoint = await find_leader(connection)
     if before == successor:
-        exit_with_error(f"{before} leads already")
+        exit_with_error(f"{before} is already the leader")
     async with connection.create_client(key) as client:
         await client.order("transfer-leadership", before, endpoint, to=successor)
     clock = SystemClock()
@@ -56,7 +56,7 @@ async def _transfer_leadership(connection: CommandConnection, key: Key, successo
         if after not in (None, before):
             return before, after
         await clock.sleep(POLL_INTERVAL_SECONDS)
-    exit_with_error(f"{before} handed over, but no new leader is known yet; see swoosh status")
+    exit_with_error(f"{before} stepped down, but no new leader is known yet; see swoosh status")
 
 
 async def find_leader(connection: CommandConnection) -> tuple[str, str]:

@@ -126,7 +126,7 @@ async def _open_state_copy(stack: AsyncExitStack, place: str, token: str | None)
     if "://" in place or (":" in place and not exists):
         return _RunningNodeStateReader(await stack.enter_async_context(Client(parse_endpoint(place), token=token)))
     if not exists:
-        raise click.BadParameter(f"{place} is no URL, and there is no such file or directory")
+        raise click.BadParameter(f"{place} is not a URL, and there is no such file or directory")
     return StoredStateReader(Store(open_store_at(stack, Path(place))))
 
 

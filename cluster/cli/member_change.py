@@ -57,7 +57,7 @@ that node, or to None.
 )
 @click.argument("directory", type=EXISTING_FOLDER)
 @click.argument("members", nargs=-1, metavar="NAME[=HOST:PORT]...")
-@click.option("--cancel", is_flag=True, help="Give up the change in progress, unless it is sealed.")
+@click.option("--cancel", is_flag=True, help="Cancel the change in progress, unless it is sealed (committed).")
 @click.option(
     "--wait",
     type=click.FloatRange(min=0),
@@ -70,7 +70,7 @@ that node, or to None.
     "allowed",
     multiple=True,
     metavar="NAME",
-    help="Go on although a new node differs from the members in NAME, as the command has reported. Repeatable.",
+    help="Continue although a new node differs from the members in NAME, as the command has reported. Repeatable.",
 )
 @create_key_option("An admin's key, if not that of --cluster or DIRECTORY/keys/admin.pem", required=False, known=False)
 @yes_option
@@ -236,7 +236,7 @@ class MemberChangeCommand:
         if pending and set(pending.members) != self.wanted.keys():
             finish = f"{self._base_command} {' '.join(pending.members)}"
             exit_with_error(
-                f"another change is in progress. Finish it with `{finish}`, or give it up with `{self._cancel_command}`"
+                f"another change is in progress. Finish it with `{finish}`, or cancel it with `{self._cancel_command}`"
             )
         known = self._get_member_addresses(members)
         known |= {name: (each.host, each.port) for name, each in (pending.adding if pending else {}).items()}

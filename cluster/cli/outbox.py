@@ -77,9 +77,9 @@ def pass_over(connection: CommandConnection, name: str, project: str, seq: int, 
     That system will never get the record. The cluster keeps the record, and a permanent note that it was skipped.
     """
     if not yes:
-        click.confirm(f"{name} will never have record {seq} of {project}. Go on?", abort=True, err=True)
+        click.confirm(f"{name} will never receive record {seq} of {project}. Continue?", abort=True, err=True)
     run_async_command(_send_admin_order_to_leader(connection, key, "outbox-pass-over", f"{name}/{project}/{seq}"))
-    print_message(f"{name}: record {seq} of {project} is passed over")
+    print_message(f"{name}: record {seq} of {project} was skipped")
 
 
 async def _fetch_outboxes(connection: CommandConnection) -> dict[str, Any]:
@@ -87,7 +87,7 @@ async def _fetch_outboxes(connection: CommandConnection) -> dict[str, Any]:
     async with replace(connection, endpoints=(endpoint,)).create_client() as client:
         found: dict[str, Any] = await client.get("/outboxes")
     if found["outboxes"] is None:
-        exit_with_error(f"{found['node']} does not lead any more; ask again")
+        exit_with_error(f"{found['node']} is no longer the leader; try again")
     return found
 
 

@@ -99,7 +99,7 @@ def plan(
     is_served = key is not None and (home.is_swoosh_up_running or not connection.is_local_cluster_stopped)
     if key and is_served and (home.is_swoosh_up_running or not agent):
         if agent:
-            print_message("`swoosh up` is running, so the agents that are there plan, and --agent is not used.")
+            print_message("`swoosh up` is running, so its agents make the plan, and --agent is not used.")
         _GoalPlanningWatcher(
             ReviewSession(connection, project, key, home), name, yes, is_alone=False
         ).watch_until_plan_decided(wanted)
@@ -351,7 +351,7 @@ class _GoalPlanningWatcher:
                 return to_short_line(f"{last.agent} cannot plan: {last.reason}", 600)
         if has_waited and not PresentWorkerPools.from_announced_pools(seen.pools, now).pools and not self.is_alone:
             return (
-                "no agent is there to plan. Start one in another terminal: "
+                "no agent is available to plan. Start one in another terminal: "
                 f"swoosh agent --agent {_pick_installed_agent()}"
             )
         return None

@@ -25,6 +25,9 @@ from swoosh.outcome import CLUSTER_CONDITION_CODES, Code, GuardOutcome
 from swoosh.proposal import CLUSTER
 from swoosh.text import replace_unprintable
 
+_REWORDED_REASONS = {"the project has no assets that could be ill": "the project has no assets to check"}
+"""Maps reasons of released guards, which are hashed and cannot change, to the text that is shown."""
+
 
 def _add_proposal_content_options(command: Any) -> Any:
     """Add the options that give a proposal's content to a command."""
@@ -337,9 +340,12 @@ def _get_state_hash_from_dry_run(outcome: Outcome) -> str | None:
 
 
 def _print_guard_outcomes(outcomes: Iterable[GuardOutcome]) -> None:
-    rows = [(each.name, "ok" if each.ok else "REFUSED", "; ".join(each.reasons)) for each in outcomes]
+    rows = [
+        (each.name, "ok" if each.ok else "REFUSED", "; ".join(_REWORDED_REASONS.get(why, why) for why in each.reasons))
+        for each in outcomes
+    ]
     if rows:
-        print_table(("GUARD", "VERDICT", "WHAT IT SAW"), rows)
+        print_table(("GUARD", "VERDICT", "REASON"), rows)
 
 
 def _print_refusal(refused: Refused) -> None:

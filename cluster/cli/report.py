@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 def report(repository: Path, diff: bool, output: str) -> None:
     """Show what to read first, what needs you, and how to take the work.
 
-    It begins with the findings on all work that your branch lacks, the heaviest first. Then come the size of that work,
+    It begins with the findings on all work that your branch lacks, the most serious first. Then come that work's size,
     its tests and its cost. It also works after `swoosh up` has ended.
     """
     if diff:

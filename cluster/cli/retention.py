@@ -96,7 +96,7 @@ def accept(connection: CommandConnection, starts: tuple[str, ...], yes: bool) ->
     """Confirm that time has really passed while no leader ran.
 
     After an outage, a restore or a jump of the clocks, the log's time has a gap. A long gap does not count toward the
-    age of records until you accept it. Do not accept one that a wrong clock has caused: records would leave early.
+    age of records until you accept it. Do not accept one that a wrong clock has caused: records would expire early.
 
     START is the time at which a gap begins, as `swoosh retention show` prints it. Without it, all gaps are meant, and
     you must confirm them.
@@ -129,7 +129,7 @@ def _exit_if_gap_is_in_future(connection: CommandConnection, gaps: list[dict[str
             exit_with_error(
                 f"nothing was accepted, because the gap from {format_timestamp(gap['start_ms'])} has not passed: "
                 f"it ends at {format_timestamp(gap['end_ms'])}, and the node's clock shows "
-                f"{format_timestamp(clock_ms)}. If that clock is right, leave this gap, and the records leave after "
+                f"{format_timestamp(clock_ms)}. If that clock is right, leave this gap, and the records expire after "
                 "their period. To accept other gaps, name their starts"
             )
 
@@ -142,7 +142,7 @@ def _fetch_time_gaps(connection: CommandConnection) -> list[dict[str, int]]:
 def _describe_time_gap(gap: dict[str, int]) -> str:
     start_ms, end_ms = gap["start_ms"], gap["end_ms"]
     span = f"from {format_timestamp(start_ms)} to {format_timestamp(end_ms)}"
-    return f"No leader has lived through the time {span} ({format_gap_length(end_ms - start_ms)})."
+    return f"No leader has observed the time {span} ({format_gap_length(end_ms - start_ms)})."
 
 
 @register_proposal_command(retention, "An admin's key", epilog="Example: swoosh retention set 90d --key admin.pem")
@@ -151,7 +151,7 @@ def _describe_time_gap(gap: dict[str, int]) -> str:
 @click.option(
     "--archive/--no-archive",
     default=None,
-    help="Whether nothing may leave the nodes before it is in the archive. Default: yes if the nodes have an archive.",
+    help="Whether data must be archived before it is removed. Default: yes if the nodes have an archive.",
 )
 @click.option("--allow-short", is_flag=True, help="Allow a period under a day. A later retry is then applied again.")
 @yes_option

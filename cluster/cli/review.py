@@ -97,7 +97,7 @@ def review(connection: CommandConnection, project: str, key: Key, merged: bool) 
     The tasks of a council's plan need no repository. Your verdict on one decides alone. All of them are sent at the
     end, as soon as the review window is open.
 
-    With --merged, the tasks with the heaviest findings come first. You keep each, revert it, or ask for a follow-up.
+    With --merged, tasks with the most serious findings come first. You keep each, revert it, or ask for a follow-up.
     """
     if not is_interactive_terminal():
         exit_with_error(_NO_TERMINAL_ERROR_FOR_MERGED if merged else _NO_TERMINAL_ERROR)

@@ -128,7 +128,7 @@ async def _request_snapshot(
 async def _save_backup(connection: CommandConnection, key: Key, file: Path) -> Path:
     """Request a snapshot, and stream it to a file. Return the file's path."""
     if file.is_file():
-        exit_with_error(f"{file} exists, and is not overwritten")
+        exit_with_error(f"{file} exists, and is not overwritten; choose another name")
     async with connection.create_client(key) as client:
         listing = await _request_snapshot(connection, client, key)
         if file.is_dir():
@@ -163,7 +163,7 @@ async def download_backup(url: str, order: bytes, file: Path) -> None:
                     archive.write(piece)
                     advance(len(piece))
     except (RequestNotSent, ResponseLost, aiohttp.ClientError, TimeoutError) as error:
-        exit_with_error(f"the backup did not arrive whole, and nothing was written: {error or type(error).__name__}")
+        exit_with_error(f"the backup's download failed, and nothing was written: {error or type(error).__name__}")
     finally:
         await upstream.close()
 

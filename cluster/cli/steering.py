@@ -97,8 +97,8 @@ def message(connection: CommandConnection, project: str, key: Key, task: str, te
 def stop(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
     """Stop the work on a task until you retry it.
 
-    Its agent saves what it has written, and the task loses no try. No agent takes it until `swoosh task retry`. To let
-    the next agent take it at once, use `swoosh task release` instead.
+    Its agent saves what it has written, and this does not count as a failed attempt. No agent takes the task until
+    `swoosh task retry`. To let the next agent take it at once, use `swoosh task release` instead.
     """
     instead = "`swoosh task drop` keeps agents off it, and `swoosh task retry` brings it back"
     perform_board_action_or_exit(connection, project, key, StopTaskAction(task, reason), until_upgraded=instead)
@@ -292,7 +292,7 @@ def _edit_task_in_editor(name: str, task: BoardTask) -> tuple[str, str]:
 
 
 @click.command(epilog="Example: swoosh pause --now")
-@click.option("--now", is_flag=True, help="Stop the running attempts too. Their work is saved, and they lose no try.")
+@click.option("--now", is_flag=True, help="Stop running attempts too. Their work is saved; none counts as failed.")
 @project_option
 @user_key_option
 @add_connection_options

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from cluster.agents.target_branch.policy.reset import TargetResetPlan
 
 _REBUILD_CHOICE_LABELS = {
-    RebuildChoice.KEEP: "To be carried over",
+    RebuildChoice.KEEP: "To be kept",
     RebuildChoice.TAKEN: "Counted as taken",
     RebuildChoice.REDO: "To be done again",
     RebuildChoice.DROP: "To be dropped",
@@ -95,7 +95,7 @@ def reset(connection: CommandConnection, project: str, key: Key, revision: str |
 
 @target.command(epilog="Example: swoosh target rebuild --redo parser")
 @click.argument("names", metavar="[TASK]...", nargs=-1)
-@click.option("--keep", is_flag=True, help="Carry the work over, so that you can take it again.")
+@click.option("--keep", is_flag=True, help="Keep the work on the target, so that you can take it again.")
 @click.option("--taken", is_flag=True, help="Leave it out, since your branch has all that you want of it.")
 @click.option("--redo", is_flag=True, help="Leave it out, and have agents do the tasks again.")
 @click.option("--drop", is_flag=True, help="Leave it out, and drop the tasks.")
@@ -103,11 +103,12 @@ def reset(connection: CommandConnection, project: str, key: Key, revision: str |
 @create_key_option("Your key")
 @add_connection_options
 def rebuild(connection: CommandConnection, project: str, key: Key, names: tuple[str, ...], **flags: bool) -> None:
-    """Rebuild the target on your branch, and decide about work in doubt.
+    """Rebuild the target on your branch, and decide which work to keep.
 
     The new target is your branch, plus the merged work that you have not taken. SWOOSH does this by itself after you
     rewrite your branch, unless the target is shared, or it cannot tell whether you want some of the work. The options
-    answer that question for each TASK, or without one for all work in doubt. Your own branch does not change.
+    answer that question for each TASK, or without one for all work that you may have removed. Your own branch does
+    not change.
     """
     from cluster.agents.following.policy import texts
     from cluster.agents.following.rebuild_request import RebuildRequestResult, request_target_rebuild

@@ -185,7 +185,7 @@ def _parse_ip_address(_context: click.Context, _option: click.Parameter, value: 
     "--approvals", type=click.IntRange(0, 64), help="How many approvals a task needs before it is merged. Default: 1."
 )
 @click.option(
-    "--tries", type=click.IntRange(1, 1_000), help="How often a task may fail before it needs you. Default: 3."
+    "--tries", type=click.IntRange(1, 1_000), help="After this many failed attempts, a task needs you. Default: 3."
 )
 @click.option(
     "--task-budget",

@@ -86,7 +86,7 @@ async def _wait_until_all_nodes_have_chart(connection: CommandConnection, chart:
         found = await fetch_health_of_members(connection)
         lacking = sorted(found.reports.keys() - set(_list_nodes_with_chart(found, chart)))
         reasons = "; ".join(
-            [*_find_upgrade_obstacles(found, chart), *(f"{name} lacks chart {chart.version}" for name in lacking)]
+            [*_find_upgrade_obstacles(found, chart), *(f"{name} lacks statechart {chart.version}" for name in lacking)]
         )
         if not reasons:
             return found

@@ -73,7 +73,7 @@ def usage(connection: CommandConnection, project: str, by: str | None) -> None:
 
 
 def _format_usage_totals(view: UsageView) -> Iterator[str]:
-    yield f"In all: {view.total.text}, in {format_count_with_noun(view.total.attempts, 'attempt')}"
+    yield f"Total:  {view.total.text}, in {format_count_with_noun(view.total.attempts, 'attempt')}"
     yield f"Today:  {view.today.text}" + (f"; the budget is {view.day_budget.limit_text}" if view.day_budget else "")
     if view.day_budget and view.day_budget.warning:
         yield f"        {view.day_budget.warning}"

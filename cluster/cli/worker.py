@@ -90,7 +90,7 @@ def provision(
 def _parse_asset_options(wanted: tuple[str, ...], assets: str | None) -> Allocation:
     """Parse the options --asset and --assets into the list of assets to create for a project."""
     if not wanted and not assets:
-        raise click.UsageError("name the assets with --asset NAME:KIND:UNITS, or say --no-assets")
+        raise click.UsageError("name the assets with --asset NAME:KIND:UNITS, or use --no-assets")
     document = read_json_object(assets, "--assets") if assets else {"assets": []}
     for text in wanted:
         name, _, rest = text.partition(":")
@@ -124,7 +124,7 @@ def _parse_asset_options(wanted: tuple[str, ...], assets: str | None) -> Allocat
 def receive(listen: str, root: Path, units: int, token: Path | None) -> None:
     """Run a simple server that provides assets as directories.
 
-    This is an effect receiver: the nodes call it for `swoosh worker provision`. It creates a directory for each asset,
+    This is a provisioner: the nodes call it for `swoosh worker provision`. It creates a directory for each asset,
     and deletes the directory when the asset is removed.
     """
     from cluster import config

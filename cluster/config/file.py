@@ -55,7 +55,7 @@ class HttpSection(ConfigSection, frozen=True):
     """The host names by which clients reach this node, separated by commas. If this is set, a request for any other
     name needs a token, unless it is a proposal or a webhook. Requests for an IP address are always allowed."""
     trusted_proxies: tuple[str, ...] = ()
-    """IP addresses or networks of your load balancers. The node believes their `X-Forwarded-For` header."""
+    """IP addresses or networks of your load balancers. The node trusts their `X-Forwarded-For` header."""
     tls_certificate: str = ""
     """PEM file with the certificate that clients see, followed by its chain. If this is set, the port speaks TLS too.
     The node reloads the file when it changes."""

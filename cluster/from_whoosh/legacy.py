@@ -80,7 +80,7 @@ def parse_whoosh_response(path: str, status: int, body: bytes) -> dict[str, Any]
         if responses.is_ok_status(status):
             return msgspec.json.decode(body, type=dict[str, Any])
     except DECODE_OR_DEPTH_ERRORS as error:
-        raise WhooshReadError(f"the answer to GET {path} is no JSON object: {error}") from None
+        raise WhooshReadError(f"the response to GET {path} is not a JSON object: {error}") from None
     raise WhooshReadError(f"GET {path} was answered with status {status}")
 
 

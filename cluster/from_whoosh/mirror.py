@@ -159,7 +159,7 @@ class RequestMirror:
                 each.request, each.at_ms, each.cause
             )
         if heard.lost:
-            why = f"{heard.lost} requests came faster than they could be taken"
+            why = f"{heard.lost} requests came faster than they could be processed"
             comparison.record = comparison.record.with_comparison_gap_recorded(self._node.signer.now_ms, why)
         self.record = comparison.record
 
@@ -218,7 +218,7 @@ class RequestMirror:
                 Code.NOT_IMPLEMENTED, "there is no WHOOSH to compare with: set whoosh.legacy_url"
             )
         if not is_from_trusted_proxy(request):
-            reason = f"copies are taken from trusted proxies only, not from {request.remote}"
+            reason = f"copies are accepted from trusted proxies only, not from {request.remote}"
             return responses.build_refusal_response(
                 Code.NOT_AUTHORISED, reason, help="add its address to http.trusted_proxies"
             )

@@ -156,7 +156,7 @@ def _build_rollout_metrics(
         for name in ROUTE_MODES:
             route.add_metric([part, name], name == chosen)
     yield route
-    yield GaugeMetricFamily("swoosh_rollout_halted", "1 while a stop sign halts the rollout", value=halted)
+    yield GaugeMetricFamily("swoosh_rollout_halted", "1 while a stop condition halts the rollout", value=halted)
     compared = CounterMetricFamily("swoosh_rollout_compared", "Events compared with WHOOSH", labels=["part"])
     differences = CounterMetricFamily("swoosh_rollout_differences", "Differences from WHOOSH", labels=["part"])
     for part, seen in summary.items():

@@ -30,12 +30,12 @@ def format_comparison_verdict(record: WhooshComparisonResults, now_ms: int) -> s
     """Return one line that says whether SWOOSH and WHOOSH agree, and for how long they have agreed."""
     parts = record.summary.values()
     if not any(part.clean_since_ms for part in parts):
-        return f"Nothing can be said yet: {record.gap or 'nothing was compared'}."
+        return f"No result yet: {record.gap or 'nothing was compared'}."
     since = max(part.clean_since_ms for part in parts)
     if any(part.incomplete for part in parts):
         return f"The comparison is incomplete: {record.gap}."
     if not record.compared_event_count:
-        return "Nothing can be said yet: no request was compared."
+        return "No result yet: no request was compared."
     return (
         f"SWOOSH and WHOOSH have agreed for {duration_text(now_ms - since)}. "
         f"{record.compared_event_count} events were compared."

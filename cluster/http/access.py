@@ -102,7 +102,7 @@ def authorise_caller(request: web.Request, *roles: str) -> BearerCaller:
         )
     caller_roles = ", ".join(sorted(caller.roles)) or "none that is known here"
     raise HttpAccessDenied(
-        Code.NOT_AUTHORISED, f"{caller.name} needs one of the roles {', '.join(wanted)}; held: {caller_roles}"
+        Code.NOT_AUTHORISED, f"{caller.name} needs one of the roles {', '.join(wanted)}; it has: {caller_roles}"
     )
 
 
@@ -179,7 +179,7 @@ async def read_and_verify_webhook(request: web.Request, forge: str, take: Callab
     if not verifiers[0].shown:
         raise HttpAccessDenied(Code.UNSIGNED, f"{header} is missing", do=do, challenge=challenge)
     raise HttpAccessDenied(
-        Code.BAD_SIGNATURE, f"{header} does not fit this body and the secret of this node", do=do, challenge=challenge
+        Code.BAD_SIGNATURE, f"{header} does not match this body and the secret of this node", do=do, challenge=challenge
     )
 
 

@@ -149,7 +149,7 @@ async def _send_backup(request: web.Request, ordered_at: str, history: History |
     newest, borrower = node.donor.find_newest_manifest(), f"a backup of {ordered_at}"
     if newest is None:
         return responses.build_refusal_response(
-            Code.NOT_FOUND, "this node has no snapshot yet; order one, or wait a minute"
+            Code.NOT_FOUND, "this node has no snapshot yet; run `swoosh snapshot save`, or wait a minute"
         )
 
     async def read(folder: str, file: SnapshotFile, offset: int) -> bytes:
@@ -158,7 +158,7 @@ async def _send_backup(request: web.Request, ordered_at: str, history: History |
         else:
             piece = await node.donor.read(borrower, newest.last_applied_index, file.name, offset, READ_CHUNK_BYTES)
         if not piece:
-            raise ConnectionError(f"{file.name} is cut, or no longer lent")
+            raise ConnectionError(f"{file.name} is truncated, or no longer available; try again")
         return piece
 
     async with node.donor.reserve_during_block(borrower, newest.last_applied_index) as offer:
@@ -263,7 +263,7 @@ def _verify_admin_order(node: Node, wanted: str, document: Any) -> SignedAdminOr
         roles_text = ", ".join(identity.roles) + (
             f", only in {', '.join(identity.projects)}" if identity.projects else ""
         )
-        return Refused(Code.NOT_AUTHORISED, (f"needs the role admin in all projects; held: {roles_text}",))
+        return Refused(Code.NOT_AUTHORISED, (f"needs the role admin in all projects; it has: {roles_text}",))
     if abs(HLC.parse(order.hlc).ms - node.clock.wall_us() // 1000) > ORDER_CLOCK_SKEW_MAX_MS:
         return Refused(Code.HLC_SKEW, (f"hlc is more than {ORDER_CLOCK_SKEW_MAX_MS} ms from this node's clock",))
     return order

@@ -14,7 +14,7 @@ from ipaddress import ip_address
 
 _HOST_HEADER_PATTERN = re.compile(r"(?:\[(?P<ipv6>[^\]]+)\]|(?P<name>[^:\[\]]+))(?::\d*)?")
 HOST_REFUSAL_ADVICE = (
-    "Use the node's IP address or localhost, have the name admitted, or send a token that the node knows."
+    "Use the node's IP address or localhost, have the name allowed, or send a token that the node knows."
 )
 
 
@@ -42,7 +42,7 @@ def format_host_refusal(host: str) -> str:
     name = found["name"] if (found := _HOST_HEADER_PATTERN.fullmatch(host)) and found["name"] else "NAME"
     name = name if re.fullmatch(r"[\w.-]{1,253}", name, re.ASCII) else "NAME"
     return (
-        f"this node does not answer to the name {name}; whoever runs it can admit the name with "
+        f"this node does not answer to the name {name}; whoever runs it can allow the name with "
         f"`swoosh up --allow-host {name}`, or else in http.hosts"
     )
 

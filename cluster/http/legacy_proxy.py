@@ -270,7 +270,7 @@ async def run_shim_proxy(
         async with serve_app_on_port(
             proxy.build_app(), host or None, port, shutdown_seconds=SHUTDOWN_GRACE_SECONDS, auto_decompress=False
         ):
-            say(f"listening on {host}:{port}, before {', '.join(endpoints)}")
+            say(f"listening on {host}:{port}, forwarding to {', '.join(endpoints)}")
             await stopped
     finally:
         await proxy.close()

@@ -215,7 +215,7 @@ async def stream_body_to_callback(
     except TimeoutError:
         raise Malformed(f"the body took longer than {seconds:g} s", Code.TOO_SLOW) from None
     except (ConnectionError, web.RequestPayloadError):
-        raise Malformed("the body broke off") from None
+        raise Malformed("the body is incomplete; send the request again") from None
 
 
 async def _read_body_chunks(request: web.Request, take: Callable[[bytes], None]) -> None:
@@ -300,7 +300,7 @@ async def wait_for_requested_consistency(request: web.Request) -> None:
     missing = await node.reader.read(consistency, get_request_deadline(request), min_index=least)
     if missing is None and consistency == "local" and node.health.compute_staleness_seconds() > staleness:
         reason = (
-            f"last in touch with a leader {node.health.compute_staleness_seconds():.1f} s ago; "
+            f"last contact with a leader was {node.health.compute_staleness_seconds():.1f} s ago; "
             f"max_staleness is {staleness} s"
         )
         missing = build_not_admitted_response(Code.STALE_READ, reason)

@@ -75,7 +75,7 @@ def load_from_snapshot(path: Path, store: Path, chart: Chart) -> CopiedClusterSt
         _copy_store_files(path, store)
     else:
         raise CorruptDataError(
-            f"{path} is no snapshot: it has no {MANIFEST_FILE_NAME}; for a node's directory use --from-store"
+            f"{path} is not a snapshot: it has no {MANIFEST_FILE_NAME}; for a node's directory use --from-store"
         )
     completeness = f"complete up to index {manifest.last_applied_index}; later entries of that cluster are not in it"
     with _open_store_copy(path, store) as database:
@@ -128,7 +128,7 @@ def _read_last_term_and_index(path: Path) -> tuple[int, int]:
 def _find_stopped_node_store(path: Path) -> Path:
     source = find_current_store_path(path)
     if not (source / "CURRENT").exists():
-        raise CorruptDataError(f"{path} is no node's directory: there is no store at {source}")
+        raise CorruptDataError(f"{path} is not a node's directory: there is no store at {source}")
     if kv.is_store_open_elsewhere(source):
         raise CorruptDataError(
             f"a node is running on {source}; stop it first, or take a backup with swoosh snapshot save"
@@ -182,7 +182,7 @@ def _describe_restore_completeness(committed: int, last: int) -> str:
         return f"complete up to index {committed}; what the other nodes stored after it is missing"
     return (
         f"complete up to index {committed}; entries {committed + 1} to {last} were in this node's log and are applied, "
-        "though it had not heard that a majority stored them; what the other nodes stored after it is missing"
+        "though it did not know whether a majority stored them; what the other nodes stored after it is missing"
     )
 
 
@@ -205,7 +205,7 @@ def verify_state_and_build_origin(database: KeyValue, chart: Chart, manifest: Sn
 
 def _require_supported_statechart(machine: Machine) -> None:
     if machine.lacking is not None:
-        raise CorruptDataError(f"chart {machine.lacking} was in force, and this release lacks it: use a newer one")
+        raise CorruptDataError(f"statechart {machine.lacking} was active, and this release lacks it: use a newer one")
 
 
 # --- the new cluster --------------------------------------------------------------------------------------------------

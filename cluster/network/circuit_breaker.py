@@ -38,7 +38,7 @@ class CircuitBreaker:
         This method changes nothing, so call `record_call_start` before making the call.
         """
         wait = self._open_until - self._clock.monotonic()
-        return f"it failed {self._failed} times in a row; the next trial is in {wait:.1f} s" if wait > 0 else None
+        return f"it failed {self._failed} times in a row; the next attempt is in {wait:.1f} s" if wait > 0 else None
 
     def get_pause_reason(self) -> str | None:
         """Return the reason to wait if the system has asked for a pause, or None."""

@@ -341,7 +341,7 @@ class OutboundRules:
 
     def _get_license_block_reason(self, project: str | None) -> str | None:
         ending = self.seconds_left() <= GRACE_END_MARGIN_SECONDS
-        return self.closed(project) or ("the grace of the license ends now" if ending else None)
+        return self.closed(project) or ("the license's grace period ends now" if ending else None)
 
 
 CallSender = Callable[[OutboundCall, float], Awaitable[Reply]]

@@ -260,7 +260,7 @@ class AutomaticProposer:
             )
         for name, task in self._find_expired_board_claims(project_id, summary.regions):
             behalf = task.owner if task.owner.startswith(WHOOSH_PRINCIPAL_PREFIX) else None
-            inputs = {"task": name, "reason": f"{task.agent} was not heard in time", **self._build_lost_lease_inputs()}
+            inputs = {"task": name, "reason": f"{task.agent} missed its heartbeats", **self._build_lost_lease_inputs()}
             yield from self._sign_proposal_if_acceptable(project, "TASK_RETURNED", inputs, behalf=behalf)
         for inputs in self._yield_election_restart_inputs(summary.regions):
             yield from self._sign_proposal_if_acceptable(project, "COUNCIL_PROFILES_LOADED", inputs)

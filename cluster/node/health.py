@@ -107,9 +107,9 @@ class NodeHealthTracker:
         if self._disk.is_stalled:
             reasons.append(self._disk.problem or "")
         if self._compute_seconds_without_majority() > self._silence_max_s:
-            reasons.append("no majority heard")
+            reasons.append("no contact with a majority")
         elif self._caught_up and self._compute_seconds_without_leader() > self._leaderless_max_s:
-            reasons.append("no leader heard")
+            reasons.append("no contact with a leader")
         if (leader := self._raft.leader) and (why := self._checks.unreachable.get(leader)):
             reasons.append(f"cannot forward to the leader, {leader}: {why}")
         return reasons

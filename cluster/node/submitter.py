@@ -153,7 +153,7 @@ class ProposalSubmitter:
     def _find_refusal_to_queue(self, items: Sequence[Item]) -> Unavailable | None:
         """Return a refusal if this node may not queue proposals as the leader now, and otherwise None."""
         if self._raft.role is not Role.LEADER or self._health.stopping or self._raft.suspended is not None:
-            return build_not_admitted_response(Code.NO_LEADER, f"{self._raft.me} does not lead")
+            return build_not_admitted_response(Code.NO_LEADER, f"{self._raft.me} is not the leader")
         if self._checkpoints.halted is not None:
             return build_not_admitted_response(Code.HALTED, self._checkpoints.halted)
         return self._disk.find_disk_refusal(items, self._chart())
@@ -199,7 +199,7 @@ class ProposalSubmitter:
         entry.
         """
         if self._raft.role is not Role.LEADER or self._health.stopping:
-            return build_not_admitted_response(Code.NO_LEADER, f"{self._raft.me} does not lead")
+            return build_not_admitted_response(Code.NO_LEADER, f"{self._raft.me} is not the leader")
         result = self._votes.add_vote_and_get_tally(project, vote)
         if not isinstance(result, Refused) or result.code is Code.BAD_SIGNATURE:
             return result
@@ -215,7 +215,7 @@ class ProposalSubmitter:
         """
         self._turns.wake_all_waiting_callers()
         if role is not Role.LEADER:
-            self._proposals.refuse_queued_items(f"{self._raft.me} does not lead")
+            self._proposals.refuse_queued_items(f"{self._raft.me} is not the leader")
         if leader is not None:
             self._forwarder.on_leader(leader)
         self._wake_waiting_requests()

@@ -34,8 +34,8 @@ from swoosh.proposal import (
 )
 from swoosh.quorum import extract_votes
 
-UNSIGNED_PROPOSAL_REASON = "every proposal is signed with Ed25519"
-UNSIGNED_FACT_REASON = "a fact is signed by its provider"
+UNSIGNED_PROPOSAL_REASON = "every proposal must be signed with Ed25519"
+UNSIGNED_FACT_REASON = "a fact must be signed by its provider"
 _SENSITIVE_REGIONS = ("policy", "council")
 
 
@@ -94,7 +94,7 @@ class AdmissionChecker:
                 Code.MALFORMED, "a signed batch is {proposals: [object], signer: text, signature: text}"
             )
         if not 1 <= len(proposals) <= limits.ENTRY_PROPOSALS_MAX:
-            return _build_refusal(Code.TOO_LARGE, f"a batch holds 1 to {limits.ENTRY_PROPOSALS_MAX} proposals")
+            return _build_refusal(Code.TOO_LARGE, f"a batch must have 1 to {limits.ENTRY_PROPOSALS_MAX} proposals")
         name = principal.normalise(signer)
         signature_error = self._find_signature_error(
             name, partial(signing.build_batch_bytes_to_sign, proposals), signature, "these proposals"
@@ -144,7 +144,7 @@ class AdmissionChecker:
     def admit_or_refuse_fact(self, document: Any) -> FactItem | Refused:
         """Check the form, signature and rights of a fact from a provider. Return its item for the log, or a refusal."""
         if not isinstance(document, dict):
-            return _build_refusal(Code.MALFORMED, "a fact is a JSON object")
+            return _build_refusal(Code.MALFORMED, "a fact must be a JSON object")
         sent = encode_for_log(document)
         try:
             fact = facts.decode_fact(sent)
@@ -166,7 +166,7 @@ class AdmissionChecker:
             return _build_refusal(Code.BAD_SIGNATURE, signature_error)
         if not {f"provider:{fact.kind}", "provider:*"} & set(identity.roles):
             return _build_refusal(
-                Code.NOT_AUTHORISED, f"needs the role provider:{fact.kind}; held: {', '.join(identity.roles)}"
+                Code.NOT_AUTHORISED, f"needs the role provider:{fact.kind}; it has: {', '.join(identity.roles)}"
             )
         if fact.kind == "health" and identity.projects and fact.subject not in identity.projects:
             reason = f"{provider[:120]} speaks only for {', '.join(identity.projects)}, and not for {fact.subject[:80]}"
@@ -193,7 +193,7 @@ class AdmissionChecker:
 
     def _parse_proposal(self, document: Any) -> tuple[bytes, TransitionProposal, NormalizedProposal]:
         if not isinstance(document, dict):
-            raise Malformed("a proposal is a JSON object")
+            raise Malformed("a proposal must be a JSON object")
         try:
             proposal = msgspec.convert(document, TransitionProposal)
         except msgspec.ValidationError as error:

@@ -31,7 +31,7 @@ _SHORT_HASH_DIGITS = 12
 def describe_missing_chart(machine: Machine) -> str | None:
     """Return a message if this build lacks the active statechart and so may not apply entries, and otherwise None."""
     needed = machine.lacking
-    return None if needed is None else f"in force is chart {needed}, this build has {machine.build.hash}"
+    return None if needed is None else f"the active statechart is {needed}, this build has {machine.build.hash}"
 
 
 def encode_supported_charts(chart: Chart) -> str:
@@ -86,7 +86,7 @@ def find_chart_activation_objection(
         if without:
             return LeaderObjection(
                 CHART_SUPPORTED_GUARD,
-                f"{', '.join(without)} did not report to support chart {named}; upgrade there first",
+                f"{', '.join(without)} did not report support for statechart {named}; upgrade there first",
             )
         chart = machine.build.find_by_hash(named)
         lost = find_removed_phases(machine.chart, chart) if chart is not None else []

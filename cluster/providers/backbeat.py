@@ -230,7 +230,7 @@ class BackbeatProvider:
         detail = f"; dropped so far: {dropped}" if dropped else ""
         return (
             f"connected to {extract_host_and_port(url)}, "
-            f"but no fresh beat of {self._settings.cluster} was heard{detail}"
+            f"but no fresh beat of {self._settings.cluster} was received{detail}"
         )
 
     def _set_problem(self, reason: str | None) -> None:

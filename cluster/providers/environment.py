@@ -70,21 +70,21 @@ It returns the seconds until the job may be due again.
 
 
 class EffectReceiverSettings(OutsideSystemSettings, frozen=True):
-    """Configures the effect receiver, which is your service that creates and removes a project's assets, such as
+    """Configures the provisioner, which is your service that creates and removes a project's assets, such as
     virtual machines.
     """
 
     url: str = ""
-    """URL of the effect receiver; without it, environments are not provisioned."""
+    """URL of the provisioner; without it, environments are not provisioned."""
     token: SealedFile = ""
-    """Sealed file with the bearer token for the receiver."""
+    """Sealed file with the bearer token for the provisioner."""
     timeout_ms: PositiveInt = 5_000
-    """Longest time one call to the receiver may take."""
+    """Longest time one call to the provisioner may take."""
     every_ms: PositiveInt = 5_000
-    """Time between two requests for the receiver's capacity and health."""
+    """Time between two requests for the provisioner's capacity and health."""
     cluster_id: str = ""
-    """The `cluster_id` to send to the receiver; by default this cluster's. After a restore, set the old cluster's id,
-    so that the receiver does not repeat its effects."""
+    """The `cluster_id` to send to the provisioner; by default this cluster's. After a restore, set the old id,
+    so that the provisioner does not repeat its effects."""
 
     def faults(self) -> Iterator[str]:
         if self.url and not is_http_url(self.url):
@@ -343,11 +343,11 @@ def _decode_response(reply: Reply, kind: type[T]) -> T:
         ProviderTaskError: the response does not follow the protocol.
     """
     if reply.status != 200:
-        raise ProviderTaskError(f"the receiver answers {reply.status}: {_format_body_excerpt(reply)}")
+        raise ProviderTaskError(f"the provisioner returned {reply.status}: {_format_body_excerpt(reply)}")
     try:
         return msgspec.json.decode(reply.body, type=kind)
     except DECODE_OR_DEPTH_ERRORS as error:
-        raise ProviderTaskError(f"not an answer of an effect receiver: {error}") from None
+        raise ProviderTaskError(f"invalid response from the provisioner: {error}") from None
 
 
 def _format_body_excerpt(reply: Reply) -> str:

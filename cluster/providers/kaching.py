@@ -226,7 +226,7 @@ class KachingProvider:
         if reported.status == "active":
             if reported.valid_until <= leadership.now_ms:
                 raise NoValidLicenseToken(
-                    f"its token ran out at {format_timestamp(reported.valid_until)}; is a clock wrong?"
+                    f"its token expired at {format_timestamp(reported.valid_until)}; is a clock wrong?"
                 )
         elif recorded is None or (recorded.body["status"], recorded.body.get("grace_until", 0)) != (
             reported.status,
@@ -275,11 +275,11 @@ def _set_inactive_license_end(
 
 def _describe_recorded_license(recorded: StoredFact | None) -> str:
     if recorded is None:
-        return "no license is held"
+        return "the cluster has no license"
     if recorded.body["status"] != "active":
         return f"the license remains {recorded.body['status']}"
     return (
-        f"the license held is active until {format_timestamp(recorded.body['valid_until'])}, "
+        f"the current license is active until {format_timestamp(recorded.body['valid_until'])}, "
         "then its grace period begins"
     )
 

@@ -59,7 +59,7 @@ class LicenseFileProvider:
         fact = self._read_license(leadership)
         left_ms = fact.expires_at - leadership.now_ms
         if left_ms <= 0:
-            raise Malformed("the license ran out")
+            raise Malformed("the license has expired")
         recorded = leadership.registry.get_newest_fact("license", fact.subject)
         if recorded is not None and (status := recorded.body["status"]) != "active":
             raise Malformed(f"the license authority said {status}, and only it can change that: name it in [kaching]")

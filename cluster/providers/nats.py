@@ -108,7 +108,7 @@ class _NatsConnection:
     def disconnect_reason(self) -> str | None:
         if not self._client.is_closed and not self._is_subject_forbidden:
             return None
-        return self.describe_error(Error("the line is lost"))
+        return self.describe_error(Error("the connection was lost"))
 
     @property
     def _is_subject_forbidden(self) -> bool:

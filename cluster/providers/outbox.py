@@ -490,9 +490,7 @@ class Outbox:
         if not await self._leadership.commit_note(
             OutboxSkippedItem(self.name, project, seq, by, backlog.undelivered.reason)
         ):
-            return build_unknown_outcome_response(
-                "leadership was lost; the record may or may not have been passed over"
-            )
+            return build_unknown_outcome_response("leadership was lost; the record may or may not have been skipped")
         self._update_backlog(project)
         self._bell.wake()
         return None

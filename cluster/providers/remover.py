@@ -127,7 +127,7 @@ class ExpiredDataRemover:
             )
             problems.append(
                 f"old records of {_format_project_names(self._uncounted)} stay longer, "
-                "because no leader has lived through "
+                "because no leader has observed "
                 f"{observed_time.format_gap_length(sum(gap.length_ms for gap in gaps))} of the log's time since "
                 f"{format_timestamp(gaps[0].start_ms)}; {advice}"
             )
@@ -411,7 +411,7 @@ async def _propose_removal(
         answer = await send()
     if not isinstance(answer, Accepted):
         raise _RemovalBlocked(
-            "; ".join(answer.reasons) if isinstance(answer, Refused) else "the cluster takes no steps now"
+            "; ".join(answer.reasons) if isinstance(answer, Refused) else "the cluster is unavailable"
         )
     exits.failpoint("retention.removed")
     await leadership.clock.sleep(PAUSE_SECONDS)

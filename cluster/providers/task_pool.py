@@ -58,7 +58,7 @@ class ProviderTaskPool:
         if not failing:
             return None
         (name, error), more = failing[0], len(failing) - 1
-        return f"{name}: {error}" + (f"; and {more} more are in trouble" if more else "")
+        return f"{name}: {error}" + (f"; and {more} more have problems" if more else "")
 
     @property
     def running(self) -> Collection[str]:

@@ -195,7 +195,7 @@ class ReadIndexCoordinator:
         """Open the next confirmation round or repeat the open one, and release the reads whose index is applied."""
         current = self._round
         if not self._core.is_leader() or (current and current.term != self._core.raftCurrentTerm):
-            self._refuse_unconfirmed_reads(NotLeader("leadership changed hands while the read waited"))
+            self._refuse_unconfirmed_reads(NotLeader("the leader changed while the read waited"))
         elif current is not None:
             if all(read.is_over for read in current.reads):
                 self._round = None

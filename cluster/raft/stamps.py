@@ -92,10 +92,10 @@ class EntryTimestampPolicy:
             return None
         if (jump := self._detect_unaccepted_jump()) is not None:
             way = "ahead" if jump.us > 0 else "back"
-            until = f"this is believed in {jump.left:.0f} s, or once an admin runs swoosh clock accept"
+            until = f"the new time is accepted in {jump.left:.0f} s, or once an admin runs swoosh clock accept"
             return f"all clocks jumped {_format_duration(jump.us)} {way}; {until}"
         if self.log_ahead_of_clock_us > self._timing.skew_max_us:
-            until = "it goes on when they have caught up, or once an admin runs swoosh clock accept"
+            until = "writes resume when they have caught up, or once an admin runs swoosh clock accept"
             return f"the log is {_format_duration(self.log_ahead_of_clock_us)} ahead of the clocks; {until}"
         if self._core.is_leader() and self.would_own_stamp_be_refused():
             return f"the clocks of the members differ by more than {_format_duration(self._timing.ahead_max_us)}"

@@ -498,7 +498,7 @@ class PeerConnection(asyncio.Protocol):
     def _close_if_silent(self) -> None:
         silence = self._owner.clock.monotonic() - self._heard_at
         if silence >= LINK_IDLE_TIMEOUT_SECONDS:
-            return self.close(f"nothing heard for {silence:.1f} s")
+            return self.close(f"nothing received for {silence:.1f} s")
         self._timer = self._owner.clock.call_later(
             max(LINK_IDLE_TIMEOUT_SECONDS - silence, IDLE_CHECK_SECONDS), self._close_if_silent
         )

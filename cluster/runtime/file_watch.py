@@ -41,7 +41,7 @@ class FileWatch:
         """Return why the changed files cannot be loaded, or None if the last reload has succeeded."""
         if not self._reason:
             return None
-        return f"its {self._what} is not taken, and must be corrected before the next start: {self._reason}"
+        return f"its {self._what} was not loaded, and must be corrected before the next start: {self._reason}"
 
     async def run(self) -> None:
         """Poll the files until cancelled."""

@@ -146,7 +146,7 @@ def create_self_signed_certificate(pem: bytes, what: str, hosts: Iterable[str], 
     """
     key, name = parse_private_key(pem, what), _build_common_name("SWOOSH")
     if not isinstance(key, ec.EllipticCurvePrivateKey):
-        raise ValueError(f"{what} is no EC key")
+        raise ValueError(f"{what} is not an EC key")
     names = x509.SubjectAlternativeName(
         [_build_subject_alt_name(host) for host in dict.fromkeys(hosts) if host.isascii()]
     )
@@ -166,7 +166,7 @@ def _build_subject_alt_name(host: str) -> x509.GeneralName:
 def _load_authority_key(authority: CertificateAndKey) -> ec.EllipticCurvePrivateKey:
     key = parse_private_key(authority.key, "the authority's key")
     if not isinstance(key, ec.EllipticCurvePrivateKey):
-        raise ValueError("the authority's key is no EC key; renew the certificate with your own tools")
+        raise ValueError("the authority's key is not an EC key; renew the certificate with your own tools")
     return key
 
 
@@ -177,7 +177,7 @@ def parse_private_key(pem: bytes, what: str) -> PrivateKeyTypes:
     except TypeError:
         raise ValueError(f"{what} has a passphrase; remove it with openssl pkey") from None
     except (ValueError, UnsupportedAlgorithm):
-        raise ValueError(f"{what} is no private key in PEM") from None
+        raise ValueError(f"{what} is not a private key in PEM") from None
 
 
 def write_authority_files(directory: Path, authority: CertificateAndKey) -> None:

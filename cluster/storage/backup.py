@@ -229,14 +229,14 @@ def _open_archive(path: Path) -> Iterator[tuple[gzip.GzipFile, tarfile.TarFile]]
         with gzip.open(path) as plain, tarfile.open(fileobj=plain, mode="r|") as members:
             yield plain, members
     except _INVALID_ARCHIVE_ERRORS as error:
-        raise CorruptDataError(f"{path} is no SWOOSH backup, or is cut or damaged: {error}") from None
+        raise CorruptDataError(f"{path} is not a SWOOSH backup, or is truncated or damaged: {error}") from None
 
 
 def _parse_table_of_contents(path: Path, members: tarfile.TarFile) -> BackupContents:
     first = members.next()
     head = None if first is None or first.name != CONTENTS_FILE_NAME else members.extractfile(first)
     if head is None:
-        raise CorruptDataError(f"{path} is no SWOOSH backup: it does not begin with {CONTENTS_FILE_NAME}")
+        raise CorruptDataError(f"{path} is not a SWOOSH backup: it does not begin with {CONTENTS_FILE_NAME}")
     data = head.read()
     try:
         version = msgspec.json.decode(data, type=_BackupFormatVersion).format

@@ -305,7 +305,7 @@ def _build_node_metrics(now: Gauges) -> Iterator[Metric]:
     yield gauge("swoosh_raft_log_last_index", "Index of the last entry in the Raft log", now.last_index)
     yield gauge("swoosh_installing", "1 while a snapshot is fetched from a peer", now.installing)
     yield gauge("swoosh_raft_quorum", "1 while this node is in contact with a majority", now.quorum)
-    yield gauge("swoosh_raft_faults_left", "Nodes that may still fail before the majority is lost", now.faults_left)
+    yield gauge("swoosh_raft_faults_left", "Fault tolerance: how many more nodes may fail", now.faults_left)
     yield gauge("swoosh_clock_ok", "1 while this node trusts its clock", now.clock_ok)
     yield gauge("swoosh_ready", "1 while this node is ready to serve requests", now.ready)
     yield gauge("swoosh_checkpoint_index", "Newest entry at which a majority agreed on the state", now.checkpoint_index)

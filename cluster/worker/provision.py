@@ -98,7 +98,7 @@ class ProvisioningWorker:
         if seen.assets and seen.find_first_asset_in_states("REVERTING", "REVERTED") is None:
             self._allocation = seen.allocation
         elif self._allocation == seen.allocation:
-            raise WorkerGaveUp("somebody else takes the assets back; run this again when the environment is wanted")
+            raise WorkerGaveUp("somebody else is removing the assets; run this again when the environment is wanted")
 
     def _is_within_timeout(self, what: str) -> bool:
         if what != self._waits_for:

@@ -148,7 +148,7 @@ class EffectReceiver:
     def _build_refusal_if_not_allowed(self, request: AssetEffectRequest) -> ReceiverResponse | None:
         owner = next(iter(self._last.values()), request).cluster_id
         if request.cluster_id != owner:
-            return ReceiverResponse(403, {"error": f"this receiver belongs to cluster {owner}"})
+            return ReceiverResponse(403, {"error": f"this provisioner belongs to cluster {owner}"})
         previous = self._last.get((request.project, request.asset))
         if previous is not None and _is_outdated_request(request, previous):
             return ReceiverResponse(

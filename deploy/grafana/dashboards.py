@@ -89,11 +89,11 @@ DASHBOARDS = {
         ),
     ),
     "Promises": (
-        Panel("Steps that could not be taken; 0.1 % are allowed", "percentunit", _over("swoosh:unavailable:ratio5m")),
-        Panel("Steps that took longer than 250 ms; 1 % are allowed", "percentunit", _over("swoosh:slow:ratio5m")),
-        Panel("Steps that took longer than 1 s; 0.1 % are allowed", "percentunit", _over("swoosh:very_slow:ratio5m")),
+        Panel("Proposals left undecided; 0.1 % are allowed", "percentunit", _over("swoosh:unavailable:ratio5m")),
+        Panel("Proposals slower than 250 ms; 1 % are allowed", "percentunit", _over("swoosh:slow:ratio5m")),
+        Panel("Proposals slower than 1 s; 0.1 % are allowed", "percentunit", _over("swoosh:very_slow:ratio5m")),
         Panel(
-            "Time until steps are taken again; 10 s are allowed",
+            "Time until writes resume; 10 s are allowed",
             "s",
             {"longest in 5 min": "max_over_time(swoosh:outage:seconds{$job}[5m])"},
         ),
@@ -101,18 +101,18 @@ DASHBOARDS = {
         Panel("Oldest record not delivered", "s", {"oldest": "max(swoosh_outbox_oldest_seconds{$job}) or vector(0)"}),
     ),
     "Consensus": (
-        Panel("Members that may still fail", "short", {"faults": "max(swoosh_raft_faults_left{$job})"}),
+        Panel("Fault tolerance", "short", {"nodes": "max(swoosh_raft_faults_left{$job})"}),
         Panel("Leader", "short", {"{{instance}}": 'swoosh_raft_role{$job, role="leader"}'}),
         Panel("Ready", "short", {"{{instance}}": "swoosh_ready{$job}"}),
         Panel(
             "Elections in ten minutes", "short", {"elections": "max(increase(swoosh_raft_elections_total{$job}[10m]))"}
         ),
         Panel("Log entries per second", "short", {"{{instance}}": "rate(swoosh_applied_entries_total{$job}[1m])"}),
-        Panel("Entries a member lacks", "short", {"{{peer}}": "max by (peer) (swoosh_raft_peer_lag{$job})"}),
+        Panel("Replication lag in entries", "short", {"{{peer}}": "max by (peer) (swoosh_raft_peer_lag{$job})"}),
         Panel("Waiting for a sync", "s", {"{{instance}}": "swoosh_disk_stalled_seconds{$job}"}),
         Panel("Free disk", "bytes", {"{{instance}}": "swoosh_disk_free_bytes{$job}"}),
         Panel(
-            "What takes the disk, on the node with most",
+            "Disk usage by kind of data, on the fullest node",
             "bytes",
             {
                 "{{part}}": "max by (part) (swoosh_disk_used_bytes{$job})",
@@ -136,7 +136,7 @@ DASHBOARDS = {
             {"{{transition}}": "max by (transition) (rate(swoosh_transition_total{$job}[1m])) > 0"},
         ),
         Panel(
-            "Answered within, 99 of 100",
+            "Latency, 99th percentile",
             "s",
             {
                 "{{region}}": "histogram_quantile(0.99, sum by (region, le) "
@@ -174,8 +174,8 @@ DASHBOARDS = {
         Panel("Newest index at which a majority agreed", "short", {"checkpoint": "max(swoosh_checkpoint_index{$job})"}),
         Panel("Applied index", "short", {"{{instance}}": "swoosh_raft_applied_index{$job}"}),
         Panel("Halted: no majority agrees", "short", {"{{instance}}": "swoosh_halted{$job}"}),
-        Panel("The node's policy is the one in force", "short", {"{{instance}}": "swoosh_policy_agrees{$job}"}),
-        Panel("Times everything stored was read again", "short", {"{{instance}}": "swoosh_scrub_passes{$job}"}),
+        Panel("The node's policy is the active one", "short", {"{{instance}}": "swoosh_policy_agrees{$job}"}),
+        Panel("Completed scrubs of stored data", "short", {"{{instance}}": "swoosh_scrub_passes{$job}"}),
     ),
     "Rollout": (
         Panel(
@@ -183,7 +183,7 @@ DASHBOARDS = {
             "short",
             {"{{part}}: {{route}}": "max by (part, route) (swoosh_rollout_route{$job}) == 1"},
         ),
-        Panel("Halted by a stop sign", "short", {"halted": "max(swoosh_rollout_halted{$job})"}),
+        Panel("Halted by a stop condition", "short", {"halted": "max(swoosh_rollout_halted{$job})"}),
         Panel(
             "Events compared per second",
             "short",

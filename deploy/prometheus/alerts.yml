@@ -15,14 +15,14 @@ groups:
         for: 30s
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer."
+          summary: "{{ $labels.instance }} does not respond."
           runbook: docs/troubleshooting.md#a-node-does-not-start
       - alert: SwooshNodeNotReady
         expr: swoosh_ready == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} runs but does not serve; its /health says why."
+          summary: "{{ $labels.instance }} is running but not ready; its /health says why."
           runbook: docs/troubleshooting.md#a-node-is-behind
       - alert: SwooshPeerUnreachable
         expr: min by (job, peer) (swoosh_peer_forwardable) == 0
@@ -56,7 +56,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.peer }} lacks {{ $value }} log entries."
+          summary: "{{ $labels.peer }} is {{ $value }} log entries behind."
           runbook: docs/troubleshooting.md#a-node-is-behind
       - alert: SwooshDiskSlow
         # Fires for one sync that is stuck, or for several slow ones that finished between scrapes.
@@ -109,7 +109,7 @@ groups:
         for: 30s
         labels: {severity: warning}
         annotations:
-          summary: The clock of {{ $labels.instance }} is not the cluster's.
+          summary: The clock of {{ $labels.instance }} differs from the cluster's.
           runbook: docs/troubleshooting.md#a-clock-is-wrong
       - alert: SwooshLicenseEnds
         # Fires an hour into the usual grace period of a day. With a shorter grace period (license_grace_ms), less than
@@ -221,7 +221,7 @@ groups:
           and avg_over_time(swoosh:unavailable:rate5m[6h]) * 21600 > 10)
         labels: {severity: critical}
         annotations:
-          summary: The cluster has recently failed to decide {{ $value | humanizePercentage }} of the steps.
+          summary: The cluster has recently failed to decide {{ $value | humanizePercentage }} of the proposals.
           runbook: docs/troubleshooting.md#no-leader
       - alert: SwooshSlow
         expr: >-
@@ -231,7 +231,7 @@ groups:
           and avg_over_time(swoosh:slow:rate5m[6h]) * 21600 > 10)
         labels: {severity: warning}
         annotations:
-          summary: Recently, {{ $value | humanizePercentage }} of the steps took longer than 250 ms.
+          summary: Recently, {{ $value | humanizePercentage }} of the proposals took longer than 250 ms.
           runbook: docs/troubleshooting.md#a-disk-is-slow-or-full
       - alert: SwooshVerySlow
         expr: >-
@@ -241,5 +241,5 @@ groups:
           and avg_over_time(swoosh:very_slow:rate5m[6h]) * 21600 > 10)
         labels: {severity: warning}
         annotations:
-          summary: Recently, {{ $value | humanizePercentage }} of the steps took longer than a second.
+          summary: Recently, {{ $value | humanizePercentage }} of the proposals took longer than a second.
           runbook: docs/troubleshooting.md#a-disk-is-slow-or-full

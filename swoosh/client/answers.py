@@ -278,7 +278,7 @@ def _parse_batch_item(document: dict[str, Any], idem_key: str) -> Outcome:
             return msgspec.convert(document, Accepted)
         return msgspec.structs.replace(msgspec.convert(document, Refused), idem_key=idem_key)
     except msgspec.ValidationError as error:
-        raise ClientError(f"not an answer of a SWOOSH node: {error}") from None
+        raise ClientError(f"not a response from a SWOOSH node: {error}") from None
 
 
 def _parse_refusal(reply: HttpReply, idem_key: str) -> Refused:
@@ -297,4 +297,4 @@ def _decode_response_body(body: bytes, kind: type[T]) -> T:
     try:
         return msgspec.json.decode(body, type=kind)
     except DECODE_OR_DEPTH_ERRORS as error:
-        raise ClientError(f"not an answer of a SWOOSH node: {error}: {body[:120]!r}") from None
+        raise ClientError(f"not a response from a SWOOSH node: {error}: {body[:120]!r}") from None

@@ -319,7 +319,7 @@ class Client:
         """
         delivery = await self._send_with_retries("/hmmm/messages", canonical.encode(message), self._compute_deadline())
         if delivery.reply is None:
-            raise answers.Unavailable(f"no answer to a message: {delivery.last}")
+            raise answers.Unavailable(f"no response to a message: {delivery.last}")
         try:
             return answers.parse_read_response(delivery.reply, dict[str, Any])
         except answers.Rejected as refused:
@@ -401,10 +401,10 @@ class Client:
             try:
                 reply = await self._send_once(f"/admin/{name}", body, deadline, endpoint=endpoint)
             except (RequestNotSent, ResponseLost) as error:
-                raise answers.Unavailable(f"no answer to the order {name}: {error}") from None
+                raise answers.Unavailable(f"no response to the request {name}: {error}") from None
             if retry.classify_reply(reply) is AttemptStatus.IN_DOUBT:
                 raise answers.Unavailable(
-                    f"the order {name} may have been received: {retry.summarize_error_reply(reply)}"
+                    f"the request {name} may have been received: {retry.summarize_error_reply(reply)}"
                 )
             was_corrected = self._stamps.correct_clock_offset(
                 retry.parse_error_body(reply).get("code"), reply, again=was_corrected
@@ -592,7 +592,7 @@ class Client:
         """Repeat a GET request until a node responds or the deadline passes."""
         delivery = await self._send_with_retries(path, None, deadline, endpoint=endpoint)
         if delivery.reply is None:
-            reason, pause = f"no answer to {path}: {delivery.last}", retry.parse_retry_after(delivery.heard)
+            reason, pause = f"the request failed: {delivery.last}", retry.parse_retry_after(delivery.heard)
             raise answers.Unavailable(reason, retry_after=pause)
         return delivery.reply
 
@@ -855,7 +855,7 @@ def _convert_refusal_to_unknown(outcome: Outcome) -> Outcome:
 
 def _build_timeout_outcome(key: str, delivery: _SendResult, doubt: bool) -> Refused | Unknown:
     if doubt:
-        return Unknown(key, f"no answer within the time limit: {delivery.last}")
+        return Unknown(key, f"no response within the time limit: {delivery.last}")
     code = retry.parse_error_body(delivery.heard).get("code") if delivery.heard is not None else None
     reason = f"not admitted by any node within the time limit: {delivery.last}"
     return Refused(str(code or Code.NO_LEADER), (reason,), retryable=True, idem_key=key)

@@ -12,7 +12,7 @@ from io import BytesIO
 from typing import Any
 from urllib.parse import urlsplit
 
-from swoosh.client.transport import HttpReply, HttpTransport, RequestNotSent, ResponseLost
+from swoosh.client.transport import HttpReply, HttpTransport, RequestNotSent, ResponseLost, format_server_address
 
 _LOOPBACK_HOSTS = ("127.0.0.1", "::1")
 _REDIRECT_STATUSES = range(300, 400)
@@ -59,11 +59,13 @@ async def _send_raw_request(url: str, request: bytes, timeout: float) -> HttpRep
         answer.begin()
         return HttpReply(answer.status, {name.lower(): value for name, value in answer.getheaders()}, answer.read())
     except _RESPONSE_PARSE_ERRORS:  # its text may quote a secret
-        raise ResponseLost(f"{url}: the answer broke off, or is not HTTP") from None
+        raise ResponseLost(f"{format_server_address(url)}: the response is incomplete, or is not HTTP") from None
     except OSError as error:
         if writer is None:
-            raise RequestNotSent(f"{url}: cannot connect") from error
-        raise ResponseLost(f"{url}: {str(error) or type(error).__name__}") from error
+            raise RequestNotSent(
+                f"{format_server_address(url)}: cannot connect; check the address, and that the server is running"
+            ) from error
+        raise ResponseLost(f"{format_server_address(url)}: {str(error) or type(error).__name__}") from error
     finally:
         if writer is not None:
             writer.close()

@@ -121,7 +121,7 @@ class SyncClient:
                     raise futures.CancelledError
             return future.result()
         except futures.CancelledError:
-            raise ClientError("the client was closed before the answer came") from None
+            raise ClientError("the client was closed before the response arrived") from None
         except BaseException:
             future.cancel()
             raise

@@ -131,7 +131,7 @@ class SystemClientEntropy:
 
 def describe_request_error(error: Exception) -> str:
     """Describe why a request got no response, without quoting any data that was received."""
-    return "the answer broke off, or is not HTTP" if may_error_quote_response(error) else str(error)
+    return "the response is incomplete, or is not HTTP" if may_error_quote_response(error) else str(error)
 
 
 def may_error_quote_response(error: Exception) -> bool:
@@ -161,12 +161,18 @@ def _suggest_certificate_fix(error: aiohttp.ClientConnectorCertificateError) -> 
     return "if your own authority has issued it, set SSL_CERT_FILE to that authority's certificate"
 
 
+def format_server_address(url: str) -> str:
+    """Return ``url`` without its pin, path and query, to name the server in an error message."""
+    scheme, separator, rest = pins.strip_pin(url).partition("://")
+    return scheme + separator + rest.partition("/")[0]
+
+
 @contextmanager
 def translate_aiohttp_errors(url: str) -> Iterator[None]:
     """Convert aiohttp's exceptions to ``RequestNotSent`` or ``ResponseLost``, and keep them as the cause."""
     import aiohttp
 
-    url = pins.strip_pin(url)
+    url = format_server_address(url)
     try:
         yield
     except aiohttp.ClientConnectorCertificateError as error:
@@ -177,7 +183,7 @@ def translate_aiohttp_errors(url: str) -> Iterator[None]:
         why = getattr(error.os_error, "reason", None) or "no reason given"
         raise RequestNotSent(f"{url}: the TLS handshake failed ({why}); does this port speak plain HTTP?") from error
     except aiohttp.ClientConnectorError as error:
-        raise RequestNotSent(f"{url}: cannot connect") from error
+        raise RequestNotSent(f"{url}: cannot connect; check the address, and that the server is running") from error
     except aiohttp.ConnectionTimeoutError as error:
         raise RequestNotSent(f"{url}: no connection within {CONNECT_TIMEOUT_SECONDS:g} s") from error
     except aiohttp.InvalidURL as error:

@@ -23,7 +23,7 @@ def test_numbers_of_agents_that_have_gone_are_used_again(tmp_path: Path) -> None
 
 def test_a_name_that_is_taken_is_refused(tmp_path: Path) -> None:
     ada = names.reserve_agent_name(tmp_path, "ada")
-    with pytest.raises(OSError, match="an agent named ada is at work already"):
+    with pytest.raises(OSError, match="an agent named ada is already running"):
         names.reserve_agent_name(tmp_path, "ada")
     os.close(ada.lock)
 

@@ -63,10 +63,10 @@ def test_every_kind_of_fault_is_caused_by_a_plan_or_for_the_manual() -> None:
 WRONG = {
     "what is not known": ("why: x.\nsteps: [{do: kill, two: leader}]", "two"),
     "no such fault": ("why: x.\nsteps: [{do: explode}]", "explode"),
-    "no steps": ("why: x.\nsteps: []", "without steps"),
+    "no steps": ("why: x.\nsteps: []", "has no steps"),
     "no such exit code": ("why: x.\nsteps: [{do: wipe, ends_with: [SAD]}]", "SAD"),
     "a clock that does not jump": ("why: x.\nsteps: [{do: clock}]", "offset_ms"),
-    "more damage than is promised to be survived": ("why: x.\nsteps: [{do: wipe, to: majority}]", "rightly so"),
+    "more damage than is promised to be survived": ("why: x.\nsteps: [{do: wipe, to: majority}]", "loses data"),
     "time that runs back": ("why: x.\nsteps: [{do: kill, for: -1}]", "negative"),
     "not YAML": ("why: [", "expected"),
 }
@@ -486,7 +486,7 @@ def test_a_failed_run_shows_it_first_in_its_exit_code_and_in_one_line(run: Chaos
     thin, wrong = ["reads: 0, at least 20 are needed"], ["p: acknowledged and lost: k"]
     runs = [run, replace(run, thin=thin), replace(run, thin=thin, wrong=wrong)]
     assert [int(each.ending) for each in runs] == [0, 3, 1]
-    assert "proves nothing" in report.render_html_report(runs[1]) and wrong[0] in report.render_html_report(runs[2])
+    assert "is inconclusive" in report.render_html_report(runs[1]) and wrong[0] in report.render_html_report(runs[2])
     line = json.loads(json.dumps(run.build_summary()))
     assert (line["verdict"], line["ops_per_s"], line["gap_s"]["p50"], line["latency_ms"]["p99"]) == (
         "held",

@@ -46,4 +46,4 @@ def test_a_live_picture_needs_a_cluster(unused_tcp_port: int) -> None:
     done = swoosh("chart", "--live", "--endpoint", f"http://127.0.0.1:{unused_tcp_port}")
     assert done.exit_code == UNKNOWN_OUTCOME_EXIT_CODE
     assert done.stdout == ""
-    assert "no answer" in done.stderr
+    assert f"the request failed: http://127.0.0.1:{unused_tcp_port}: cannot connect; check" in done.stderr

@@ -293,12 +293,12 @@ def test_status_shows_a_silent_node_as_the_leader_reports_it(capsys: pytest.Capt
     out, err = capsys.readouterr()
     lines = out.splitlines()
     assert lines[0].split() == [
-        *("NODE", "ROLE", "TERM", "COMMIT", "APPLIED", "LAG", "LAST-CONTACT", "STATE-HASH", "VERSION", "TROUBLE"),
+        *("NODE", "ROLE", "TERM", "COMMIT", "APPLIED", "LAG", "LAST-CONTACT", "STATE-HASH", "VERSION", "PROBLEM"),
     ]
     assert lines[3].split()[:2] == ["n3", "unreachable"]
-    assert lines[-3:] == ["leader: n1", "faults left: 1", f"agree: 2 of 3 at index 7 sha256-{'a' * 64}"]
+    assert lines[-3:] == ["leader: n1", "fault tolerance: 1", f"agree: 2 of 3 at index 7 sha256-{'a' * 64}"]
     assert "\x1b" not in out
-    assert "silent" in err
+    assert "is unavailable" in err
 
 
 def test_a_worker_that_was_stopped_has_not_failed(made: Path, monkeypatch: pytest.MonkeyPatch) -> None:

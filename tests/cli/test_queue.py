@@ -46,7 +46,7 @@ async def test_the_queue_shows_checks_waiting_tasks_and_the_target(operator, ste
         ("Check: make test", ""),
         ("Running: a check of parser, for ", ""),
         ("Flaky: 1 check ", ""),
-        ("Foreign: 3333333333 ", ""),
+        ("Warning: 3333333333 ", ""),
         ("The target fails the check by itself", ""),
         ("no disk", ""),
         ("Target: fine", ""),

@@ -25,7 +25,7 @@ async def test_what_members_know_of_each_other_needs_the_token(tmp_path: Path) -
     async with listening(desk) as endpoint:
         refused = await typed("status", "--endpoint", endpoint)
         shown = await typed("status", "--endpoint", endpoint, "--token-file", tmp_path / "token")
-    assert "TROUBLE is incomplete" in refused.stderr and "TROUBLE is incomplete" not in shown.stderr
+    assert "PROBLEM is incomplete" in refused.stderr and "PROBLEM is incomplete" not in shown.stderr
     assert "was not asked" in shown.stdout and "was not asked" not in refused.stdout
 
 

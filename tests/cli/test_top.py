@@ -77,7 +77,7 @@ def test_texts_of_callers_stay_text_and_an_old_picture_says_so() -> None:
     assert "[red]a text" in shown and "\x1b" not in shown
     silent = news()
     silent.trouble = "no node answered"
-    assert drawn(TopViewState(), silent).startswith("No answer  no node answered")
+    assert drawn(TopViewState(), silent).startswith("No response  no node answered")
 
 
 async def test_without_a_terminal_it_prints_once(operator: Operator) -> None:

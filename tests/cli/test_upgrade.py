@@ -110,7 +110,7 @@ def test_an_activation_can_wait_until_every_node_has_the_chart(
     assert done.exit_code == 0, done.output
     assert [inputs["supported_by"] for inputs in sent] == [["n1", "n2", "n3"]]
     waits = [line for line in done.stderr.splitlines() if line.startswith("Wait: ")]
-    assert len(waits) == 3 and waits[-1] == f"Wait: n2 lacks chart {next_chart().version}"
+    assert len(waits) == 3 and waits[-1] == f"Wait: n2 lacks statechart {next_chart().version}"
 
 
 def test_a_node_that_is_being_added_counts_among_all_nodes(told: list[dict[str, Any]]) -> None:

@@ -22,7 +22,7 @@ def rules(operator):
 
 async def test_usage_is_shown_by_agent_and_task_and_unknown_is_not_zero(operator, rules):
     shown = (await operator.run("usage")).stdout
-    assert shown.startswith("In all: at least 1.23M tokens, at least $2.50, in 2 attempts\n")
+    assert shown.startswith("Total:  at least 1.23M tokens, at least $2.50, in 2 attempts\n")
     rows = [line.split()[:4] for line in shown.splitlines()]
     assert ["ada", "1.23M", "$2.50", "1"] in rows and ["lexer", "unknown", "unknown", "1"] in rows
     assert "ada" not in (await operator.run("usage", "--by", "task")).stdout

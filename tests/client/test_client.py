@@ -90,7 +90,7 @@ async def test_behind_a_load_balancer_one_endpoint_is_asked_again() -> None:
 async def test_a_missing_answer_means_unknown_after_the_time_limit() -> None:
     clock = LeapClock()
     outcome = await client(Script([ResponseLost("timeout")]), budget=5.0, clock=clock).propose("T", idem_key="k")
-    assert outcome == Unknown("k", "no answer within the time limit: timeout")
+    assert outcome == Unknown("k", "no response within the time limit: timeout")
     assert clock.now <= 5.0
 
 
@@ -268,9 +268,9 @@ async def test_a_board_tells_of_changes_but_not_of_those_that_do_not_matter() ->
 
 async def test_another_server_is_told_from_a_node(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Script, "_state", lambda *_: reply(200, status="ok"))
-    with pytest.raises(ClientError, match="not an answer of a SWOOSH node"):
+    with pytest.raises(ClientError, match="not a response from a SWOOSH node"):
         await client(Script()).propose("T")
-    with pytest.raises(ClientError, match="not an answer of a SWOOSH node"):
+    with pytest.raises(ClientError, match="not a response from a SWOOSH node"):
         await anext(client(Script()).wal())
 
 
@@ -479,7 +479,7 @@ async def test_a_read_without_an_answer_raises_unavailable() -> None:
 
 
 async def test_an_answer_of_another_server_is_recognised() -> None:
-    with pytest.raises(ClientError, match="not an answer of a SWOOSH node"):
+    with pytest.raises(ClientError, match="not a response from a SWOOSH node"):
         await client(Script([HttpReply(200, {}, b"<html>")])).propose("T")
     outcome = await client(Script([HttpReply(403, {}, b"Forbidden")])).propose("T")
     assert isinstance(outcome, Refused)

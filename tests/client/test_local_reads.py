@@ -47,7 +47,7 @@ async def test_an_answer_is_read(rest):
 )
 async def test_a_broken_answer_is_lost_and_not_quoted(answer):
     async with answering(answer) as (url, _):
-        with pytest.raises(ResponseLost, match=r"\d: the answer broke off, or is not HTTP$"):
+        with pytest.raises(ResponseLost, match=r"\d: the response is incomplete, or is not HTTP$"):
             await get(url)
 
 

@@ -126,7 +126,7 @@ def test_a_call_ends_when_another_thread_closes_the_client() -> None:
         pass
     made.close()
     caller.join(10)
-    assert [str(each) for each in raised] == ["the client was closed before the answer came"]
+    assert [str(each) for each in raised] == ["the client was closed before the response arrived"]
 
 
 def test_an_interruption_ends_watching_while_the_stream_still_ends(monkeypatch: pytest.MonkeyPatch) -> None:

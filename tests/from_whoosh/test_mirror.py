@@ -73,7 +73,7 @@ async def test_a_full_queue_drops_copies_and_says_so(desk: Desk, serve: Serve, m
     for _ in range(5):
         assert (await ask.post("/shadow/mirror/api/v1/councils/atlas/claims", CLAIM)).status == 204
     made.add_batch_to_comparison(await made.drain_queue_into_batch())
-    assert made.record.gap == "3 requests came faster than they could be taken"
+    assert made.record.gap == "3 requests came faster than they could be processed"
     assert made.summary["council"].incomplete
 
 

@@ -385,4 +385,4 @@ async def test_a_node_that_passes_calls_on_is_compared_by_its_own_answers(legacy
         assert (await legacy.run("golden", "capture", cluster.url, file)).exit_code == 0
         assert "swoosh" not in file.read_text()
         done = await legacy.run("golden", "compare", file, cluster.url)
-        assert done.exit_code == 1 and "4 of 4 answers differ" in done.stderr
+        assert done.exit_code == 1 and "4 of 4 responses differ" in done.stderr

@@ -12,10 +12,10 @@ BAD = "<script>alert(1)</script>"
 
 def test_the_verdict_follows_the_record() -> None:
     record = WhooshComparisonResults()
-    assert format_comparison_verdict(record, HOUR) == "Nothing can be said yet: nothing was compared."
+    assert format_comparison_verdict(record, HOUR) == "No result yet: nothing was compared."
     assert (
         format_comparison_verdict(record.with_completed_round_recorded(HOUR), HOUR)
-        == "Nothing can be said yet: no request was compared."
+        == "No result yet: no request was compared."
     )
     record = record.with_compared_events_counted(["council", "execution"]).with_completed_round_recorded(HOUR)
     assert (

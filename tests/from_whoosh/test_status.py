@@ -65,13 +65,13 @@ async def test_changes_and_calls_of_all_nodes_are_added_up(serve: Serve) -> None
     assert (body["calls"]["nodes"], body["calls"]["missing"]) == (["n1", "n2", "n3"], [])
     shown = await status(ask)
     assert shown.exit_code == 1 and "Halted: error rate, 19 by failed_percent" in shown.output
-    assert "WHOOSH did not take 6 changes" in shown.output and "which alone knew the answer: 27" in shown.output
+    assert "WHOOSH did not accept 6 changes" in shown.output and "which alone knew the answer: 27" in shown.output
     assert "No answer" not in shown.output
 
 
 async def test_a_node_that_does_not_answer_is_named(serve: Serve) -> None:
     shown = await status(await served(serve, URL, n2=WhooshCallStats(start="b", untold=2)))
-    assert "WHOOSH did not take 5 changes" in shown.output
+    assert "WHOOSH did not accept 5 changes" in shown.output
     assert "No answer from n3, so changes and calls there are not counted" in shown.output
 
 
@@ -112,7 +112,7 @@ async def test_the_report_comes_as_a_table_as_json_and_as_a_page(serve: Serve, t
     ask = await served(serve, URL)
     table = await run(ask, "shadow", "report")
     assert table.exit_code == 0, table.output
-    assert "Nothing can be said yet" in table.stderr and "execution" in table.stdout
+    assert "No result yet" in table.stderr and "execution" in table.stdout
     document = msgspec.json.decode((await run(ask, "shadow", "report", "-o", "json")).stdout)
     assert document["summary"]["council"]["compared"] == 0
     page = tmp_path / "report.html"

@@ -57,7 +57,7 @@ class Up:
             log, *SWOOSH_COMMAND, "up", *port, *words, cwd=self.top, variables=self.variables | variables
         )
         self.program.start()
-        self.program.wait_for_log_pattern("Take over:")
+        self.program.wait_for_log_pattern("Take work:")
         return self
 
     def stop(self):

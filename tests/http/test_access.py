@@ -119,7 +119,7 @@ async def test_a_missing_role_gives_403_without_a_challenge(serve: Serve) -> Non
     with capture_logs() as logged:
         reply = await asked(ask, CI, roles="developer,agent")
     assert (reply.status, reply.body["code"]) == (403, "NOT_AUTHORISED")
-    assert reply.body["reasons"] == ["ci needs one of the roles developer, agent; held: service"]
+    assert reply.body["reasons"] == ["ci needs one of the roles developer, agent; it has: service"]
     assert "WWW-Authenticate" not in reply.headers and len(logged) == 1
     clock = ManualClock()
     nothing = await asked(await serve_probes(serve, whoosh(), clock=clock), issued(clock, roles=["gardener"]))

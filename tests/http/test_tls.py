@@ -141,7 +141,7 @@ def with_the_old_key(authority):
         (lambda authority: authority.issue(begins=-9, ends=-1), "tls.crt expired on"),
         (lambda authority: authority.issue(begins=1), "tls.crt is not valid before"),
         (lambda authority: authority.certificate.write_text(""), "tls.crt holds no PEM certificate"),
-        (lambda authority: authority.key.write_text("key"), "tls.key is no private key"),
+        (lambda authority: authority.key.write_text("key"), "tls.key is not a private key"),
         (lambda authority: authority.key.unlink(), "No such file"),
         (with_the_old_key, "tls.key is not the key of the first certificate"),
     ],

@@ -260,8 +260,8 @@ def _remove_the_store(home: Path) -> None:
     [
         (_diverge, "store", "use another node's store, or a backup"),
         (_lose_a_row, "store", "cannot be restored: project @cluster hashes to"),
-        (_cut, "backup", "cut or damaged"),
-        (_remove_the_store, "store", "is no node's directory"),
+        (_cut, "backup", "truncated or damaged"),
+        (_remove_the_store, "store", "is not a node's directory"),
     ],
 )
 def test_an_unusable_source_is_refused_in_one_line(

@@ -328,7 +328,7 @@ async def test_the_end_of_grace_aborts_open_requests_and_prevents_new_ones() -> 
         rules.seconds_left = lambda: GRACE_END_MARGIN_SECONDS + 0.05
         assert "TimeoutError" in await failed(outbound, OutboundCall("mcp", "GET", url, timeout=3_600))
         rules.seconds_left = lambda: GRACE_END_MARGIN_SECONDS
-        assert await refused(outbound, OutboundCall("mcp", "GET", url)) == "mcp: the grace of the license ends now"
+        assert await refused(outbound, OutboundCall("mcp", "GET", url)) == "mcp: the license's grace period ends now"
         assert rules.compute_timeout_seconds(OutboundCall("kaching", "POST", url, timeout=7)) == 7
 
 

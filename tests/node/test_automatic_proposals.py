@@ -319,7 +319,7 @@ async def test_a_task_comes_back_when_its_agent_is_not_heard_any_more() -> None:
     assert house.solo.regions().tasks.entries["parser"].state == "CLAIMED", "the claim still holds"
     await house.run(LATER)
     task = house.solo.regions().tasks.entries["parser"]
-    assert (task.state, task.failures, task.reasons) == ("OPEN", 0, ("ada was not heard in time",))
+    assert (task.state, task.failures, task.reasons) == ("OPEN", 0, ("ada missed its heartbeats",))
     assert [(each.outcome, each.cause) for each in task.attempts] == [("interrupted", "lease")]
 
 

@@ -140,7 +140,7 @@ def test_a_node_that_hears_a_majority_but_not_its_leader_is_not_ready():
         far = group.others(leader)[0]
         group.cut(leader.name, far.name)
         group.run(8)
-        assert group.leader() is leader and far.node.health.unready_reasons == ["no leader heard"]
+        assert group.leader() is leader and far.node.health.unready_reasons == ["no contact with a leader"]
         group.heal()
         group.run_until(lambda: len(ready(group)) == 3, 5)
 

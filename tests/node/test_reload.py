@@ -69,7 +69,7 @@ def test_a_node_reports_a_changed_configuration_that_would_end_its_next_start(tm
         following = group.call(host, follow())
         group.run_until(following.done)
         file.write_text("htpp = 1")
-        group.run_until(lambda: "its changed configuration is not taken" in (node.health.reason or ""))
+        group.run_until(lambda: "its changed configuration was not loaded" in (node.health.reason or ""))
         assert "htpp" in (node.health.reason or "")
         file.write_text(text)
         group.run_until(lambda: node.health.reason is None)

@@ -162,14 +162,14 @@ async def test_a_call_without_an_answer_is_repeated_unchanged(house: House) -> N
 @pytest.mark.parametrize(
     ("status", "text", "trouble"),
     [
-        (200, "done", "not an answer of an effect receiver"),
-        (200, '{"receipt": "abc"}', "not an answer of an effect receiver"),
-        (200, '{"receipt": "sha256-' + "A" * 64 + '"}', "not an answer of an effect receiver"),
-        (204, "", "answers 204"),
-        (302, "", "answers 302"),
-        (404, "nobody", "answers 404: nobody"),
+        (200, "done", "invalid response from the provisioner"),
+        (200, '{"receipt": "abc"}', "invalid response from the provisioner"),
+        (200, '{"receipt": "sha256-' + "A" * 64 + '"}', "invalid response from the provisioner"),
+        (204, "", "returned 204"),
+        (302, "", "returned 302"),
+        (404, "nobody", "returned 404: nobody"),
         (409, '{"error": "term 9"}', "a later leader has already called"),
-        (500, "", "answers 500"),
+        (500, "", "returned 500"),
         (503, '{"error": "full"}', "full"),
     ],
 )

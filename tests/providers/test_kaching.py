@@ -238,7 +238,7 @@ async def test_a_missing_answer_uses_up_grace_and_then_blocks_outbound_traffic(
     assert list(dict.fromkeys(phases)) == ["ACTIVE", "GRACE", "EXPIRED"]
     assert len(office.facts) == 1, "no word is no fact"
     assert office.provider.problem is not None and "no valid answer" in office.provider.problem
-    assert "the license held is active until 2026-01-01T00:01:00.000+00:00" in office.provider.problem
+    assert "the current license is active until 2026-01-01T00:01:00.000+00:00" in office.provider.problem
     office.authority.update_behaviour({"outage": "none", "retry_after_s": 0, "forged": False, "clock_ms": 0})
     await office.run(RETRY_SECONDS_MAX + 5)
     assert office.license == "ACTIVE" and office.provider.problem is None
@@ -268,7 +268,7 @@ async def test_the_provider_waits_as_long_as_the_authority_asks(office: Office) 
     assert office.asked_at() == [0.0]
     await office.run(5)
     assert "it is busy" in (office.provider.problem or "")
-    assert "no license is held" in (office.provider.problem or "")
+    assert "the cluster has no license" in (office.provider.problem or "")
 
 
 async def test_an_open_circuit_breaker_counts_as_a_missing_answer(office: Office) -> None:

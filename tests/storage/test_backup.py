@@ -65,7 +65,7 @@ def test_a_cut_backup_is_refused(saved: Path) -> None:
     whole = saved.read_bytes()
     for length in range(0, len(whole), 9):
         saved.write_bytes(whole[:length])
-        with pytest.raises(CorruptDataError, match=r"saved is no SWOOSH backup, or is cut or damaged"):
+        with pytest.raises(CorruptDataError, match=r"saved is not a SWOOSH backup, or is truncated or damaged"):
             backup.verify_backup(saved)
 
 
@@ -93,10 +93,10 @@ def tar_of(name: str, data: bytes) -> bytes:
 @pytest.mark.parametrize(
     ("data", "complaint"),
     [
-        (b"", "no SWOOSH backup"),
-        (b"a text", "no SWOOSH backup"),
-        (gzip.compress(b"a text", mtime=0), "no SWOOSH backup"),
-        (tar_of("letter.txt", b"dear"), "no SWOOSH backup: it does not begin with backup.json"),
+        (b"", "not a SWOOSH backup"),
+        (b"a text", "not a SWOOSH backup"),
+        (gzip.compress(b"a text", mtime=0), "not a SWOOSH backup"),
+        (tar_of("letter.txt", b"dear"), "not a SWOOSH backup: it does not begin with backup.json"),
         (tar_of("backup.json", b"{"), "damaged: backup.json"),
         (tar_of("backup.json", b'{"format":1,"cluster_id":"\xfe"}'), "damaged: backup.json: .* decode byte 0xfe"),
         (tar_of("backup.json", b'{"format":2,"new":1}'), "has format 2; this release reads format 1: use a newer one"),

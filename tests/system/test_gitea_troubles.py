@@ -122,4 +122,4 @@ def test_the_work_goes_on_when_the_forge_is_back_and_the_token_renewed(machine, 
 
     merging = ada.tries(f"{up} --no-forge --until-done")
     assert merging.returncode == 0 and "/pulls/2" in merging.stderr and "/pulls/3" in merging.stderr, merging.stderr
-    assert atlas.tip("swoosh/merged") and "git pull origin swoosh/merged" in merging.stdout
+    assert atlas.tip("swoosh/merged") and "Take it:   swoosh take" in merging.stdout

@@ -60,7 +60,7 @@ async def test_leadership_is_handed_over_by_order_and_before_a_stop(cluster: Liv
     assert json.loads(moved.stdout) == {"from": before, "leader": successor}, moved.stderr
     assert await cluster.wait_until_ready() == successor
     for options, whom, reason in (
-        (("--to", successor), {}, "leads already"),
+        (("--to", successor), {}, "is already the leader"),
         ((), {"via": [before]}, "none of the endpoints is its address"),
         ((), {"key": "operator"}, "NOT_AUTHORISED"),
     ):

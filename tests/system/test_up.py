@@ -71,7 +71,7 @@ def test_a_repository_is_taken_in_once_and_keeps_its_tasks(top: Path, up: Callab
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/state?project=atlas&projection=Meta") as reply:
         assert json.load(reply)["projection"]["Meta"]["Repository"] == "https://git.example/chorus/atlas.git"
     assert "(1 can begin now)" in first.read_log()
-    assert "Start agents: swoosh agent --agent " in first.read_log() and "Take over:" in first.read_log()
+    assert "Start agents: swoosh agent --agent " in first.read_log() and "swoosh take" in first.read_log()
     assert "Trying" not in first.read_log() and "test command" not in first.read_log()
     assert tasks(top) == {"parser": "OPEN", "docs": "OPEN"}
     assert swoosh("task", "add", "Measure it", cwd=top).returncode == 0

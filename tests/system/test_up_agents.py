@@ -47,10 +47,11 @@ def test_one_command_leads_to_merged_work(user):
     assert "4.4k tokens, $1.00" in done.stdout, "two attempts and two reviews"
     assert "Approved-by: claude-review-1" in user.atlas.git("log", "-1", "swoosh/merged")
     assert not is_alive(int((user.bin / "systemd-inhibit.pid").read_text()))
-    command = re.search(r"Take over: (git merge \S+)", done.stdout)[1]
+    assert re.search(r"Take it: +swoosh take", done.stdout)
+    command = user.report()["take_over"]
     user.atlas.git(*command.split()[1:])
     assert (user.top / "docs.txt").read_text() == "Describe it\n"
-    assert "Take over: nothing waits" in user.types("report").stdout
+    assert "There is no merged work to take." in user.types("report").stdout
     again = user.types(*user.up, "--until-done")
     assert again.returncode == 0 and "Check:" not in again.stderr and "after `make test`" in again.stderr
 
@@ -95,7 +96,7 @@ def test_a_signal_during_work_saves_it_and_gives_the_task_back(user, tmp_path, h
     task = user.stored()["tasks"]["parser"]
     assert (task["State"], task["Failures"], task["Attempts"][-1]["Cause"]) == ("OPEN", 0, "stopped")
     assert user.atlas.git("show", "swoosh/tasks/parser:half.txt") == "half"
-    assert "Go on:     swoosh up --agent claude --tasks PLAN.md" in running.read_log()
+    assert "Continue:  swoosh up --agent claude --tasks PLAN.md" in running.read_log()
     assert "does not follow the plan" in user.report()["warnings"][-1]
 
 

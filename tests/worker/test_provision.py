@@ -216,7 +216,7 @@ async def test_a_worker_that_builds_and_one_that_tears_down_come_to_an_end() -> 
                 stage.take(due)
             elif isinstance(due, WorkerWait):
                 stage.answer()
-    assert len(ended) == 1 and "somebody else takes the assets back" in ended[0]
+    assert len(ended) == 1 and "somebody else is removing the assets" in ended[0]
     assert isinstance(await stage.descend(), WorkerDone)
     assert stage.phase == "READY" and stage.steps.count("DEPROVISIONED") == 1
 

@@ -60,7 +60,7 @@ def explain_unavailability(error: ErrorEvent, agent: str, login: str) -> AgentUn
         AttemptCause.LIMIT: "has reached a rate or usage limit.",
     }.get(error.cause, "gets no answer from its service.")
     quoted = to_one_line(sanitize_text_beginning(error.message[: 8 * _LINE_CHARS], _QUOTED_CHARS))
-    return AgentUnavailability(error.cause, f"{agent} {problem} It said: {quoted}", error.until_ms)
+    return AgentUnavailability(error.cause, f"{agent} {problem} Its error: {quoted}", error.until_ms)
 
 
 def _classify_http_status(status: int) -> AttemptCause | None:

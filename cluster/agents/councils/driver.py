@@ -155,7 +155,7 @@ class CouncilDriver:
                 advice = f"Add one: swoosh task add --project {self._board.project} 'TITLE'"
                 await self._print_and_record_warning(
                     MergeWarning(
-                        MergerProblem.BRIEF_UNUSABLE, sanitize_text(f"the brief gives no task: {error}"), advice
+                        MergerProblem.BRIEF_UNUSABLE, sanitize_text(f"the brief has no usable task: {error}"), advice
                     )
                 )
         self._has_read_brief = True

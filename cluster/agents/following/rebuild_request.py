@@ -101,7 +101,7 @@ def _select_work_for_choice(
         raise ValueError(f"{format_name_list(unknown)} is not among the merged work that you have not taken; {hint}")
     chosen = [each for each in candidates if texts.format_work_name(each) in names] if names else list(in_doubt)
     if not chosen:
-        raise ValueError(f"no work is in doubt; name the tasks that you mean: {texts.REBUILD_COMMAND} --{choice} TASK")
+        raise ValueError(f"no work needs a decision; name the tasks: {texts.REBUILD_COMMAND} --{choice} TASK")
     for each in chosen if choice is RebuildChoice.KEEP else ():
         if each.doubt and not each.doubt.can_be_kept:
             raise ValueError(

@@ -253,7 +253,7 @@ def _explain_start_errors(git: Git, arguments: tuple[str, ...]) -> Iterator[None
         yield
     except OSError as error:
         if not git.folder.is_dir():
-            raise GitError(f"{git.folder} is no folder") from None
+            raise GitError(f"{git.folder} is not a folder") from None
         if isinstance(error, FileNotFoundError) and error.filename == "git":
             raise GitError("git is not installed; install it and try again") from None
         raise GitError(f"git {_find_git_command_name(arguments)} could not be started: {error}") from None

@@ -265,7 +265,7 @@ async def _check_cluster_availability(home: RepositoryHome | None, clock: Clock)
     except CopiedRepositoryError as error:
         return DoctorFinding("cluster", DoctorSeverity.PROBLEM, str(error))
     except ClientError as error:
-        advice = f"see the logs in {home.nodes_folder}" if home.nodes_folder.exists() else "ask who runs it"
+        advice = f"see the logs in {home.nodes_folder}" if home.nodes_folder.exists() else "ask its operator"
         return DoctorFinding("cluster", DoctorSeverity.PROBLEM, f"the cluster does not answer ({error}); {advice}")
     except (OSError, ValueError, KeyError) as error:
         text = f"a file in {home.folder} cannot be read ({error}); restore it from a backup"

@@ -59,7 +59,5 @@ async def preview_forge_changes(repository: Path, base: str | None, options: For
     ]
     if not issues:
         return [*lines, f"No open issue has the label {TASK_ISSUE_LABEL}."]
-    lines.append(
-        f"These issues have the label {TASK_ISSUE_LABEL}. Each becomes a task if a person with rights has put it on:"
-    )
+    lines.append(f"These issues have the label {TASK_ISSUE_LABEL}. Each is a task if a collaborator added it:")
     return [*lines, *(f"  #{each.number} {to_short_line(each.title)}" for each in issues)]

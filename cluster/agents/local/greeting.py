@@ -1,6 +1,6 @@
 """Builds the message that `swoosh up` prints when it is ready.
 
-Scripts wait for the phrases "is ready", "Take over:" and "Ctrl-C stops" in that message.
+Scripts wait for the phrases "is ready" and "Ctrl-C stops" in that message.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from cluster.agents.local.teams import AgentOptions
 from cluster.agents.policy.reports.report import AWAIT_REBUILD_WARNING
 from cluster.agents.policy.rules import compute_reviewer_count
 from cluster.agents.policy.status.usage import format_budget_limit
+from cluster.agents.policy.text import format_count_with_noun
 from cluster.agents.take.manual_merge import build_manual_merge_advice
 from cluster.agents.take.untaken import compare_with_target
 from swoosh.board_council import BoardCouncil, SeatAttendance
@@ -72,7 +73,7 @@ async def build_ready_message(
     lines += await (
         _format_pull_request_instructions(home, rules)
         if rules.delivery
-        else _format_merge_instructions(home, board, queue)
+        else _format_take_instructions(home, board, queue)
     )
     lines += await format_other_branch_warning(home, rules)
     if home.top != home.git_folder and not await does_git_command_succeed(home.top, "diff", "--quiet", "HEAD"):
@@ -114,20 +115,20 @@ async def format_other_branch_warning(home: RepositoryHome, rules: TaskRules) ->
     ]
 
 
-async def _format_merge_instructions(home: RepositoryHome, board: BoardSnapshot, queue: MergeQueue) -> list[str]:
+async def _format_take_instructions(home: RepositoryHome, board: BoardSnapshot, queue: MergeQueue) -> list[str]:
     waiting = await build_manual_merge_advice(home, board.rules)
     found = await compare_with_target(home, board, queue) if waiting.commits else None
-    if found and found.is_outdated:
-        return [f"Take over:    {AWAIT_REBUILD_WARNING}"]
-    count = f"   ({waiting.commits} commits wait)" if found and found.untaken else ""  # a squash leaves commits behind
-    return [f"Take over:    {waiting.command}{count}"]
+    untaken = {each.task for each in found.untaken} if found else set()
+    count = f"   ({format_count_with_noun(len(untaken), 'merged task')} not taken yet)" if untaken else ""
+    warnings = [f"Warning:      {AWAIT_REBUILD_WARNING}"] if found and found.is_outdated else []
+    return [f"Take work:    swoosh take{count}", *warnings]
 
 
 async def _format_pull_request_instructions(home: RepositoryHome, rules: TaskRules) -> list[str]:
     """Return the instructions for a project that delivers pull requests. Do not contact the remote, which may be
     down.
     """
-    lines, remote = ["Take over:    review and merge the pull requests at your forge"], home.remote or "origin"
+    lines, remote = ["Take work:    review and merge the pull requests at your forge"], home.remote or "origin"
     with suppress(GitError):  # one of the two branches is not here
         unpushed = f"refs/remotes/{remote}/{rules.base}..refs/heads/{rules.base}"
         if await run_git_in_folder(home.top, "rev-list", "--max-count=1", unpushed, "--"):

@@ -167,4 +167,4 @@ def _read_exit_reason_from_log(log: Path) -> str:
         entry = json.loads(lines[-1])
         return str(entry.get("reason") or entry.get("event"))
     except (IndexError, ValueError):
-        return lines[-1] if lines else "it said nothing"
+        return lines[-1] if lines else "it printed nothing"

@@ -22,7 +22,7 @@ REPOSITORY_INSTRUCTIONS = f"""\
 {INSTRUCTIONS_HEADING}
 
 The tasks of this project are on a board that agents and people share. Use the tools of the MCP server `{SERVER}`:
-`tasks` shows what you can do, `claim` gives you a task and a folder to work in, and `done` hands it in. Claim a task
+`tasks` shows what you can do, `claim` gives you a task and a folder to work in, and `done` submits it. Claim a task
 before you change anything, and do not push or merge.
 """
 _WHITESPACE_PATTERN = re.compile(r"\s*")

@@ -137,7 +137,7 @@ class McpTools:
     async def done(
         self, summary: str, task: str = "", commit: str = "", evidence: str = "", unchanged: bool = False
     ) -> str:
-        """Hand in your finished task. This commits all changes in its folder. If you worked elsewhere, give your
+        """Submit your finished task. This commits all changes in its folder. If you worked elsewhere, give your
         `commit`; if the result is not in the repository, give its address as `evidence`. `unchanged`: the task needs
         no change."""
         session = await self._session()
@@ -164,7 +164,7 @@ class McpTools:
         then = "another agent or a person reviews it" if now.state == TaskState.DONE else f"it is {now.state}"
         then = f"a person must approve it: {now.holds[0]}" if now.holds else then
         return (
-            f"{attempt.name} is handed in as {now.commit[:SHORT_COMMIT_DIGITS] or evidence}; {then}. "
+            f"{attempt.name} is submitted as {now.commit[:SHORT_COMMIT_DIGITS] or evidence}; {then}. "
             "`tasks` shows what is next."
         )
 
@@ -311,7 +311,7 @@ async def _collect_work_to_submit(session: McpAgentSession, attempt: TaskAttempt
     except RepositoryError as error:
         raise ToolRefusal(f"{attempt.name} is still yours: {error}") from None
     if isinstance(completed, GateRefusal):
-        raise ToolRefusal("\n".join([f"{attempt.name} is still yours, and not handed in:", *completed.reasons]))
+        raise ToolRefusal("\n".join([f"{attempt.name} is still yours, and not submitted:", *completed.reasons]))
     return completed
 
 
@@ -319,7 +319,7 @@ async def _build_submission(attempt: TaskAttempt, saved: SavedWork, summary: str
     inspected = await attempt.run_submission_gate(saved, summary or attempt.task.title)
     if isinstance(inspected, GateRefusal):
         advice = "Fix that and call `done` again. If you worked elsewhere, commit there and give `commit`."
-        raise ToolRefusal("\n".join([f"{attempt.name} is still yours, and not handed in:", *inspected.reasons, advice]))
+        raise ToolRefusal("\n".join([f"{attempt.name} is still yours, and not submitted:", *inspected.reasons, advice]))
     return inspected
 
 
@@ -330,7 +330,7 @@ async def _test_submission(
     if isinstance(tested, FailureCausedByWork):
         reason = attempt.append_possible_failure_causes(tested.reason, saved, submission)
         raise ToolRefusal(
-            f"{attempt.name} is still yours, and not handed in: {reason}\nFix that and call `done` again."
+            f"{attempt.name} is still yours, and not submitted: {reason}\nFix that and call `done` again."
         )
     return tested
 

@@ -103,7 +103,7 @@ def _list_ancestor_ids(draft: PlanItemDraft, drafts: Mapping[str, PlanItemDraft]
         found.append(draft.parent)
         draft = drafts[draft.parent]
         if len(found) > _ANCESTORS_MAX:
-            cause = f"the parents of {item.id} form a circle, or are more than {_ANCESTORS_MAX}; remove one of them"
+            cause = f"the parents of {item.id} form a cycle, or are more than {_ANCESTORS_MAX}; remove one of them"
             raise PlanError(item.file, item.line, cause)
     return found
 

@@ -24,5 +24,6 @@ def explain_unaccepted_step(outcome: Refused | Unknown) -> str:
             "swoosh upgrade activate"
         )
     if isinstance(outcome, Refused) and outcome.failing_guard:
-        return "; ".join(outcome.reasons)
+        # The reason of a released guard is hashed, so it can be reworded only where it is shown.
+        return "; ".join(outcome.reasons).replace(" has been handed in;", " is already submitted;")
     return f"{outcome}{f'. {outcome.help}' if isinstance(outcome, Refused) and outcome.help else ''}"

@@ -141,7 +141,7 @@ def _describe_change(change: AuditedChange) -> dict[str, str]:
 
 
 def describe_audited_merge(merge: AuditedMerge) -> dict[str, str]:
-    """Describe who wrote, approved and merged the work of ``merge``, and how it was checked.
+    """Describe who wrote and approved the work of ``merge``, how it was checked, and which key signed its receipt.
 
     The result maps each label to its text.
     """
@@ -157,7 +157,7 @@ def describe_audited_merge(merge: AuditedMerge) -> dict[str, str]:
         "findings": ";\n".join(map(format_finding, sort_findings_by_weight(merge.findings)))
         or ("none" if merge.runs else ""),
         "test runs": ";\n".join(format_test_runs(merge.runs)) if merge.runs else "",
-        "merged by": _format_participant(merge.merger),
+        "signed with": f"the key named {_format_participant(merge.merger)}",
     }
     return {label: text for label, text in facts.items() if text}
 

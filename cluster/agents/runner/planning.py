@@ -28,7 +28,7 @@ from swoosh.client.tasks import Ending
 
 CORRECTION_RUNS_MAX = 3
 REPORTED_ERRORS_MAX = 30
-_FORBIDDEN_TEXT_ERROR = "the policy of the nodes forbids some of its text, such as a secret; leave that out"
+_FORBIDDEN_TEXT_ERROR = "the cluster's policy forbids some of its text, such as a secret; leave that out"
 
 
 class ProposalRefused(StepNotAccepted):
@@ -135,7 +135,7 @@ class PlanningAttempt(TaskAttempt):
     @property
     def _error_summary(self) -> str:
         first, *others = self._proposal.faults
-        return first + (f" (and {format_count_with_noun(len(others), 'more fault')})" if others else "")
+        return first + (f" (and {format_count_with_noun(len(others), 'more error')})" if others else "")
 
     async def submit(self, submission: Submission | None, branch: str | None, note: str, evidence: str = "") -> None:
         """Submit the proposed tasks to the board, identified as ``plan:N``, where N is the number of this attempt.

@@ -135,7 +135,7 @@ def _format_follow_up_run_paragraphs(
     if follow_up.ending:
         yield f"You ended with: {to_one_line(follow_up.ending.reason)}"
     if faults:
-        yield "Your plan is not valid yet. Correct these faults in the file:"
+        yield "Your plan is not valid yet. Correct these errors in the file:"
         yield "\n".join(f"- {to_one_line(fault)}" for fault in faults)
     if messages := list_unread_messages(task, follow_up.read):
         yield prompts.format_new_messages(messages)

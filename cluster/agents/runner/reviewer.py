@@ -126,7 +126,7 @@ class Reviewer(PoolAgent):
             if change is not None and self.identity.public_name in change.authors:
                 self._own_work.add(review.submission_key)
                 return AgentTurnOutcome.NOT_STARTED
-            self.say(f"looks at {name}: {text.to_one_line(task.title)}")
+            self.say(f"reviews {name}: {text.to_one_line(task.title)}")
             self.update_status(AgentActivity.REVIEWING, name, "prepares its workspace")
             review.approved = await self._load_approved_diff(review)
             result = await self._run_review_and_read_verdict(review, change)

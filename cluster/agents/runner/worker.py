@@ -194,7 +194,7 @@ class Worker(PoolAgent):
                 await self.connection.read_board()  # the follow-up must know what has changed
                 continue
             approval_note = "".join(f"; it needs your approval: {hold}" for hold in result.submission.holds[:1])
-            self.say(f"has done {task}: {result.submission.size}{approval_note}")
+            self.say(f"has submitted {task}: {result.submission.size}{approval_note}")
             for each in result.submission.evidence.findings:
                 if (
                     findings.get_finding_weight(each) >= findings.SERIOUS_FINDING_WEIGHT
@@ -246,7 +246,7 @@ class Worker(PoolAgent):
         before: Ending | _ReworkRequest | None = None
         while True:
             run = await self._run_agent_once(attempt, before)
-            self.update_status(AgentActivity.WORKING, attempt.name, "hands in its work")
+            self.update_status(AgentActivity.WORKING, attempt.name, "submits its work")
             saved = await attempt.save_work()
             assert saved is not None, "the workspace is open"
             changed, is_follow_up = attempt.wrote or saved.rewritten, len(attempt.executions) > 1

@@ -48,7 +48,7 @@ def validate_output_path(_: click.Context, __: click.Parameter, path: Path | Non
 
 @click.group()
 def golden() -> None:
-    """Compare the answers of two systems byte for byte."""
+    """Compare the responses of two systems byte for byte."""
 
 
 @golden.command(epilog="Example: swoosh golden capture http://whoosh:8800 whoosh.jsonl")
@@ -59,7 +59,7 @@ def golden() -> None:
 )
 @token_option
 def capture(url: str, file: Path, requests: Path | None, token: str | None) -> None:
-    """Record the answers of the system at URL in FILE.
+    """Record the responses of the system at URL in FILE.
 
     It requests everything that WHOOSH's API lists. `swoosh golden compare` sends the same requests to another system.
     """
@@ -71,7 +71,7 @@ def capture(url: str, file: Path, requests: Path | None, token: str | None) -> N
     found = run_async_command(_run_with_request_sender(url, token, lambda ask: captures.capture_responses(ask, wanted)))
     with exit_on_storage_error():
         file.write_text(captures.format_exchanges(found), encoding="utf-8")
-    print_message(f"{len(found)} answers written to {file}")
+    print_message(f"{len(found)} responses written to {file}")
 
 
 @golden.command(epilog="Example: swoosh golden compare whoosh.jsonl http://swoosh:8080 --mask @mask.json")
@@ -80,12 +80,12 @@ def capture(url: str, file: Path, requests: Path | None, token: str | None) -> N
 @click.option("--mask", default="{}", help="Values that may differ: {pattern: [field, …]} as JSON, or @FILE.")
 @token_option
 def compare(file: Path, url: str, mask: str, token: str | None) -> None:
-    """Compare the answers of URL with those recorded in FILE.
+    """Compare the responses of URL with those recorded in FILE.
 
-    Exit 1 if an answer differs. The mask names the values that may differ. Each pattern lists every field that it may
+    Exit 1 if a response differs. The mask names the values that may differ. Each pattern lists every field that it may
     match, such as {"*.created_at": ["projects.created_at"]}, and hiding any other field is an error.
 
-    A node of a cluster gives its own answers, also while it passes other callers on to WHOOSH.
+    A node of a cluster gives its own responses, also while it passes other callers on to WHOOSH.
     """
     from cluster.from_whoosh import golden as captures
     from cluster.from_whoosh.to_whoosh import ANSWERED_BY_HEADER
@@ -95,7 +95,7 @@ def compare(file: Path, url: str, mask: str, token: str | None) -> None:
         hidden = captures.parse_field_mask(read_json_object(mask, "--mask"))
     except Malformed as error:
         exit_with_error(str(error))
-    exit_if_nothing_to_check(captured, f"{file} holds no answer")
+    exit_if_nothing_to_check(captured, f"{file} contains no response; record some with `swoosh golden capture`")
     changes = run_async_command(
         _run_with_request_sender(
             url,
@@ -106,9 +106,9 @@ def compare(file: Path, url: str, mask: str, token: str | None) -> None:
     )
     if changes:
         print_table(("REQUEST", "DIFFERS IN", "CAPTURED", "NOW"), changes)
-        exit_with_error(f"{len(changes)} of {len(captured)} answers differ")
+        exit_with_error(f"{len(changes)} of {len(captured)} responses differ")
     errors = sum(each.status >= HTTPStatus.BAD_REQUEST for each in captured)
-    print_message(f"all {len(captured)} answers are the same{f'; {errors} of them are errors' if errors else ''}")
+    print_message(f"all {len(captured)} responses are the same{f'; {errors} of them are errors' if errors else ''}")
 
 
 async def _run_with_request_sender(

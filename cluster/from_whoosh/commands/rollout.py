@@ -64,7 +64,7 @@ def status(connection: CommandConnection) -> None:
             click.echo(f"Bypass: everything goes to WHOOSH until {format_timestamp(rollout_status['bypass_until_ms'])}")
         if rollout_status["untold"]:
             click.echo(
-                f"WHOOSH did not take {rollout_status['untold']} changes that were made here; see the nodes' logs"
+                f"WHOOSH did not accept {rollout_status['untold']} changes that were made here; see the nodes' logs"
             )
         if rollout_status.get("left_to_whoosh"):
             click.echo(
@@ -76,7 +76,7 @@ def status(connection: CommandConnection) -> None:
         if missing:
             click.echo(f"No answer from {', '.join(missing)}, so changes and calls there are not counted")
         if halted:
-            click.echo(f"Halted: {halted['sign']}, {halted['value']} by {halted['source']}; only a new plan goes on")
+            click.echo(f"Halted: {halted['sign']}, {halted['value']} by {halted['source']}; resume with a new plan")
     if halted:
         raise click.exceptions.Exit(1)
 
@@ -194,7 +194,7 @@ async def _propose_rollout_step(
     async with connection.create_client() as client:
         if "ROLLOUT_PLANNED" not in (await fetch_active_chart(client)).cluster.transitions:
             exit_with_error(
-                "this needs statechart 2, and the cluster runs 1; `swoosh upgrade activate` puts the new one into force"
+                "this needs statechart 2, and the cluster runs 1; `swoosh upgrade activate` activates the new one"
             )
     return await propose_cluster_wide_transition(connection, key, transition, inputs)
 
@@ -212,5 +212,5 @@ def _read_rollout_plan(path: Path) -> RolloutPlan:
                 f"{path}: {sign}: there is no source {stop.source!r}; the sources are {', '.join(STOP_SIGN_SOURCES)}"
             )
     if "difference" not in plan.stop:
-        click.echo(f"{path} has no sign for differences; they only delay the next switch", err=True)
+        click.echo(f"{path} has no stop condition for differences; they only delay the next switch", err=True)
     return plan

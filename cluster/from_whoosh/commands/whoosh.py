@@ -69,7 +69,7 @@ def _write_brief(path: Path, text: str) -> None:
     Leave an existing file with different content alone, because a person may have edited it since the last import.
     """
     if path.exists() and read_user_file(path) != text:
-        print_message(f"{path} is left as it is; delete it to have it written anew")
+        print_message(f"{path} is left as it is; delete it to have it written again")
     else:
         path.write_text(text, encoding="utf-8")
 
@@ -158,4 +158,4 @@ def _exit_if_steps_refused(results: StepResults) -> None:
     """End the command with an error if the destination refused any of the copy steps in ``results``."""
     refused = sum(result.startswith("refused") for result in results.values())
     if refused:
-        exit_with_error(f"{refused} of {len(results)} steps were refused; mend their causes and run the command again")
+        exit_with_error(f"{refused} of {len(results)} steps were refused; fix their causes and run the command again")

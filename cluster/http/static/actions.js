@@ -62,7 +62,7 @@ function goal(project) {
       "label",
       { class: "form-check" },
       element("input", { type: "checkbox", name: "unseen" }),
-      "Accept the plan unseen, and begin at once",
+      "Accept the plan without review, and begin at once",
     ),
   ];
   const onSubmit = async ({ text, unseen }) => {
@@ -207,7 +207,8 @@ function message(project, task) {
 }
 
 function stop(project, task) {
-  const about = "What its agent has written is saved, and it loses no try. No agent takes it until you retry it.";
+  const about =
+    "Its agent's work is saved, and this does not count as a failed attempt. No agent takes it until you retry it.";
   askText("stop", project, task, { title: `Stop ${task}?`, about, label: "Reason (optional)", submit: "Stop task" });
 }
 
@@ -283,7 +284,7 @@ function pause() {
       "No new attempt begins until you resume. You can still review, and accepted work is still merged.",
     ),
     choice("finish", "Let running attempts finish", "They submit their work as usual."),
-    choice("now", "Stop running attempts now", "Their work is saved, and they lose no try."),
+    choice("now", "Stop running attempts now", "Their work is saved, and they do not count as failed attempts."),
   ];
   dialog({
     title: "Pause all agents",

@@ -183,7 +183,7 @@ function beginning({ project, agents_total: agents, queue }) {
       queue.at_forge
         ? step("Review at your forge", "Questions appear here and on the issue. Finished work becomes a pull request.")
         : step(
-            "Review, and take over the result",
+            "Review and take the work",
             "Questions and finished work appear here. What you approve is checked and merged.",
             command("swoosh take"),
           ),

@@ -42,7 +42,7 @@ export function mount() {
   const explain = (error) => {
     if (error.needsToken) return askForToken(error);
     if (!isReached && error.isOutage)
-      overview.showVerdict("silent", "This node cannot be reached. The page goes on when it is back.");
+      overview.showVerdict("silent", "This node cannot be reached. The page reconnects automatically.");
     say("#connection", answeredAt ? `As of ${time(answeredAt).textContent}` : "");
   };
 

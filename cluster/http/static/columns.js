@@ -28,10 +28,9 @@ export function columnsSection(board, query, showMore) {
       { key: LANES.findIndex((states) => states.includes(parts[0].state)), class: "board-lane" },
       parts.map((part) => column(part, project, showMore)),
     );
-  const removed = progress.removed ? `, ${count(progress.removed)} of them removed` : "";
   const summary = isFiltered
     ? `${count(found)} of ${count(progress.total - progress.removed)} tasks`
-    : `${count(progress.finished)} of ${count(progress.total)} finished${removed}`;
+    : progressText(progress);
   const nothing = isFiltered
     ? empty("search", "No task matches", "The search looks at the id, title, text and agents of each task.")
     : empty("check-circle", "No task is left", "Finished tasks are removed after the retention period.");
@@ -53,6 +52,20 @@ export function columnsSection(board, query, showMore) {
     ),
     found ? element("div", { class: "board-lanes" }, lanes.map(lane)) : nothing,
   );
+}
+
+/** Says how many tasks are finished and, unless all of those are merged, how they ended. */
+function progressText({ total, finished, counts, removed }) {
+  const text = `${count(finished)} of ${count(total)} finished`;
+  if (finished === counts.MERGED) return text;
+  const outcomes = [
+    [counts.MERGED, "merged"],
+    [finished - counts.MERGED - counts.DROPPED - removed, "with nothing to merge"],
+    [counts.DROPPED, "dropped"],
+    [removed, "removed"],
+  ];
+  const parts = outcomes.filter(([number]) => number > 0).map(([number, outcome]) => `${count(number)} ${outcome}`);
+  return `${text}: ${parts.join(", ")}`;
 }
 
 function progressBar({ total, finished, counts }) {

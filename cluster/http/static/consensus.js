@@ -60,7 +60,7 @@ function licenseItem(license) {
 function firstToEnd(title, members, field, soonDays) {
   const [first] = members.filter((member) => member[field] !== null).sort((one, other) => one[field] - other[field]);
   if (!first) return null;
-  const detail = `The first ends on ${date(first[field])}, on ${first.id}`;
+  const detail = `The first expires on ${date(first[field])}, on ${first.id}`;
   return item(title, remaining("em", first[field], soonDays), detail);
 }
 

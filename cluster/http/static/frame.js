@@ -149,7 +149,7 @@ function usage() {
 function actions() {
   if (!canAct(project)) {
     if (session.can_judge) return null;
-    const hint = "This page only shows. Run `swoosh open` in the repository for the page with actions.";
+    const hint = "This page is read-only. Run `swoosh open` in the repository for the page with actions.";
     return element("span", { class: "row", title: hint }, badge("Read-only", "neutral", "lock"));
   }
   const [name, label, iconName] = board?.pause ? ["resume", "Resume", "play"] : ["pause", "Pause", "pause"];

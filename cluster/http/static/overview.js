@@ -18,7 +18,7 @@ export const VERDICTS = {
   no_leader: "No leader",
   diverged: "Nodes disagree",
   cold: "Starting",
-  silent: "No answer",
+  silent: "No response",
 };
 
 // --- verdict and nodes -----------------------------------------------------------------------------------------------

@@ -44,7 +44,7 @@ export function resultSection(result, project, folding) {
   const hidden = entries.length - first.length + notes.length - firstNotes.length;
   const lighter = entries.length - serious;
   const summary = [
-    lighter > 0 && `${plural(lighter, "task")} with ${serious ? "lighter " : ""}findings`,
+    lighter > 0 && `${plural(lighter, "task")} with ${serious ? "minor " : ""}findings`,
     !entries.length && "No findings",
     result.unchecked > 0 && `${count(result.unchecked)} unchecked`,
     result.untested > result.unchecked && `${count(result.untested)} not fully tested`,
@@ -56,7 +56,7 @@ export function resultSection(result, project, folding) {
       "div",
       { class: "card-head" },
       element("h2", { id: "result-title" }, entries.length || !tasks.length ? "Read first" : "Ready to take"),
-      serious > 0 && badge(`The check is in doubt for ${plural(serious, "task")}`, "bad"),
+      serious > 0 && badge(`The check may be unreliable for ${plural(serious, "task")}`, "bad"),
       element("p", { class: "muted small" }, summary.filter(Boolean).join(" · ")),
       tasks.length > 0 &&
         button("Go through merged work", { href: taskHref(project, tasks[0], "changes"), kind: "small push" }),

@@ -37,7 +37,7 @@ export function agentsSection({ project, agents, agents_total: total }, folding)
       "agents",
       "Agents",
       null,
-      nothing("No agent is at work. ", element("code", {}, "swoosh up --agent NAME"), " starts some."),
+      nothing("No agent is running. ", element("code", {}, "swoosh up --agent NAME"), " starts some."),
     );
   const busy = agents.filter((agent) => agent.task);
   const alike = Map.groupBy(
@@ -49,7 +49,7 @@ export function agentsSection({ project, agents, agents_total: total }, folding)
   return section(
     "agents",
     "Agents",
-    total > agents.length ? count(total) : `${count(busy.length)} of ${count(total)} at work`,
+    total > agents.length ? count(total) : `${count(busy.length)} of ${count(total)} busy`,
     element(
       "ul",
       { class: "plain" },
@@ -122,8 +122,8 @@ export function queueSection({ project, queue }) {
       !waiting.length &&
       nothing(
         queue.check
-          ? ["Nothing waits. Approved work is merged when ", element("code", {}, queue.check), " passes."]
-          : "Nothing waits. Approved work is merged without a check.",
+          ? ["The queue is empty. Approved work is merged when ", element("code", {}, queue.check), " passes."]
+          : "The queue is empty. Approved work is merged without a check.",
       ),
     checks.length > 0 && part("checks", "Latest checks", 0, checks.slice(0, CHECKS_SHOWN).map(checkItem)),
   );

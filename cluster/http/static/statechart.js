@@ -20,6 +20,8 @@ const TASKS_SHOWN = 280;
 const EACH_SHOWN = 40; // of one state
 const STATES = ["STUCK", "CLAIMED", "DONE", "ACCEPTED", "OPEN", "MERGED", "DROPPED"];
 const REFUSED_READ = 50;
+// The reasons of released guards are hashed and cannot change, so they are reworded here.
+const REWORDED = new Map([["the project has no assets that could be ill", "the project has no assets to check"]]);
 const REFUSED_SHOWN = 5;
 const LOST_RACE = "task_ready"; // another agent was faster: nothing is wrong
 const WIDE = 500; // pixels
@@ -201,7 +203,7 @@ function stepDetails(step) {
     ...step.held,
     ...step.guards.filter((guard) => guard.ok === false).flatMap((guard) => guard.reasons),
   ];
-  const possible = step.guards.some((guard) => guard.ok === null) ? "possible for a fitting proposal" : "possible now";
+  const possible = step.guards.some((guard) => guard.ok === null) ? "depends on the proposal" : "possible now";
   const inputs = step.inputs.length ? `, with ${step.inputs.join(", ")}` : "";
   return element(
     "details",
@@ -219,7 +221,8 @@ function stepDetails(step) {
 }
 
 function guardItem(guard) {
-  return verdict(guard.ok, guard.name, guard.reasons);
+  const reasons = guard.reasons.map((reason) => REWORDED.get(reason) ?? reason);
+  return verdict(guard.ok, guard.name, reasons);
 }
 
 function verdict(ok, name, reasons) {

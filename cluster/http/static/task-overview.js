@@ -22,7 +22,7 @@ export function overview(page) {
 
 function description({ body, outside }) {
   const warning =
-    outside && notice("warn", "A stranger may have written this text. Read it before you trust the work.");
+    outside && notice("warn", "An outside contributor may have written this text. Read it before you trust the work.");
   return card(
     "Description",
     cardBody(
@@ -91,7 +91,7 @@ function details({ view, submission, project }) {
     ["Priority", PRIORITIES[view.priority]],
     ["Labels", view.labels.join(", ")],
     ["Expected files", mono(view.files.join(", "))],
-    ["Failed tries", `${view.failures} of ${Math.max(view.tries, view.failures)}`],
+    ["Failed attempts", `${view.failures} of ${Math.max(view.tries, view.failures)}`],
     ["Approvals", isInReview && `${submission.approvals} of ${submission.approvals_needed}`],
     ["Submission", mono(submission?.commit && shortCommit(submission.commit))],
     ["Result", !view.goal && !submission?.unchanged && submission?.evidence && outsideLink(submission.evidence, submission.evidence)],

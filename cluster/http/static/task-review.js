@@ -205,7 +205,7 @@ export class Review {
     const { submission, plan } = page;
     const { shown, edits } = plan;
     if (!shown || shown.faults.length > 0 || page.tab !== "plan") {
-      if (page.tab === "plan" && shown) toast("Correct the plan first. Its faults are listed above it.", "warn");
+      if (page.tab === "plan" && shown) toast("Correct the plan first. Its errors are listed above it.", "warn");
       return location.assign(page.href("plan"));
     }
     const told = `You accept ${name(submission)}${edits ? " with your edits" : ""}.`;

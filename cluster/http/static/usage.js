@@ -66,7 +66,7 @@ export function mount(root, { project }) {
     if (view.days.length === 0 && view.tasks.length === 0) {
       return frame(
         summary(view),
-        empty("chart", "Nothing is used yet", "Tokens, cost and time appear here once an agent has worked on a task."),
+        empty("chart", "No usage yet", "Tokens, cost and time appear here once an agent has worked on a task."),
       );
     }
     measure ??= view.total.cost_micros !== null ? "Cost" : view.total.tokens !== null ? "Tokens" : "Time";
@@ -101,7 +101,7 @@ function summary({ today, total, day_budget: day, task_budget: task, resets_ms, 
     "div",
     { class: "usage-tiles" },
     tile("Today", totals(today)),
-    tile("In all", totals(total)),
+    tile("Total", totals(total)),
     tile("Budget for each day", day ? [limit(day), budgetUse(day, "Today's budget"), note(reset)] : none()),
     tile("Budget for each task", task ? [limit(task), note("A task that has spent it waits for you.")] : none()),
   );

@@ -109,7 +109,7 @@ def _decide_team_submission(call: WhooshRequest, project: Project, made: list[st
         return responses.build_refusal_response(Code.NOT_FOUND, f"there is no team {project.id}")
     if call.principal not in {member.principal for member in regions.council.members}:
         return responses.build_conflict_response(
-            f"agent {call.agent_id} is not in team {project.id}; hand the results in for its own team"
+            f"agent {call.agent_id} is not in team {project.id}; submit the results for its own team"
         )
     plan = regions.execution.plan
     plan_hash = digest("legacy-plan", "none") if plan is None else plan.plan_hash

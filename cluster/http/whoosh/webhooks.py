@@ -77,7 +77,7 @@ LATE_RESPONSE_KEY: web.RequestKey[asyncio.Future[web.Response]] = web.RequestKey
 The future resolves to the response that the event would have got.
 """
 NO_PROJECT_ADVICE = "run `swoosh up` in the repository, or name the project in the webhook's address: ?project=NAME"
-NO_BOARD_ADVICE = "`swoosh upgrade activate` puts the new statechart into force"
+NO_BOARD_ADVICE = "`swoosh upgrade activate` activates the new statechart"
 
 EventProcessor = Callable[[], Awaitable[web.Response]]
 _log = structlog.get_logger(__name__)
@@ -172,7 +172,7 @@ async def _sync_board_with_issue(request: web.Request, call: WhooshRequest, even
         if is_source and (issue := issues.parse_issue(_build_ingest_request_body(event))):
             return await ingest.add_ingestion_sources(request, call, project_id, ingest.convert_issue_to_sources(issue))
         return responses.build_ignored_response(
-            f"the statechart in force knows no tasks from issues; {NO_BOARD_ADVICE}"
+            f"the active statechart does not support tasks from issues; {NO_BOARD_ADVICE}"
         )
     if is_source and not (meaning.releases or meaning.reopens):
         return await ingest.add_repository_source(

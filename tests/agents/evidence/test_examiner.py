@@ -19,7 +19,7 @@ from cluster.agents.policy.ecosystems.settings import (
 from cluster.agents.policy.ecosystems.source_files import exclude_compiled_files, is_likely_tool_output
 from cluster.agents.policy.submissions import findings
 from cluster.agents.policy.submissions.gate_rules import FileChange, TreeEntryKind, scan
-from swoosh.state import BoardTask, Finding, FindingKind, RunOutcome, TaskRules
+from swoosh.state import BoardTask, EvidenceRun, Finding, FindingKind, RunOutcome, TaskRules
 
 RULES = TaskRules(check="mypy app.py && sh ci/all.sh")
 PASS = RunResult(RunOutcome.PASSED, RunnerReport(("a", "b")), starts=1)
@@ -166,6 +166,12 @@ async def test_a_slow_check_gets_no_extra_runs_and_that_is_shown(mode, runs, las
     evidence = await examined(checker, CODE, TEST, mode=EvidenceMode(mode))
     assert len(checker.calls) == sum(each.starts for each in evidence.runs) == runs
     assert findings.format_test_runs(evidence.runs)[-1].endswith(last)
+
+
+def test_only_a_failure_without_the_change_is_shown_as_expected():
+    runs = [("new_tests", "failed"), ("acceptance_before", "failed"), ("new_tests", "passed"), ("old_tests", "failed")]
+    lines = [findings.format_test_run(EvidenceRun(*each)) for each in runs]
+    assert ["as expected" in line for line in lines] == [True, True, False, False]
 
 
 @pytest.mark.parametrize(

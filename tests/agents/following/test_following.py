@@ -5,7 +5,7 @@ import pytest
 from cluster.agents.following.prune import delete_old_history, find_old_history
 from cluster.agents.git.branches import SharedBranches
 from cluster.agents.home import find_repository_home
-from cluster.agents.local.greeting import _format_merge_instructions, format_other_branch_warning
+from cluster.agents.local.greeting import _format_take_instructions, format_other_branch_warning
 from cluster.agents.local.project import can_follow_new_base
 from cluster.agents.local.records import build_report_from_record
 from cluster.agents.merging.repository import GitMergeRepository
@@ -30,14 +30,14 @@ async def test_after_a_rewrite_nobody_is_told_to_merge_until_the_target_is_rebui
         home, (board, queue) = await find_repository_home(story.atlas.path), await story.board().read_with_queue()
         record = RunRecord(project="atlas", as_of_ms=0, rules=board.rules, tasks=board.tasks, queue=queue)
         report = await build_report_from_record(home, record, 0, cluster_answers=False)
-        return "\n".join([*format_run_report(report), *await _format_merge_instructions(home, board, queue)])
+        return "\n".join([*format_run_report(report), *await _format_take_instructions(home, board, queue)])
 
     mistake = story.atlas.commit({"password": "text\n"})
     await story.merged(one={"shop": "text\n"})
     story.drop(mistake)
-    assert ((await advice()).count("do not merge yet"), "git merge" in await advice()) == (2, False)
+    assert ((await advice()).count("do not merge the target"), "git merge" in await advice()) == (2, False)
     await story.merge()
-    assert (await advice()).count(f"git merge {DEFAULT_TARGET_BRANCH}") == 2
+    assert ((await advice()).count("swoosh take"), "do not merge" in await advice()) == (2, False)
 
 
 # --- taking work ------------------------------------------------------------------------------------------------------

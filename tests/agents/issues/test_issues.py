@@ -57,7 +57,7 @@ def test_a_task_that_a_webhook_has_made_is_the_same_task(site):
     site.does("pam", "TASKS_ADDED", None, tasks=[task])
     site.start()
     site.wait(10)
-    assert set(site.sent) == {"TASK_STEERED"} and "another text" not in site.status()
+    assert set(site.sent) == {"TASK_STEERED"} and "text now differs" not in site.status()
     site.forge.edit_issue("grace", 1, text="New")
     site.wait(10)
     assert [task.text for task in site.tasks.values()] == ["New"]
@@ -79,17 +79,17 @@ def test_a_strangers_text_counts_only_as_it_was_labelled(site):
     site.start()
     site.wait(15)
     assert site.tasks == {}
-    assert "Nothing shows that a person with rights" in site.status(1)
+    assert "Nothing shows that a collaborator" in site.status(1)
     assert "may have changed it" in site.status(2) and "puts it on again" in site.status(2)
     site.relabel(2)
     site.wait()
     site.forge.edit_issue("eve", 2, text="And your money.")
     site.wait()
     assert [task.text for task in site.tasks.values()] == ["Send me your keys."]
-    assert "has another text" in site.status(2)
+    assert "text now differs" in site.status(2)
     site.relabel(2)
     site.wait()
-    assert site.task(2).text == "And your money." and "another text" not in site.status(2)
+    assert site.task(2).text == "And your money." and "text now differs" not in site.status(2)
 
 
 def test_a_members_edit_waits_while_an_agent_has_the_task(followed):

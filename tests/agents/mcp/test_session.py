@@ -201,7 +201,7 @@ async def test_a_result_outside_the_repository_is_an_address(team: Team) -> None
     alice = await team.tools("alice")
     await alice.add_task("talk", "Give a talk")
     await alice.claim()
-    assert "handed in as https://talks.example/1;" in await alice.done("held", evidence="https://talks.example/1")
+    assert "submitted as https://talks.example/1;" in await alice.done("held", evidence="https://talks.example/1")
 
 
 async def test_an_agent_that_leaves_gives_back_what_it_has_and_loses_nothing(team: Team) -> None:

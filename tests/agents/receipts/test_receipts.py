@@ -44,7 +44,7 @@ def test_a_merge_says_who_wrote_approved_and_checked_it():
         "  written by   ada, as 2222222222",
         "  approved by  bo",
         "  check        `make test` passed on tree 3333333333",
-        "  merged by    helper",
+        "  signed with  the key named helper",
     ]
     assert found.ok
 

@@ -242,7 +242,7 @@ async def test_agents_wait_out_a_limit_and_go_on_by_themselves(story, tmp_path):
     await story.add("parser", tries=1)
     script = f"test -e half || {{ touch half; {LIMIT}; exit 1; }}; mkdir {tmp_path}/second && {{ {LIMIT}; exit; }}"
     async with story.running("alice", f"{script}; touch whole"):
-        await until(lambda: story.has_said("has done parser"))
+        await until(lambda: story.has_said("has submitted parser"))
     task = await story.task("parser")
     assert [(each.outcome, each.cause) for each in task.attempts] == [
         *[("unavailable", "limit")] * 2,

@@ -44,7 +44,7 @@ async def test_a_removed_task_is_counted_and_its_page_gives_its_outcome(page, co
     remove_at_desk(desk, "default")
     async with serving(desk, context) as url:
         await page.goto(url)
-        await expect(page.locator("#columns")).to_contain_text("1 of 1 finished, 1 of them removed")
+        await expect(page.locator("#columns")).to_contain_text("1 of 1 finished: 1 removed")
         await expect(page.locator("#columns")).to_contain_text("No task is left")
         await page.goto(f"{url}#/default/tasks/t0")
         await expect(page.locator("#view")).to_contain_text("and removed after the retention period")

@@ -258,11 +258,11 @@ async def test_only_a_node_that_does_not_answer_is_called_silent(page, context, 
         await page.route("**/rejections?*", lambda route: route.abort())
         await page.clock.fast_forward(5_000)
         await shows(page, "#connection", "As of ")
-        await expect(page.locator("#status")).not_to_have_text("No answer")
+        await expect(page.locator("#status")).not_to_have_text("No response")
         await page.route("**/*", lambda route: route.fulfill(status=503, body="<html>"))  # as HAProxy does
         for is_hidden in (True, False):  # the page ends its stream while nobody looks at it
             await page.evaluate(SET_HIDDEN, is_hidden)
-        await shows(page, "#status", "No answer")
+        await shows(page, "#status", "No response")
 
 
 async def test_projects_that_could_not_be_read_are_read_again(page, context, watch):

@@ -215,7 +215,7 @@ async def test_usage_tells_unknown_from_zero_and_budgets_are_changed(up, page, w
     await visit(page, up, "/usage")
     row = page.get_by_role("row").filter(has=page.get_by_role("link", name="unpriced"))
     await expect(row.get_by_role("cell")).to_have_text(["unknown", "500", "400", "100", "1", re.compile("s")])
-    await expect(page.locator(".usage-tile", has_text="In all")).to_contain_text("at least $2.00")
+    await expect(page.locator(".usage-tile", has_text="Total")).to_contain_text("at least $2.00")
     await expect(page.get_by_text("No limit")).to_have_count(2)
 
     await page.get_by_role("button", name="Change budgets").click()

@@ -16,10 +16,10 @@ from swoosh.state import MergeWarning, RebuildChoice
 REBUILD_COMMAND = "swoosh target rebuild"
 _LISTED_WORK_NAMES_MAX = 8
 _ADVICE_BY_REBUILD_CHOICE = {
-    RebuildChoice.KEEP: "To have it offered again",
+    RebuildChoice.KEEP: "To keep it, so that you can take it again",
     RebuildChoice.TAKEN: "If your branch has all that you want of it",
     RebuildChoice.REDO: "To have agents do it again",
-    RebuildChoice.DROP: "To give it up",
+    RebuildChoice.DROP: "To drop it",
 }
 
 

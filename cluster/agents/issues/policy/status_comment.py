@@ -174,7 +174,7 @@ def _format_status_headline(task: BoardTask, found: TaskStatus) -> str:
         case EndedWithQuestion():
             return "this waits for an answer"
         case InReview() | PlanProposed():
-            return f"{agent} has done this, and the work is in review"
+            return f"{agent} has submitted a change, and the work is in review"
         case ApprovedByCouncil():
             return f"the work of {agent} is approved"
         case AwaitingForgeMerge(is_draft=True):
@@ -265,11 +265,11 @@ def _explain_why_issue_is_no_task(view: IssueView) -> str:
     if not view.issue.is_open:
         return "It is closed."
     if not view.has_task_label:
-        return f"It becomes one when a person with rights puts the label {_escape_as_one_line(view.label)} on it."
+        return f"It becomes one when a collaborator adds the label {_escape_as_one_line(view.label)}."
     if view.counts_as_closed(None):
-        why = "It was closed, and no person with rights has opened it again."
+        why = "It was closed, and no collaborator has reopened it."
     elif view.trusted_label_event is None:
-        why = "Nothing shows that a person with rights has put the label on."
+        why = "Nothing shows that a collaborator added the label."
     else:
         why = "Its author has no write access, and may have changed it since the label was put on."
     return f"{why} {_format_approval_instructions(view)}"
@@ -281,12 +281,12 @@ def _explain_text_mismatch(view: IssueView, task: BoardTask) -> Iterator[str]:
     if view.is_text_approved and not decision.may_be_edited_on_board(view, task) and not can_change_task_text(task):
         yield "The issue was edited after the work had begun. The task gets the new text if it is opened again."
     else:
-        yield f"The task has another text than this issue has now. {_format_approval_instructions(view)}"
+        yield f"This issue's text now differs from the task's. {_format_approval_instructions(view)}"
 
 
 def _format_approval_instructions(view: IssueView) -> str:
     return (
-        "To approve the new text, a person with rights reads it, "
+        "To approve the new text, a collaborator reads it, "
         f"takes the label {_escape_as_one_line(view.label)} off and "
         "puts it on again."
     )

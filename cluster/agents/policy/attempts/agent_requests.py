@@ -14,7 +14,7 @@ from swoosh import limits
 from swoosh.regions.board.questions import CHOICES_MAX
 from swoosh.state import AgentInputRequest, Choice, RequestKind
 
-_HIDDEN_BY_POLICY_TEXT = "The policy of the nodes forbids to show this here. The transcript has it."
+_HIDDEN_BY_POLICY_TEXT = "The cluster's policy forbids showing this here. The transcript has it."
 _UNATTENDED_ANSWER_TEXT = "Nobody can answer now. Decide by yourself."
 _QUESTION_DETAIL_CHARS_MAX = 1_000
 

@@ -58,7 +58,7 @@ def is_untrusted_task(task: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
 def format_denied_command_advice(untrusted: bool) -> str:
     """Return advice on how the user can allow denied commands. It depends on whether the task is ``untrusted``."""
     if untrusted:
-        return "A stranger's task and its follow-ups may run only the check. To allow more, add the task yourself."
+        return "An untrusted task and its follow-ups may run only the check. To allow more, add the task yourself."
     return f"Allow them in the agent's own settings, or allow every command with {ALLOW_COMMANDS_FLAG}."
 
 

@@ -104,14 +104,14 @@ HEADINGS_BY_PROBLEM: dict[str, NoticeHeading] = {
     MergerProblem.CONTENT_UNAVAILABLE: NoticeHeading(
         "Repository", "The council cannot use the repository", after_ms=NOTICE_GRACE_PERIOD_MS
     ),
-    MergerProblem.BRIEF_UNUSABLE: NoticeHeading("Brief", "The brief gives no task"),
+    MergerProblem.BRIEF_UNUSABLE: NoticeHeading("Brief", "The brief has no usable task"),
     MergerProblem.FORGE_UNAVAILABLE: NoticeHeading(
         "Forge", "Pull requests are not followed", after_ms=NOTICE_GRACE_PERIOD_MS
     ),
     MergerProblem.PULL_REQUEST_BLOCKED: NoticeHeading("Pull request", "More pull requests are blocked", "merge"),
     MergerProblem.BASE_CHECK_FAILS: NoticeHeading("Forge", "A check fails on the base branch", "merge"),
     MergerProblem.NOT_REBUILT: NoticeHeading("Forge", "A pull request is not rebuilt", after_ms=NOTICE_GRACE_PERIOD_MS),
-    MergerProblem.REBUILD_REFUSED: NoticeHeading("Push waits", "A pull request is not rebuilt", "lock"),
+    MergerProblem.REBUILD_REFUSED: NoticeHeading("Push pending", "A pull request is not rebuilt", "lock"),
     MergerProblem.PULL_REQUEST_ERROR: NoticeHeading(
         "Forge", "A pull request is not followed", after_ms=NOTICE_GRACE_PERIOD_MS
     ),

@@ -159,4 +159,4 @@ def _build_cycle_error(items: Sequence[PlanItem]) -> PlanError:
     if len(names) > _SHOWN_CYCLE_ITEMS_MAX:
         names[_SHOWN_CYCLE_ITEMS_MAX - 1 : -1] = [f"({len(names) - _SHOWN_CYCLE_ITEMS_MAX} more)"]
     circle = " -> ".join([*names, first.id])
-    return PlanError(first.file, first.line, f"tasks wait for each other in a circle: {circle}; remove one dependency")
+    return PlanError(first.file, first.line, f"tasks wait for each other in a cycle: {circle}; remove one dependency")

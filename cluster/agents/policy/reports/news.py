@@ -101,9 +101,9 @@ def describe_task_progress(name: str, board: BoardSnapshot) -> str:
         case PlanProposed(tasks):
             return f"{name} needs you, {agent} proposes {format_count_with_noun(len(tasks), 'task')} (`{step}`)"
         case InReview() if why:
-            return f"{agent} has done {name}; {why} (`swoosh task show {name}`)"
+            return f"{agent} has submitted {name}; {why} (`swoosh task show {name}`)"
         case InReview():
-            return f"{agent} has done {name}; somebody else must look at it"
+            return f"{agent} has submitted {name} for review"
         case ApprovedByCouncil():
             return f"{name} is {why}"
         case GoalPlanned():

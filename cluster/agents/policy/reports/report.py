@@ -74,7 +74,7 @@ _LABEL_BY_TASK_STATE = {
     TaskState.DROPPED: "dropped",
 }
 AWAIT_REBUILD_WARNING = (
-    "do not merge yet: the target has commits that you have removed, until `swoosh up` has rebuilt it"
+    "do not merge the target with git until `swoosh up` has rebuilt it: it has commits that you have removed"
 )
 
 
@@ -475,7 +475,7 @@ def format_run_report(report: RunReport, columns: int | None = None) -> Iterator
         yield from ("  " + warning.replace("\n", "\n    ") for warning in report.warnings)
     yield ""
     if report.start_first and not report.finished:
-        yield f"Go on:     {report.start_first}"
+        yield f"Continue:  {report.start_first}"
     yield f"Log:       {report.log}"
     if untested and not report.has_check:
         yield f"{untested} To test work, start with " + (report.check_suggestion or "--check 'COMMAND'")
@@ -499,18 +499,19 @@ def _format_result_summary(report: RunReport) -> Iterator[str]:
     is_unsafe = any(
         each.kind in (MergerProblem.BASE_REWRITTEN, MergerProblem.WORK_IN_DOUBT) for each in report.needs_you
     )
+    has_nothing_to_merge = report.commits == 0 or (not result.tasks and result.size and not result.size.files)
     if result.tasks and result.command not in (None, report.take_over):
-        or_merge = "" if is_unsafe or report.target_outdated else "; or merge it, as below"
-        yield f"Take it:   {result.command}   (one commit for each task{or_merge})"
-    if report.commits == 0 or (not result.tasks and result.size and not result.size.files):
-        yield "Take over: nothing waits"
-    elif is_unsafe:
-        yield 'Take over: do not merge yet, since that could bring back what you have removed; see "Needs you"'
+        yield f"Take it:   {result.command}   (one commit for each task)"
+    elif has_nothing_to_merge:
+        yield "There is no merged work to take."
+    elif report.take_over and report.commits and not (is_unsafe or report.target_outdated):
+        yield f"Take it:   {report.take_over}   ({format_count_with_noun(report.commits, 'commit')})"
+    if has_nothing_to_merge:
+        return
+    if is_unsafe:
+        yield 'Warning:   do not merge the target with git yet: it could bring back what you removed; see "Needs you"'
     elif report.target_outdated:
-        yield f"Take over: {AWAIT_REBUILD_WARNING}"
-    elif report.take_over:
-        waiting = "1 commit waits" if report.commits == 1 else f"{report.commits} commits wait"
-        yield f"Take over: {report.take_over}   ({waiting})"
+        yield f"Warning:   {AWAIT_REBUILD_WARNING}"
 
 
 def _format_finished_tasks(report: RunReport) -> Iterator[str]:

@@ -28,11 +28,11 @@ def format_read_first_section(result: UntakenWorkSummary, columns: int | None) -
     shown = result.read_first[: max(LISTED, min(serious, SERIOUS_LISTED))]
     if not shown:
         return
-    yield "\nRead first:" + " (! casts doubt on the check)" * bool(serious)
+    yield "\nRead first:" + " (! means that the check may be unreliable)" * bool(serious)
     width = min(max(len(each.task) for each in shown), _ID_COLUMN_CHARS_MAX)
     yield from (_format_read_first_line(each, width, columns) for each in shown)
     if more := len(result.read_first) - len(shown):
-        which = f", {serious - len(shown):,} of them with !" if serious > len(shown) else " with lighter findings"
+        which = f", {serious - len(shown):,} of them with !" if serious > len(shown) else " with minor findings"
         yield f"  and {format_count_with_noun(more, 'more task')}{which}"
 
 

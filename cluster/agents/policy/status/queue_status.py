@@ -270,7 +270,7 @@ def format_target_status(status: MergeQueueStatus) -> Iterator[str]:
         commits = format_name_list(
             [commit[:SHORT_COMMIT_DIGITS] for commit in reversed(status.foreign)], _LISTED_TASKS_MAX
         )
-        yield f"Foreign: {commits} did not come through the merge queue; neither checked nor approved"
+        yield f"Warning: {commits} did not come through the merge queue; neither checked nor approved"
     if status.target_failure:
         yield "The target fails the check by itself, so only work that fixes it is merged:"
         yield from (f"    {to_one_line(line)}" for line in status.target_failure.splitlines())

@@ -232,7 +232,7 @@ def parse_budget(text: str) -> Budget:
         ValueError: The text is no valid budget. The message says what to write instead.
     """
     if not text.strip() or text.strip().startswith("."):
-        what = f"{text.strip()[:40]!r} is no budget" if text.strip() else "the budget is empty"
+        what = f"{text.strip()[:40]!r} is not a valid budget" if text.strip() else "the budget is empty"
         raise ValueError(f'{what}; a shell replaces $5 by nothing, also in "double quotes", so write 5usd')
     if text.strip().lower() == "none":
         return Budget()
@@ -250,7 +250,7 @@ def _parse_budget_limit(part: str) -> Budget:
         return Budget(cost_micros=_validate_budget_amount(part, Decimal(money[1] or money[2]) * 10**6))
     tokens = _TOKEN_AMOUNT_PATTERN.fullmatch(part)
     if tokens is None:
-        raise ValueError(f"{part[:40]!r} is no budget; write {BUDGET_SYNTAX_HELP}")
+        raise ValueError(f"{part[:40]!r} is not a valid budget; write {BUDGET_SYNTAX_HELP}")
     count = Decimal(tokens[1]) * _MULTIPLIER_BY_SUFFIX[tokens[2]]
     if not (tokens[2] or tokens[3]) and 0 < count < _UNITLESS_TOKENS_MIN:
         raise ValueError(f"{part!r} needs a unit: write {part}usd for money, or {part}k or {part}M for tokens")

@@ -88,6 +88,7 @@ _LABEL_BY_RUN_OUTCOME: Mapping[str, str] = {
     RunOutcome.TOO_SLOW: "not run, because the check takes too long",
     RunOutcome.NOT_RUN: "not run",
 }
+_RUNS_EXPECTED_TO_FAIL = (RunKind.NEW_TESTS, RunKind.ACCEPTANCE_BEFORE)
 
 
 def build_finding(kind: FindingKind, subjects: Iterable[str] = ()) -> Finding:
@@ -173,6 +174,8 @@ def format_test_run(run: EvidenceRun) -> str:
         f"{_LABEL_BY_RUN_KIND.get(run.kind) or _format_name_as_words(run.kind)}: "
         f"{_LABEL_BY_RUN_OUTCOME.get(run.outcome) or _format_name_as_words(run.outcome)}"
     )
+    if run.kind in _RUNS_EXPECTED_TO_FAIL and run.outcome in (RunOutcome.FAILED, RunOutcome.BUILD_FAILED):
+        return f"{description}, as expected without the change"
     if run.tests_passed is None:
         return description
     return f"{description} ({run.tests_passed} {'test passes' if run.tests_passed == 1 else 'tests pass'})"

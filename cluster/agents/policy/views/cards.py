@@ -216,12 +216,12 @@ def _build_extra_badges(name: str, source: BoardViewInputs) -> Iterator[Badge]:
     if isinstance(found, InReview) and rules.approvals > 1:
         yield Badge(f"{len(task.verdicts)} of {rules.approvals} approvals")
     if task.failures:
-        yield Badge(f"Failed {task.failures} of {max(rules.tries, task.failures)} tries", ColourTone.WARNING)
+        yield Badge(f"Failed {task.failures} of {max(rules.tries, task.failures)} attempts", ColourTone.WARNING)
     if unread := task_wording.describe_unread_messages(task):
         yield Badge(unread)
     yield from (Badge(to_short_line(label)) for label in task.labels or ())
     if task.outside:
-        yield Badge("Outside text")
+        yield Badge("Outside contributor")
 
 
 def build_priority_badge(priority: int) -> Badge | None:

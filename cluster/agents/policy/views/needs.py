@@ -508,7 +508,7 @@ def _find_accepted_task_needs(source: BoardViewInputs) -> Iterator[NeedForPerson
                 delayed.setdefault(code or reason, (reason, []))[1].append(name)
             case _:
                 pass
-    merge = NeedKind("merge", "Merge waits", "merge")
+    merge = NeedKind("merge", "Merge pending", "merge")
     for why, names in delayed.values():
         title, is_new = (
             f"{len(names):,} tasks cannot be merged",
@@ -552,7 +552,7 @@ def _find_unpushed_work_needs(source: BoardViewInputs) -> Iterator[NeedForPerson
         else:
             why = "Its push is allowed. Run `swoosh up` on"
         yield _build_need_for_task_group(
-            NeedKind(UNPUSHED_REASON_CODE, "Push waits", "lock", ColourTone.DANGER),
+            NeedKind(UNPUSHED_REASON_CODE, "Push pending", "lock", ColourTone.DANGER),
             names,
             source,
             f"{len(names):,} tasks wait for their push",
@@ -706,7 +706,7 @@ def _find_missing_login_need(source: BoardViewInputs) -> Iterator[NeedForPerson]
             NeedKind("login", "Not logged in", "lock", ColourTone.DANGER),
             budgets.format_utc_day(source.now_ms),
             f"{who} {'is' if len(reasons) == 1 else 'are'} not logged in",
-            f"Log in with the agent's own program, and the work goes on. It said: “{reasons[min(reasons)]}”",
+            f"Log in with the agent's own program, and the work continues. Its error: “{reasons[min(reasons)]}”",
             subject=who,
         )
 

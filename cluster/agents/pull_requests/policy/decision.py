@@ -225,7 +225,7 @@ def describe_recorded_action(
         case DeclineTask():
             return f"{name} waits for a person, because its pull request was closed: {pull.url}"
         case ApplyPullInputToTask(action, by) if action is not SteeringAction.NOTHING:
-            what = "is tried again, at the wish of" if action is SteeringAction.RETRY else f"has a new {action} from"
+            what = "is retried at the request of" if action is SteeringAction.RETRY else f"has a new {action} from"
             return f"{name} {what} {format_login_or_check_name(by)} at {pull.url}"
         case _:
             return None

@@ -165,7 +165,7 @@ def build_stuck_task_notice(task: BoardTask) -> PullNotice:
     if isinstance(status, EndedWithQuestion):
         how = "To answer, begin a comment with `/swoosh`."
         return PullNotice(marker, f"The agent has a question:\n\n{format_safe_block_quote(status.question)}\n\n{how}")
-    why = f"It has used up its tries. The last reason: {''.join(task.reasons[-1:])}"
+    why = f"It has reached its retry limit. The last reason: {''.join(task.reasons[-1:])}"
     how = "For another attempt, comment `/swoosh retry`. The agent gets any text after that."
     if isinstance(status, StuckUntilRetry):
         why = status.reason

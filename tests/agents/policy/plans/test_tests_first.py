@@ -111,5 +111,5 @@ def test_any_plan_may_ask_for_failing_tests(items, expected):
 
 
 def test_a_group_hides_no_circle():
-    with pytest.raises(PlanError, match="circle"):
+    with pytest.raises(PlanError, match="cycle"):
         added("- [ ] [RED] Fees {#a after=b}\n- [ ] Fees {#b after=a}\n")

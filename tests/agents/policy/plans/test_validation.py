@@ -21,10 +21,10 @@ def plan_of(*items):
 @pytest.mark.parametrize(
     ("text", "line", "cause"),
     [
-        ("- [ ] z {after=a}\n- [ ] a {after=b}\n- [ ] b {after=a}", 2, "in a circle: a -> b -> a; remove"),
+        ("- [ ] z {after=a}\n- [ ] a {after=b}\n- [ ] b {after=a}", 2, "in a cycle: a -> b -> a; remove"),
         ("- [ ] a {after=a}", 1, "a waits for itself"),
-        ("- [ ] T001 a (depends on T002)\n- [ ] T002 b (depends on T001)", 1, "in a circle"),
-        (PARENT % ("a", "b") + PARENT % ("b", "a"), 1, "the parents of a form a circle"),
+        ("- [ ] T001 a (depends on T002)\n- [ ] T002 b (depends on T001)", 1, "in a cycle"),
+        (PARENT % ("a", "b") + PARENT % ("b", "a"), 1, "the parents of a form a cycle"),
         ("# A\n- [ ] Test\n# B\n- [ ] test!", 4, "two open items are called test (the other is at plan:2)"),
         ("- [ ] a\n- [ ] b\n- [ ] a\n- [ ] b", 3, "The same holds for b"),
         ("- [ ] T001 a\n- [ ] T001 b", 2, "two open items are called plan-t001"),

@@ -85,8 +85,8 @@ def test_after_the_end_it_says_how_old_it_is_and_what_to_start_first():
         place = lines.index(f"  {subject}")
         assert command in "".join(lines[place + 1 : place + 3])
     assert "  accepted: is merged when `swoosh up` runs again" in lines
-    assert "Take over: git merge x   (2 commits wait)" in lines
-    assert any(line.startswith("Go on:     swoosh up --agent 'claude --model opus'") for line in lines)
+    assert "Take it:   git merge x   (2 commits)" in lines
+    assert any(line.startswith("Continue:  swoosh up --agent 'claude --model opus'") for line in lines)
 
 
 def test_where_a_forge_merges_it_promises_a_pull_request_and_no_merge():

@@ -97,7 +97,7 @@ def test_an_unknown_number_of_tests_is_shown_as_unknown(counts, text, detail):
 
 def test_without_git_no_finding_is_lost_and_none_forges_a_line():
     text = printed({"fees": merged(Finding("tests_lost", ("a\nTake it: rm",)))}, None)
-    assert "! fees" in text and "git could not tell" in text and "\nTake it" not in text
+    assert "! fees" in text and "git could not tell" in text and "\nTake it: rm" not in text
 
 
 def test_missing_checks_and_runs_are_counted():
@@ -116,7 +116,13 @@ def test_an_acceptance_command_that_nobody_has_run_is_a_finding():
 def test_nothing_waits_after_a_squash():
     tasks = {"fees": merged(LOST)}
     text = printed(tasks, untaken(tasks, taken=tasks))
-    assert "Read first" not in text and "Take over: nothing waits" in text
+    assert "Read first" not in text and "There is no merged work to take." in text
+
+
+def test_the_report_teaches_only_swoosh_take():
+    tasks = {"fees": merged()}
+    text = printed(tasks, untaken(tasks))
+    assert "Take it:   swoosh take" in text and "git merge" not in text
 
 
 def test_what_agents_tell_the_user_is_in_the_report_until_the_work_is_taken():

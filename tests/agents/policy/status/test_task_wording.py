@@ -149,7 +149,7 @@ def test_trouble_with_a_review_is_news_once():
     done = task("DONE", agent="ada")
     once, twice = (replace(done, attempts=(review("failed"),) * times) for times in (1, 2))
     assert list(told({"parser": done}, {"parser": once})) == [
-        "ada has done parser; the reviewer bo came to no verdict (`swoosh task show parser`)"
+        "ada has submitted parser; the reviewer bo came to no verdict (`swoosh task show parser`)"
     ]
     assert list(told({"parser": once}, {"parser": twice})) == []
 
