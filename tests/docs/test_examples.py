@@ -33,7 +33,7 @@ SECTIONS = {table.name: table.section for table in list_config_tables() if all(k
 """Those that may stand alone: no key of theirs is required."""
 
 
-@pytest.mark.parametrize("page", ["councils.md", "integrations.md", "issues.md", "whoosh.md"])
+@pytest.mark.parametrize("page", ["councils.md", "integrations.md", "forges.md", "whoosh.md"])
 def test_the_examples_of_configuration_have_no_unknown_key(page: str) -> None:
     found = [(name, values) for text in blocks(page, "toml") for name, values in tomllib.loads(text).items()]
     sections = [msgspec.convert(values, SECTIONS[name]) for name, values in found if name in SECTIONS]

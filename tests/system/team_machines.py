@@ -1,15 +1,13 @@
-"""Provides the machines of a team, each with its own home folder and shell, and the manual's page about teams."""
+"""Provides the machines of a team, each with its own home folder and shell."""
 
 import subprocess
 import urllib.error
 import urllib.request
-from pathlib import Path
 
 from chaos.live import BackgroundProgram
 from tests.helpers import scripted_claude
 from tests.helpers.loopback import swoosh_in
 
-PAGE = (Path(__file__).parents[2] / "docs" / "teams.md").read_text(encoding="utf-8")
 HOST = "127.0.0.2"
 
 

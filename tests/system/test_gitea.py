@@ -158,7 +158,7 @@ def test_the_commands_of_the_manual_lead_to_pull_requests_and_nothing_sees_the_t
         script(ada.top / ".git/hooks" / hook, f"env >> {seen}/hooks")
     ada.variables |= {"GITEA_TOKEN": token, "ALSO_THE_TOKEN": f"token {token}"}
 
-    (start,) = commands_below("Start")
+    (start,) = commands_below("From an issue to a pull request")
     assert "\n" not in start and "&&" not in start, "one command"
     first = ada.starts(start)
     first.wait_for_log_pattern("Ctrl-C stops")
@@ -168,7 +168,7 @@ def test_the_commands_of_the_manual_lead_to_pull_requests_and_nothing_sees_the_t
     until("the first pull request", lambda: one in pulls_by_issue(atlas), ada)
     assert first.interrupt() == 0 and "swoosh/merged" not in first.read_log()
 
-    inviting, joining = commands_below("A second machine")
+    inviting, joining = commands_below("Invite a colleague")
     script(ada.folder / "bin" / "claude", "echo 'Usage limit reached'; exit 1")  # so that Grace's agents do the work
     invitation = re.search(r"swoosh-invite-\S+", ada.sh(inviting.replace("10.0.0.7", "127.0.0.1")))[0]
     grace = machine("grace")

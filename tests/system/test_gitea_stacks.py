@@ -16,7 +16,7 @@ from tests.helpers.needs import needs
 __all__ = ["machine"]
 pytestmark = [needs_gitea, needs("make", "bwrap"), pytest.mark.extended, pytest.mark.timeout(900)]
 
-MANUAL = (Path(__file__).parents[2] / "docs" / "reference" / "pull-requests.md").read_text()
+MANUAL = (Path(__file__).parents[2] / "docs" / "review.md").read_text()
 AFTER = {"lexer": [], "parser": ["lexer"], "types": ["parser"], "output": ["types"], "docs": []}
 AFTER["release"] = ["output", "docs"]
 STYLES = ("squash", "rebase", "merge")

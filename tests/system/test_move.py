@@ -1,4 +1,4 @@
-"""Types the commands of docs/teams.md that move a project to three servers. Only the addresses are others."""
+"""Types the commands of docs/forges.md that move a project to three servers. Only the addresses are others."""
 
 import json
 import re
@@ -6,13 +6,13 @@ import re
 import pytest
 
 from chaos.live import find_free_base_port, find_free_port
+from tests.docs.sections import read_section_blocks
 from tests.helpers.gits import Repository
-from tests.system.team_machines import HOST, PAGE, Machine, status_of
+from tests.system.team_machines import HOST, Machine, status_of
 
 pytestmark = pytest.mark.system
 
-SECTION = PAGE.partition("## From a laptop to three servers")[2]
-MOVE, SERVE, FOLLOW, GO_BACK = re.findall(r"```sh\n(.*?)```", SECTION, re.DOTALL)[:4]
+MOVE, SERVE, FOLLOW, GO_BACK = read_section_blocks("forges.md", "From a laptop to three servers")[:4]
 
 
 def work(machine, task):

@@ -1,4 +1,4 @@
-"""Runs docs/quickstart.md exactly as written: every ```sh block, in order.
+"""Runs "Your first cluster" of docs/start.md exactly as written: every ```sh block, in order.
 
 The first has a terminal of its own, which gets Ctrl-C before the last.
 
@@ -16,14 +16,14 @@ from typing import NamedTuple
 import pytest
 
 from chaos.live import BackgroundProgram, find_free_base_port
+from tests.docs.sections import read_section
 from tests.helpers.dev import READY
 from tests.helpers.loopback import own_loopback, swoosh_in
 from tests.helpers.needs import needs
 
-ROOT = Path(__file__).parents[2]
-PAGE = ROOT / "docs" / "quickstart.md"
+SECTION = read_section("start.md", "Your first cluster")
 BLOCK = re.compile(r"```(sh|text)\n(.*?)```", re.DOTALL)
-VARIES = re.compile(r"(faults left: \d|\d of \d|exit \d)|\s*…\s*|node-\d|\b[0-9a-f]{12,}\b|\d+|\s+")
+VARIES = re.compile(r"(fault tolerance: \d|\d of \d|exit \d)|\s*…\s*|node-\d|\b[0-9a-f]{12,}\b|\d+|\s+")
 """The group in parentheses must match exactly."""
 DEADLINE = 300.0
 
@@ -65,7 +65,7 @@ def _any_of(text: str) -> str:
 
 
 def test_the_page_shows_the_real_output_of_its_commands() -> None:
-    found = steps(PAGE.read_text(encoding="utf-8"))
+    found = steps(SECTION)
     assert len(found) >= 4 and sum(bool(step.shown) for step in found) == len(found), "each command has its output"
 
 
@@ -73,7 +73,7 @@ def test_the_page_shows_the_real_output_of_its_commands() -> None:
 @needs("curl")
 @pytest.mark.timeout(DEADLINE + 60)
 def test_the_commands_of_the_page_work(tmp_path: Path) -> None:
-    page = PAGE.read_text(encoding="utf-8")
+    page = SECTION
     variables = swoosh_in(tmp_path / "bin") | {"XDG_CONFIG_HOME": str(tmp_path / "config")}
     with own_loopback("quickstart") as network:
         if network is None:

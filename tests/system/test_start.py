@@ -1,4 +1,4 @@
-"""Types docs/start.md exactly as it stands, in a repository with the page's own list, until agents have done its tasks.
+"""Types "Your first tasks" of docs/start.md exactly as it stands, until the work of the agents is taken.
 
 Only the coding agent is another program: a script named `claude`, which does what it is told without a model. The
 page installs as the README does, which test_readme.py types. So this test installs with `make install` instead.
@@ -15,16 +15,17 @@ from pathlib import Path
 import pytest
 
 from chaos.live import BackgroundProgram
+from tests.docs.sections import read_section_blocks
 from tests.helpers import scripted_claude
 from tests.helpers.gits import Repository
 from tests.helpers.loopback import own_loopback
 from tests.helpers.needs import needs
 
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs" / "start.md").read_text(encoding="utf-8")
-INSTALL, DOCTOR, UP, REPORT, MERGE = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
-(LIST,) = re.findall(r"```markdown\n(.*?)```", PAGE, re.DOTALL)
-UP_SHOWS, REPORT_SHOWS = re.findall(r"```text\n(.*?)```", PAGE, re.DOTALL)
+(INSTALL,) = read_section_blocks("start.md", "Install")
+DOCTOR, UP, REPORT, TAKE = read_section_blocks("start.md", "Your first tasks")
+(LIST,) = read_section_blocks("start.md", "Your first tasks", "markdown")
+UP_SHOWS, REPORT_SHOWS = read_section_blocks("start.md", "Your first tasks", "text")
 DEADLINE = 150.0
 
 
@@ -43,6 +44,7 @@ def test_the_page_installs_as_the_readme_does() -> None:
 def test_the_page_leads_to_merged_work(tmp_path: Path) -> None:
     atlas = Repository(tmp_path / "atlas")
     atlas.commit({"PLAN.md": LIST, "Makefile": "test:\n\t@test -s PLAN.md\n"})
+    (tmp_path / ".gitconfig").write_text("[user]\nname = Ada\nemail = ada@example.org\n")
     binary = tmp_path / ".local" / "bin"
     scripted_claude.install(binary)
     kept = {name: text for name, text in os.environ.items() if not name.startswith(("SWOOSH_", "XDG_", "MAKE"))}
@@ -66,8 +68,9 @@ def test_the_page_leads_to_merged_work(tmp_path: Path) -> None:
         report = subprocess.check_output([*(network or []), "sh", "-euc", REPORT], env=variables, text=True)
         assert not missing(UP_SHOWS, up.read_log()), up.read_log()
         assert not missing(REPORT_SHOWS, report), report
-    before = atlas.git("log", "--format=%s", "-1")
-    assert (before, atlas.git("status", "--porcelain")) == ("a story", ""), "nothing changes under a person's hands"
-    subprocess.run(["sh", "-euc", MERGE], env=variables, check=True)
+        before = atlas.git("log", "--format=%s", "-1")
+        assert (before, atlas.git("status", "--porcelain")) == ("a story", ""), "nothing changes before the take"
+        subprocess.run([*(network or []), "sh", "-euc", TAKE], env=variables, check=True)
+    assert atlas.git("log", "--format=%an").split() == ["Ada"] * 4, "the first commit, and one for each task"
     assert (atlas.path / "version.txt").read_text() == "Add a command that prints the version\n"
     assert {"readme.txt", "add-a-license.txt"} <= {path.name for path in atlas.path.iterdir()}

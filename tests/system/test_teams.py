@@ -1,4 +1,4 @@
-"""Types the commands of docs/teams.md in three clones. Only addresses, ports and the coding agent are others."""
+"""Types the commands of docs/forges.md in three clones. Only addresses, ports and the coding agent are others."""
 
 import json
 import re
@@ -6,12 +6,13 @@ import re
 import pytest
 
 from chaos.live import find_free_port, swoosh
+from tests.docs.sections import read_section_blocks
 from tests.helpers.gits import Repository
-from tests.system.team_machines import HOST, PAGE, Machine, status_of
+from tests.system.team_machines import HOST, Machine, status_of
 
 pytestmark = pytest.mark.system
 
-INVITE, JOIN, INVITE_MACHINE, REVOKE = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)[:4]
+INVITE, JOIN, INVITE_MACHINE, REVOKE = read_section_blocks("forges.md", "Invite a colleague")
 
 
 @pytest.mark.extended
@@ -27,11 +28,12 @@ def test_a_colleague_and_a_machine_join_work_and_are_revoked(tmp_path, start):
         assert "start it with --listen ADDRESS" in pat.types("swoosh invite grace").stderr
         pat.does("swoosh task add --id one 'The first'; swoosh agent --once --name ada -- touch one; swoosh stop")
 
-        command = pat.does(INVITE.replace("10.0.0.7", HOST)).splitlines()[-1]
+        without_agents = INVITE.replace(" --agent claude", "")  # so that the invited machines do the work
+        command = pat.does(without_agents.replace("10.0.0.7", HOST)).splitlines()[-1]
         assert re.sub(r"invite-\S+", "invite-…", command) == JOIN.splitlines()[1]
         assert status_of(f"http://{HOST}:{port}/state?project=atlas") == 401
         pat.does("swoosh task add --id two 'The second' --after one")
-        clone = JOIN.splitlines()[0].replace("git@forge.example:team/atlas.git", remote.as_uri())
+        clone = JOIN.splitlines()[0].replace("https://forge.example/team/atlas.git", remote.as_uri())
         hers = grace.starts(f"{clone}\nexec {command} --count 1")
         hers.wait_for_log_pattern("two is merged as")
         assert f'@{HOST}:{port}"]' in (grace.clone / ".git" / "swoosh" / "cluster.toml").read_text(), "with a pin"

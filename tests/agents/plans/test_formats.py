@@ -13,7 +13,7 @@ from cluster.agents.policy.plans.model import PlanError, PlanFormat
 from cluster.agents.policy.plans.validation import validate_plans
 
 SAMPLES = Path(__file__).parent / "samples"
-MANUAL = Path(__file__).parents[3] / "docs" / "plans.md"
+EXAMPLES = Path(__file__).parent / "format_examples.md"
 SPEC_KIT, KIRO = "specs/001-loans/tasks.md", "kiro/reminders/tasks.md"
 
 
@@ -331,9 +331,9 @@ def test_files_from_windows_are_read_the_same(tmp_path, encoding):
         assert read_plan(copy / each.name, copy) == sample(each.name)
 
 
-def test_each_example_in_the_manual_is_read_as_the_manual_says():
+def test_the_smallest_plan_of_each_format_gives_the_expected_ids():
     examples = re.findall(
-        r"^`([^`\n]+)`:\n\n```\w+\n(.*?)^```\n\n(This gives .*?)\n\n", MANUAL.read_text(), re.M | re.S
+        r"^`([^`\n]+)`:\n\n```\w+\n(.*?)^```\n\n(This gives .*?)$", EXAMPLES.read_text(), re.M | re.S
     )
     plans = [parse_plan(text, name) for name, text, _ in examples]
     assert {plan.format for plan in plans} == set(PlanFormat)
