@@ -13,13 +13,14 @@ import yaml
 
 from chaos.live.outside import DEPLOY
 from cluster import config
+from tests.docs.sections import read_section
 from tests.helpers.needs import needs
 from tests.helpers.terminal import swoosh
 
 pytestmark = needs("docker")
 
 STACK = DEPLOY / "swarm" / "stack.yaml"
-GUIDE = (DEPLOY.parent / "docs" / "swarm.md").read_text()
+GUIDE = read_section("deploy.md", "Docker Swarm")
 VARIABLES = {"SWOOSH_IMAGE": "r.example/swoosh", "SWOOSH_HAPROXY_IMAGE": "r.example/lb", "SWOOSH_NETWORK": "net"}
 NODES = ("node-1", "node-2", "node-3")
 

@@ -17,13 +17,13 @@ from tests.docs.pages import DOCS, blocks
 
 
 def test_the_example_of_a_policy_is_one() -> None:
-    (text,) = [each for each in blocks("reference/policy.md", "toml") if "[[rules]]" in each]
+    (text,) = [each for each in blocks("security.md", "toml") if "[[rules]]" in each]
     found = policy.decode_policy(tomllib.loads(text))
     assert (found.verdicts["acme-key"], found.verdicts["bearer-token"]) == ("quarantine", "redact")
 
 
 def test_the_middleware_for_old_producers_can_be_imported() -> None:
-    (program,) = blocks("compatibility.md", "python")
+    (program,) = [each for each in blocks("clients.md", "python") if "Shim(" in each]
     names: dict[str, Any] = {}
     exec(program, names)
     assert callable(names["shim"].middleware)
@@ -33,7 +33,7 @@ SECTIONS = {table.name: table.section for table in list_config_tables() if all(k
 """Those that may stand alone: no key of theirs is required."""
 
 
-@pytest.mark.parametrize("page", ["councils.md", "integrations.md", "forges.md", "whoosh.md"])
+@pytest.mark.parametrize("page", ["councils.md", "deploy.md", "operations.md", "forges.md", "whoosh.md"])
 def test_the_examples_of_configuration_have_no_unknown_key(page: str) -> None:
     found = [(name, values) for text in blocks(page, "toml") for name, values in tomllib.loads(text).items()]
     sections = [msgspec.convert(values, SECTIONS[name]) for name, values in found if name in SECTIONS]

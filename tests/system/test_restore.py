@@ -1,4 +1,4 @@
-"""A disaster, rehearsed with the commands of docs/backup.md: two of three disks are gone, and callers go on."""
+"""A disaster, rehearsed with the commands of docs/recovery.md: two of three disks are gone, and callers go on."""
 
 from __future__ import annotations
 

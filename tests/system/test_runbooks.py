@@ -1,4 +1,4 @@
-"""The most needed runbooks of docs/troubleshooting.md and docs/backup.md, on real nodes.
+"""The most needed runbooks of docs/troubleshooting.md and docs/recovery.md, on real nodes.
 
 The fault is caused, `swoosh status` says what the page says, and the commands of the page repair it.
 """
@@ -110,7 +110,7 @@ async def test_a_damaged_store_is_replaced_as_that_of_a_lost_machine(nemesis: Ne
         FaultStep(do=FaultKind.FLIP, to=FaultTarget.FOLLOWER, file=StoreFileKind.CURRENT, ends_with=("DAMAGED",))
     )
     damaged = Runbook("A store is damaged or too old", cluster, fault)
-    lost, (victim,) = Runbook("One node is lost", cluster, fault, "backup.md"), fault.nodes
+    lost, (victim,) = Runbook("One node is lost", cluster, fault, "recovery.md"), fault.nodes
     assert not fault.wrong and last_reason(cluster, fault) == "the store cannot be opened"
     damaged.quotes("the store cannot be opened", "swoosh serve --config …/swoosh.toml --rejoin")
     cluster.start(victim, options=["--rejoin"])
@@ -120,7 +120,7 @@ async def test_a_damaged_store_is_replaced_as_that_of_a_lost_machine(nemesis: Ne
     assert re.search(rf"{victim} .* [0-9a-f]{{32}}", listed.stdout)
     replaced = await lost.run("swoosh member replace", answer="y\n", options="--endpoint URL")
     assert "in its place? [y/N]" in replaced.stderr
-    lost.shows("faults left: 1")
+    lost.quotes("swoosh health", "healthy")
     await says(cluster, "faults left: 1")
 
 
@@ -150,7 +150,7 @@ async def test_a_clock_is_wrong(nemesis: Nemesis) -> None:
     await says(nemesis.cluster, "faults left: 1")
 
 
-async def test_a_fault_becomes_a_line_of_the_manual(nemesis: Nemesis) -> None:
+async def test_a_fault_becomes_a_line_of_the_table(nemesis: Nemesis) -> None:
     (row,) = (each for each in faults.ROWS if each.name == "a follower freezes")
     line = await faults.measured(nemesis, row)
     assert line.startswith("| a follower freezes | does not answer: it is frozen or cut off | ")
