@@ -844,6 +844,7 @@ paths:
       parameters: [{name: page, in: path, required: true, schema: {type: string}}]
       responses:
         "200": {description: The page, content: {text/markdown: {schema: {type: string}}}}
+        "301": {$ref: "#/components/responses/PageMoved"}
         "401": {$ref: "#/components/responses/Unsigned"}
         "404": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
@@ -853,13 +854,14 @@ paths:
     get:
       tags: [health]
       operationId: docBelow
-      summary: "A page from the manual's folder `reference` or `decisions`"
+      summary: "A page from the manual's folder `reference`"
       security: [{}]
       parameters:
         - {name: folder, in: path, required: true, schema: {type: string}}
         - {name: page, in: path, required: true, schema: {type: string}}
       responses:
         "200": {description: The page, content: {text/markdown: {schema: {type: string}}}}
+        "301": {$ref: "#/components/responses/PageMoved"}
         "401": {$ref: "#/components/responses/Unsigned"}
         "404": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
@@ -1693,6 +1695,10 @@ components:
                   admitted: {type: boolean, description: "If false, the request was not applied and never will be. If true, its outcome is unknown"}
                   status: {const: cold}
                   missing: {type: array, items: {type: string}}
+    PageMoved:
+      description: "The page was part of an earlier manual"
+      headers: {Location: {schema: {type: string}, description: The page or section that has replaced it}}
+      content: {text/plain: {schema: {type: string}}}
     ProbeHolds: {description: "The probe passes", content: {text/plain: {schema: {type: string}}}}
     ProbeFails:
       description: "The probe fails. The body gives the reason in one line"

@@ -1,6 +1,6 @@
 """Serves the web page at `GET /` with its files, and the manual as text for agents.
 
-`/llms.txt` lists the manual's pages.
+`/llms.txt` lists the manual's pages. A page of an earlier manual redirects to the one that has replaced it.
 
 The web page shows the responses of the other routes and changes nothing. The files in static/ are served as they are.
 """
@@ -15,6 +15,7 @@ from aiohttp import web
 from cluster.agents.policy.views import page_files
 from cluster.agents.policy.views.page_files import PAGE_FILE_HEADERS
 from cluster.http import responses
+from cluster.http.moved_pages import MOVED_PAGES
 from swoosh.outcome import Code
 
 routes = web.RouteTableDef()
@@ -37,7 +38,8 @@ MANUAL_FILES = {
     for manual in _MANUAL_DIRS
     for path in (manual / "llms.txt", *(manual / "docs").rglob("*.md"))
 }
-PAGE_PATHS = frozenset({"/", *STATIC_FILES, *MANUAL_FILES})
+REDIRECTS = {f"/docs/{old}": f"/docs/{new}" for old, new in MOVED_PAGES.items()}
+PAGE_PATHS = frozenset({"/", *STATIC_FILES, *MANUAL_FILES, *REDIRECTS})
 
 
 @routes.get("/")
@@ -54,6 +56,8 @@ async def get_index_page(request: web.Request) -> web.Response:
 @routes.get("/docs/{folder}/{page}")
 async def get_static_file(request: web.Request) -> web.Response:
     """Respond with a script, style sheet or image of the web page, or with a page of the manual."""
+    if location := REDIRECTS.get(request.path):
+        return responses.build_redirect_response(location)
     data = STATIC_FILES.get(request.path) or MANUAL_FILES.get(request.path)
     if data is None:
         return responses.build_refusal_response(Code.NOT_FOUND, f"nothing is served at {request.path[:200]}")

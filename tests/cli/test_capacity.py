@@ -12,7 +12,7 @@ import pytest
 from cluster.cli import capacity
 from tests.helpers.terminal import swoosh
 
-FIGURES = (Path(__file__).resolve().parents[2] / "docs" / "benchmarks.md").read_text()
+FIGURES = (Path(__file__).resolve().parents[2] / "docs" / "figures.md").read_text()
 
 
 @pytest.mark.parametrize(
@@ -27,7 +27,7 @@ FIGURES = (Path(__file__).resolve().parents[2] / "docs" / "benchmarks.md").read_
     ],
 )
 def test_the_figures_are_those_of_the_manual(pattern: str, planned: int) -> None:
-    """New measurements go into docs/benchmarks.md and cluster/cli/capacity.py."""
+    """New measurements go into docs/figures.md and cluster/cli/capacity.py."""
     [figure] = re.findall(pattern, FIGURES, re.MULTILINE)
     assert int(figure.replace(",", "")) == planned
 

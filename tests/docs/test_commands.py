@@ -12,7 +12,8 @@ from cluster.cli.up import up
 from tests.docs.pages import DOCS, blocks
 from tests.helpers.source_tree import ROOT
 
-PAGES = [ROOT / "README.md", *sorted(DOCS.rglob("*.md"))]
+HELP_PAGE = DOCS / "reference" / "commands.md"  # tests/cli/test_help.py checks its examples
+PAGES = [ROOT / "README.md", *sorted(set(DOCS.rglob("*.md")) - {HELP_PAGE})]
 
 
 def typed(script: str) -> Iterator[list[str]]:
@@ -59,3 +60,10 @@ def test_a_command_exists_with_its_options(words: tuple[str, ...]) -> None:
 def test_commands_are_found_wherever_they_stand() -> None:
     script = """until swoosh a --b; do sleep 1; done\nx=$(swoosh c | awk 1)\necho swoosh\ncat | swoosh d - > file"""
     assert list(typed(script)) == [["a", "--b"], ["c"], ["d", "-"]]
+
+
+@pytest.mark.parametrize("page", ["figures.md", "decisions.md", "../CONTRIBUTING.md"])
+def test_the_named_make_targets_exist(page: str) -> None:
+    targets = re.findall(r"^([\w-]+):", (ROOT / "Makefile").read_text(encoding="utf-8"), re.MULTILINE)
+    named = re.findall(r"(?:^|`)make ([a-z][\w-]*)", (DOCS / page).read_text(encoding="utf-8"), re.MULTILINE)
+    assert named and set(named) <= set(targets)

@@ -5,7 +5,7 @@ import tomllib
 
 import pytest
 
-from docs.generate import anchor
+from docs.generate.markdown import anchor
 from tests.docs.pages import DOCS
 from tests.helpers.source_tree import ROOT
 
@@ -19,7 +19,7 @@ SOURCES = {
     "pause when the leader is killed": r"^\| from a kill of the leader to the next acknowledged step \| ([\d.]+ s)",
 }
 """For each row of the README's table, a pattern that finds its figure in the linked section of the benchmarks."""
-ROWS = re.findall(r"^\| \[(.+?)\]\(docs/benchmarks\.md#(.+?)\).* \| (.+) \|$", FIGURES, re.MULTILINE)
+ROWS = re.findall(r"^\| \[(.+?)\]\(docs/figures\.md#(.+?)\).* \| (.+) \|$", FIGURES, re.MULTILINE)
 
 
 def test_every_figure_links_to_the_benchmarks() -> None:
@@ -29,7 +29,7 @@ def test_every_figure_links_to_the_benchmarks() -> None:
 
 @pytest.mark.parametrize(("name", "heading", "figure"), ROWS, ids=[name for name, _, _ in ROWS])
 def test_a_figure_equals_that_of_the_benchmarks(name: str, heading: str, figure: str) -> None:
-    sections = (DOCS / "benchmarks.md").read_text(encoding="utf-8").split("\n## ")
+    sections = (DOCS / "figures.md").read_text(encoding="utf-8").split("\n## ")
     [section] = [each for each in sections if anchor(each.partition("\n")[0]) == heading]
     assert re.findall(SOURCES[name], section, re.MULTILINE) == [figure]
 

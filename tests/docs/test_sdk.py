@@ -1,19 +1,30 @@
-"""The programs of docs/sdk.md run as they stand, one after the other, and print what the page shows."""
+"""The programs for authors of clients run as they stand, one after the other, and print what their pages show."""
 
 import asyncio
+import os
 import re
 import subprocess
 import sys
 from collections.abc import Iterator
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
 
 from chaos.live import LiveCluster
-from tests.docs.pages import blocks
+from tests.docs.pages import DOCS, FENCED
+from tests.docs.sections import read_section_blocks
 from tests.helpers.source_tree import ROOT
 
-PROGRAMS = list(zip(blocks("sdk.md", "python"), blocks("sdk.md", "text"), strict=True))
+PAGES = [DOCS / "clients.md", DOCS / "reference" / "signatures.md", Path(__file__).with_name("sdk_programs.md")]
+
+
+def read_programs(page: Path) -> list[tuple[str, str]]:
+    """Return each Python program of a page that is followed by its output, together with that output."""
+    pairs = pairwise(FENCED.findall(page.read_text(encoding="utf-8")))
+    found = [(code, output) for (_, kind, code), (_, after, output) in pairs if (kind, after) == ("python", "text")]
+    assert found, f"{page} has no programs"
+    return found
 
 
 @pytest.fixture(scope="module")
@@ -33,8 +44,14 @@ def directory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 @pytest.mark.system
 def test_the_programs_print_what_the_page_shows(directory: Path) -> None:
     [endpoint] = re.findall(r'"http": ?"([^"]+)"', (directory / "my-cluster" / "cluster.json").read_text())
-    for program, shown in PROGRAMS:
+    for program, shown in (each for page in PAGES for each in read_programs(page)):
         here = re.sub(r"^NODES = .*$", f"NODES = [{endpoint!r}]", program, flags=re.MULTILINE)
         command = [sys.executable, "-c", here]
         done = subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False, timeout=60)
         assert (done.returncode, done.stdout) == (0, shown), f"{program}\n{done.stderr}"
+
+    [register_key] = read_section_blocks("clients.md", "Connect to a real cluster")
+    variables = {"SWOOSH_ENDPOINTS": endpoint, "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
+    command = ["sh", "-ec", f"{register_key}swoosh identity list > identities"]
+    subprocess.run(command, cwd=directory, env=os.environ | variables, check=True, timeout=60)
+    assert "surveyor" in (directory / "identities").read_text()

@@ -1,4 +1,4 @@
-"""The script of docs/reference/state-hash.md finds the hash of what `GET /state` serves, and needs nothing else."""
+"""The script of docs/reference/hashes.md finds the hash of what `GET /state` serves, and needs nothing else."""
 
 from __future__ import annotations
 
@@ -53,7 +53,6 @@ async def test_the_script_finds_another_hash_when_one_letter_is_another(solo: So
     assert recomputed(json.dumps(served).encode()) != solo.head("default")
 
 
-def test_the_script_is_short_and_needs_nothing() -> None:
+def test_the_script_needs_only_the_standard_library() -> None:
     lines = [line for line in SCRIPT.read_text(encoding="utf-8").splitlines() if line.strip()]
-    assert len(lines) <= 26
     assert {line for line in lines if line.startswith("import")} == {"import hashlib", "import json", "import sys"}

@@ -7,6 +7,7 @@ import pytest
 from cluster.http import page
 from tests.helpers.desk import Desk
 from tests.http.conftest import Caller, Serve
+from tests.released.surface import recorded
 
 BROWSER = {"Accept": "text/html,application/xhtml+xml,*/*;q=0.8"}
 
@@ -48,8 +49,23 @@ async def test_programs_read_the_docs_as_they_are(ask: Caller) -> None:
     assert shown.headers["Content-Type"] == "text/markdown; charset=utf-8" and "\n# Facts\n" in shown.text
 
 
+async def test_every_page_that_a_release_has_served_resolves_without_a_token(serve: Serve) -> None:
+    ask = await serve(Desk(read_tokens=("first",)))
+    for name in recorded("manual")["pages"]:
+        reply = await ask.get(f"/docs/{name}")
+        assert (reply.status, reply.headers["Content-Type"]) == (200, "text/markdown; charset=utf-8"), name
+
+
+async def test_a_moved_page_says_where_it_is_now(ask: Caller) -> None:
+    for path, location in page.REDIRECTS.items():
+        reply = await ask.get(path, allow_redirects=False)
+        assert (reply.status, reply.headers["Location"]) == (301, location)
+        assert location in reply.text
+
+
 async def test_an_unknown_file_gives_404(ask: Caller) -> None:
-    for path in ("/docs/none.md", "/docs/generate.py", "/page/none.js", "/page/index.html", "/page/..%2f..%2fapp.py"):
+    paths = ("/docs/none.md", "/docs/generate/files.py", "/page/none.js", "/page/index.html", "/page/..%2f..%2fapp.py")
+    for path in paths:
         assert (await ask.get(path)).status == 404
 
 

@@ -29,6 +29,7 @@ from prometheus_client.parser import text_string_to_metric_families
 import swoosh
 from cluster import config
 from cluster.cli import plugins
+from cluster.http.page import PAGE_PATHS
 from cluster.http.responses import STATUS
 from cluster.runtime.exits import ExitCode
 from cluster.telemetry.metrics import EXAMPLE_BOARDS, Gauges, Metrics
@@ -353,9 +354,14 @@ def codes() -> Part:
     return {**found, "exit": [f"{code.value} {code.name}" for code in ExitCode]}
 
 
+def manual() -> Part:
+    """The pages of the manual that a node serves or redirects."""
+    return {"pages": [path.removeprefix("/docs/") for path in PAGE_PATHS if path.startswith("/docs/")]}
+
+
 # --- recording --------------------------------------------------------------------------------------------------------
 
-PARTS = {part.__name__: part for part in (python, commands, routes, configuration, metrics, log_events, codes)}
+PARTS = {part.__name__: part for part in (python, commands, routes, configuration, metrics, log_events, codes, manual)}
 
 
 def recorded(part: str) -> Part:

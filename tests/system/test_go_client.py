@@ -1,4 +1,4 @@
-"""The Go client: its style, its own tests against three real nodes, and the program in docs/go.md."""
+"""The Go client: its style, its own tests against three real nodes, and the program in docs/clients.md."""
 
 import asyncio
 import os
@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from tests.docs.pages import blocks
+from tests.docs.sections import read_section_blocks
 from tests.helpers.needs import needs
 from tests.helpers.source_tree import ROOT
 
@@ -30,7 +30,7 @@ def test_it_passes_gofmt_and_go_vet():
 
 
 async def test_it_works_with_real_nodes(cluster, tmp_path):
-    [program], [shown], [setup] = (blocks("go.md", kind) for kind in ("go", "text", "sh"))
+    [program], [shown], [setup] = (read_section_blocks("clients.md", "Go", kind) for kind in ("go", "text", "sh"))
     for number, endpoint in enumerate(cluster.endpoints, 1):
         program = program.replace(f'"http://127.0.0.1:810{number}"', f'"{endpoint}"')
     (tmp_path / "main.go").write_text(program)

@@ -1,0 +1,102 @@
+"""Generates the reference of limits: all of swoosh/limits.py, and those of the agent layer that users notice."""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Iterator
+
+from cluster.agents.changes.files import PAGE_FILE_BYTES_MAX
+from cluster.agents.evidence.policy.conclusions import SLOW_CHECK_SECONDS
+from cluster.agents.evidence.reporting import REPORT_BYTES_MAX
+from cluster.agents.git.outgoing import SCANNED_FILE_BYTES_MAX
+from cluster.agents.plans.reading import MARKDOWN_LINES_MAX, PLAN_BYTES_MAX
+from cluster.agents.policy.scheduling.review_limits import REVIEWS_WITHOUT_VERDICT_MAX
+from cluster.agents.policy.submissions.gate_rules import LARGE_FILE_BYTES
+from cluster.agents.process import LOG_BYTES_MAX
+from cluster.agents.pull_requests.policy.feedback import CHECK_LOGS_MAX
+from cluster.agents.runner.launcher import ARGUMENT_BYTES_MAX, SILENCE_TIMEOUT_SECONDS
+from cluster.agents.runner.planning import CORRECTION_RUNS_MAX
+from cluster.agents.runner.worker import CONFLICT_RESOLUTIONS_MAX
+from cluster.agents.transcripts.files import TRANSCRIPTS_TOTAL_BYTES_MAX
+from cluster.agents.workspace.gate import UNSQUASHED_COMMITS_MAX
+from cluster.agents.workspace.gate_hooks import HOOK_TIMEOUT_SECONDS
+from cluster.agents.workspace.ports import PORTS_PER_WORKSPACE
+from cluster.agents.workspace.prepared import CACHED_SETUP_RESULTS_MAX
+from cluster.agents.workspace.resources import FREE_DISK_BYTES_MIN
+from cluster.agents.workspace.workspace import SETUP_TIMEOUT_SECONDS
+from docs.generate.markdown import render_page, render_table
+from swoosh import limits
+from swoosh.regions.board.fields import LEASE_MS_MAX, TASK_ID_CHARS_MAX
+from swoosh.regions.board.retries import FREE_RETRIES_MAX
+from swoosh.regions.board.returns import FREE_LOST_LEASES_MAX
+
+_INTRODUCTION = """\
+# Limits
+
+These limits are built into each release. Those that you can change are [options](commands.md),
+[configuration keys](configuration.md) and [settings](settings.md).
+
+## Coding agents
+"""
+
+_NODES = """\
+## Nodes
+
+A request that exceeds a limit whose name ends in `_MAX` is refused, and the reason states the limit. A name that ends
+in `_KEPT` says how many of the newest items the state keeps. Older ones are dropped, and nothing is refused."""
+
+_COUNT = {"": 1}
+_SECONDS = {"hours": 3_600, "minutes": 60, "seconds": 1}
+_BYTES = {"GiB": 1 << 30, "MiB": 1 << 20, "MB": 10**6, "bytes": 1}
+
+_AGENT_LIMITS = (
+    ("size of a plan file, or of all files of a plan folder", PLAN_BYTES_MAX, _BYTES),
+    ("lines of a plan in Markdown", MARKDOWN_LINES_MAX, _COUNT),
+    ("characters of a task's id", TASK_ID_CHARS_MAX, _COUNT),
+    ("corrections of an invalid plan before the planner's attempt fails", CORRECTION_RUNS_MAX, _COUNT),
+    ("longest lease on a task", LEASE_MS_MAX // 1_000, _SECONDS),
+    ("leases that may be lost in a row before a loss counts as a failed attempt", FREE_LOST_LEASES_MAX, _COUNT),
+    ("retries of a task that do not count as failed attempts", FREE_RETRIES_MAX, _COUNT),
+    ("times that an agent resolves conflicts within one attempt", CONFLICT_RESOLUTIONS_MAX, _COUNT),
+    ("reviews without a verdict after which a submission always needs a person", REVIEWS_WITHOUT_VERDICT_MAX, _COUNT),
+    ("time without output after which an agent may be stopped", SILENCE_TIMEOUT_SECONDS, _SECONDS),
+    ("size of a prompt that is passed as an argument or variable", ARGUMENT_BYTES_MAX, _BYTES),
+    ("free disk space that a new workspace needs", FREE_DISK_BYTES_MIN, _BYTES),
+    ("ports of a workspace, in `SWOOSH_PORTS`", PORTS_PER_WORKSPACE, _COUNT),
+    ("time for the setup command", SETUP_TIMEOUT_SECONDS, _SECONDS),
+    ("prepared workspaces that are kept for a repository", CACHED_SETUP_RESULTS_MAX, _COUNT),
+    ("time for a commit hook", HOOK_TIMEOUT_SECONDS, _SECONDS),
+    ("commits of an agent that a submission keeps unsquashed", UNSQUASHED_COMMITS_MAX, _COUNT),
+    ("size above which a new file in a submission counts as large", LARGE_FILE_BYTES, _BYTES),
+    ("size of a file that is scanned for secrets before a push", SCANNED_FILE_BYTES_MAX, _BYTES),
+    ("duration of the check above which extra test runs need `--evidence full`", SLOW_CHECK_SECONDS, _SECONDS),
+    ("size of all test reports of one run", REPORT_BYTES_MAX, _BYTES),
+    ("output of a command above which only its beginning and end are kept", LOG_BYTES_MAX, _BYTES),
+    ("size of all transcripts above which the oldest are deleted", TRANSCRIPTS_TOTAL_BYTES_MAX, _BYTES),
+    ("size of a file whose diff the page shows", PAGE_FILE_BYTES_MAX, _BYTES),
+    ("failed checks of a pull request whose logs are read", CHECK_LOGS_MAX, _COUNT),
+)
+
+
+def render_limits_page() -> str:
+    """List the limits of coding agents, and then those of nodes."""
+    rows = ((subject, _format_amount(amount, units)) for subject, amount, units in _AGENT_LIMITS)
+    return render_page(_INTRODUCTION, render_table(("limit", "value"), rows), _NODES, *_render_node_limits())
+
+
+def _format_amount(amount: float, units: dict[str, int]) -> str:
+    """Format a whole amount in the first of the units that divides it."""
+    unit = next(name for name, size in units.items() if amount % size == 0)
+    return f"{amount // units[unit]:,.0f} {unit}".strip()
+
+
+def _render_node_limits() -> Iterator[str]:
+    """List the constants of swoosh/limits.py, in its groups and with its comments."""
+    for line in inspect.getsource(limits).partition("import annotations\n")[2].splitlines():
+        if heading := re.fullmatch(r"# (.+?)\.?", line):
+            yield f"\n### {heading[1]}\n"
+        elif limit := re.fullmatch(r"([A-Z_]+) = [^#]+(?:# (.+))?", line):
+            value = getattr(limits, limit[1])
+            shown = ", ".join(map(str, value)) if isinstance(value, tuple) else f"{value:,}"
+            yield f"- `{limit[1]}` {shown}" + (f": {limit[2]}" if limit[2] else "")

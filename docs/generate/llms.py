@@ -1,0 +1,27 @@
+"""Generates llms.txt, the contents of the manual for programs."""
+
+from __future__ import annotations
+
+import re
+
+from docs.generate.paths import DOCS
+
+_INTRODUCTION = """\
+# SWOOSH
+
+> SWOOSH is a deterministic orchestrator for teams of AI agents, replicated with Raft, and a drop-in replacement for
+> WHOOSH. It takes a project from a design brief to reviewed work, and runs coding agents on git repositories.
+
+Each page is Markdown. A node serves this list as `/llms.txt`, the pages below `/docs/`, and its HTTP API as
+`/openapi.json`. A refusal always says what to do next. After a timeout the outcome is unknown: repeat the request with
+the same `idem_key`.
+"""
+
+
+def render_llms_txt() -> str:
+    """Copy the headings of docs/README.md, and the pages that it lists."""
+    contents = (DOCS / "README.md").read_text(encoding="utf-8")
+    lines = re.findall(r"^## .+|^- \[.+?\]\(\S+\.md\): .+", contents, re.MULTILINE)
+    return _INTRODUCTION + "".join(
+        f"\n{line}\n\n" if line.startswith("#") else line.replace("](", "](docs/", 1) + "\n" for line in lines
+    )
