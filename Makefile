@@ -64,7 +64,7 @@ check: $(STAMP) ## Check style, types, import directions and dependencies
 	[ -z "$$failed" ] || { echo "failed:$${failed#,}" >&2; exit 1; }
 
 .PHONY: docs
-docs: $(STAMP) ## Regenerate the generated pages (statechart, configuration, facts, codes, settings, limits, metrics, openapi.json)
+docs: $(STAMP) ## Regenerate the manual's reference, llms.txt and openapi.json from the code
 	@$(BIN)/python -m docs.generate
 
 .PHONY: test-system
@@ -150,7 +150,7 @@ agent-events: agent-tools ## Record the real agents' output again, for the fast 
 	@REWRITE=1 $(REAL_AGENTS) tests/real_agents/test_programs.py::test_the_events_say_what_happened
 
 .PHONY: faults
-faults: $(STAMP) ## Regenerate the manual's table of faults, by causing each on three real nodes
+faults: $(STAMP) ## Cause each common fault on three real nodes, and print how soon the status shows it
 	@$(BIN)/python -m chaos faults
 
 .PHONY: dashboards

@@ -8,7 +8,7 @@ info:
   description: |
     SWOOSH is a replicated state machine that records where each AI-agent project stands, and decides what may happen
     next. You can send any request to any node. docs/concepts.md explains the terms that are used here, and the Python
-    SDK (docs/sdk.md) does the signing and retrying for you.
+    SDK (docs/clients.md) does the signing and retrying for you.
 
     **Proposals.** To change a project, send a signed proposal for one transition of the statechart. The response is
     2xx once the change is committed, and 4xx if this attempt was refused. A 503 has the field `admitted`. If that is
@@ -1243,7 +1243,7 @@ paths:
       operationId: whooshGitea
       summary: "Receive a webhook from Gitea"
       description: |
-        Keeps the board in step with the repository's issues, as `/webhooks/github` does (docs/issues.md). In addition,
+        Keeps the board in step with the repository's issues, as `/webhooks/github` does (docs/forges.md#steer-from-the-forge). In addition,
         an issue titled "Design Brief" with the label `chorus-entrypoint` causes PROJECT_CREATED, and an issue with the
         label `bzzz-task` causes INGESTION_SOURCES_RESOLVED. Other events are ignored with 200. Gitea signs the request
         with HMAC-SHA256 in `X-Gitea-Signature`.
@@ -1270,7 +1270,7 @@ paths:
       operationId: webhookGithub
       summary: "Receive a webhook from GitHub"
       description: |
-        Keeps the board in step with the repository's issues (docs/issues.md). An issue becomes a task when a person with
+        Keeps the board in step with the repository's issues (docs/forges.md#steer-from-the-forge). An issue becomes a task when a person with
         write access releases it (TASKS_ADDED). The task follows edits of the issue until it is claimed (TASK_EDITED).
         It is dropped when the issue is closed (TASK_DROPPED), and reopened with the issue (TASK_REOPENED). Other events
         are ignored with 200. GitHub signs the request with HMAC-SHA256 in `X-Hub-Signature-256`.
@@ -1713,7 +1713,7 @@ components:
       type: object
       required: [current_state_hash, transition, inputs_hash, signer, idem_key, hlc]
       properties:
-        current_state_hash: {type: string, description: "The hash of the state on which the proposal is based, with the prefix `sha256-` or `sha256:`, or as bare hex. It may also be the hash of only the part that the transition concerns (docs/reference/state-hash.md). Use `genesis` for a new project, and for transitions marked `unseen` in the statechart if you have not read the state. In a signed batch, `@prev` stands for the result of the previous proposal"}
+        current_state_hash: {type: string, description: "The hash of the state on which the proposal is based, with the prefix `sha256-` or `sha256:`, or as bare hex. It may also be the hash of only the part that the transition concerns (docs/reference/hashes.md). Use `genesis` for a new project, and for transitions marked `unseen` in the statechart if you have not read the state. In a signed batch, `@prev` stands for the result of the previous proposal"}
         transition: {type: string, description: The canonical name or an alias}
         inputs_hash: {type: string, description: "SHA-256 over `swoosh/inputs/v1`, a line feed and the canonical bytes of `inputs`"}
         signer: {type: string, description: "`hmmm:pubkey:` and an Ed25519 key"}
@@ -2217,7 +2217,7 @@ components:
 
     MemberChange:
       type: [object, "null"]
-      description: The change of members in progress, as this node sees it (docs/members.md)
+      description: The change of members in progress, as this node sees it (docs/operations.md#add-and-remove-nodes)
       required: [stage, begun_at, members, adding, removing, waiting_for, ready]
       properties:
         stage: {enum: [catching_up, sealed]}
@@ -2591,7 +2591,7 @@ components:
         BeforeMs: {type: integer, description: Every event from before this time also counts as handled}
 
     Identity:
-      description: A registered key, or an invitation to register one (docs/teams.md)
+      description: A registered key, or an invitation to register one (docs/forges.md#invite-a-colleague)
       type: object
       required: [Name, Roles, Projects, Revoked]
       properties:
@@ -3006,7 +3006,7 @@ components:
         started_ms: {type: integer, description: "When this process has started, in milliseconds since 1970"}
         time_gaps:
           type: array
-          description: The parts of the log's time that no leader has observed, and no admin has accepted (docs/retention.md)
+          description: The parts of the log's time that no leader has observed, and no admin has accepted (docs/operations.md#retention)
           items:
             type: object
             required: [start_ms, end_ms]

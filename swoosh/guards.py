@@ -2,8 +2,8 @@
 
 A guard is a pure function of a Context. It refuses with a sentence that says what it found and what it needs, and
 passes with a sentence that justifies the transition in its Decision Record (Brief §6). A guard's docstring is its line
-in docs/statechart.md, and says what the guard reads and what it refuses. The rules of a single region are in regions/,
-not here.
+in docs/reference/statechart.md, and says what the guard reads and what it refuses. The rules of a single region are in
+regions/, not here.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Every preimage begins with ``swoosh/<kind>/v1`` and a line feed, so that values of different kinds never have the same
 hash. Hashes are written as ``sha256-<64 hex>``. The two-level state hash uses the bare hex digits, since those are the
-bytes that a reader concatenates (see docs/reference/state-hash.md).
+bytes that a reader concatenates (see docs/reference/hashes.md).
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ It is not a transition of the statechart, so nobody can propose it.
 RESTORE_INDEX_GAP = 1_000_000_000
 """Sets how many log indexes and terms a restored cluster skips.
 
-The earlier cluster may have continued after the backup, and callers, watchers and effect receivers remember the indexes
+The earlier cluster may have continued after the backup, and callers, watchers and provisioners remember the indexes
 and terms that it used. The gap keeps the restored cluster from using these numbers again.
 """
 

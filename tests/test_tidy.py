@@ -129,8 +129,13 @@ PLACES = (
     Place(
         thing="YAML",
         names="yaml",
-        homes=("swoosh/chart.py", "cluster/agents/plans/front_matter.py", "cluster/chaos/plan.py"),
-        advice="let chart.py read it; only other tools' front matter and chaos plans have readers of their own",
+        homes=(
+            "swoosh/chart.py",
+            "cluster/agents/plans/front_matter.py",
+            "cluster/chaos/plan.py",
+            "cluster/agents/policy/startup/suggested_checks.py",
+        ),
+        advice="let chart.py read it; only other tools' files and chaos plans have readers of their own",
     ),
     Place(
         thing="the error of decoding",

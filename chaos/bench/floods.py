@@ -228,7 +228,7 @@ async def conduct(names: Sequence[str], rounds: int, directory: Path) -> RunVerd
 
 
 def table(costs: Sequence[Cost]) -> list[str]:
-    """The other callers' median latency under each flood, as docs/benchmarks.md has it."""
+    """The other callers' median latency under each flood, as docs/figures.md has it."""
     limited = {cost.title: f"{cost.median_ms:,.0f} ms" for cost in costs if cost.limit}
     rows = [[cost.title, f"{cost.median_ms:,.0f} ms", limited[cost.title]] for cost in costs if not cost.limit]
     return markdown_table(["flood", "others' median, default settings", "with a rate limit"], "<>>", rows)

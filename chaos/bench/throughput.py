@@ -1,6 +1,6 @@
 """``make bench``: the rates that the SDK's requests get, beside Restate and etcd, and on each path into a cluster.
 
-The tables are printed as docs/benchmarks.md has them. All figures are added as a line to ``out/bench.jsonl``.
+The tables are printed in Markdown, for the manual. All figures are added as a line to ``out/bench.jsonl``.
 """
 
 from __future__ import annotations

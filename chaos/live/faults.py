@@ -1,4 +1,4 @@
-"""The table of faults in the manual, measured on three real nodes.
+"""Prints a table of what `swoosh status` shows after each common fault, measured on three real nodes.
 
 Each fault is caused as it happens to an operator. Then another node is asked what `swoosh status` shows, until it names
 the fault; then its cause ends, and the time until all is well again is taken. Nothing in the table is written by hand
@@ -23,13 +23,10 @@ from cluster.chaos.programs import UnsupportedOnMachine
 from cluster.cli.inspect import STATUS_TIMEOUT_SECONDS, ClusterHealth, fetch_health_of_endpoints, fetch_member_reports
 from cluster.runtime.exits import ExitCode
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "reference" / "faults.md"
-HEAD = """<!-- Written by `make faults`. Change the program, not this page. -->
-
-# Faults
+HEAD = """# Faults
 
 This table helps operators recognise a fault. Each row is a fault that `make faults` caused in a cluster of three real
-nodes, on a machine with two shared cores. It shows what `swoosh status` reported when another node was asked, in the
+nodes on this machine. It shows what `swoosh status` reported when another node was asked, in the
 column PROBLEM or as its overall verdict. If the faulty node exited, the row also has its exit code. The last column
 links to the steps for recovery.
 
@@ -158,21 +155,18 @@ async def measured(nemesis: Nemesis, row: Row) -> str:
     await nemesis.end_fault(fault)
     await cluster.wait_for("all to be well", lambda: is_well(cluster, fault))
     healed = time.monotonic() - began
-    place = f"[steps](../troubleshooting.md#{row.help})"
+    place = f"[steps](docs/troubleshooting.md#{row.help})"
     return f"| {row.name} | {said}{ending} | {after:.0f} s | {healed:.0f} s after {row.ending} | {place} |"
 
 
 async def conduct(names: list[str], directory: Path) -> None:
-    """Measure every fault, or only those with these names, and write the page."""
-    lines = {line.split("|")[1].strip(): line for line in PAGE.read_text("utf-8").splitlines() if line.startswith("|")}
+    """Measure every fault, or only those with these names, and print the table."""
+    print(HEAD, end="", flush=True)
     plan = Plan(why="What an operator sees.", steps=tuple(row.step for row in ROWS), disk_mb=DISK_MB)
     async with world(plan, directory) as nemesis:
         nemesis.cluster.start()
         for row in [row for row in ROWS if not names or row.name in names]:
             try:
-                lines[row.name] = await measured(nemesis, row)
+                print(await measured(nemesis, row), flush=True)
             except UnsupportedOnMachine as reason:
                 print(f"{row.name} was not measured: {reason}", file=sys.stderr)
-                continue
-            print(lines[row.name], file=sys.stderr, flush=True)
-            PAGE.write_text(HEAD + "".join(f"{lines[each.name]}\n" for each in ROWS if each.name in lines), "utf-8")

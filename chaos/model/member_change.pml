@@ -1,4 +1,4 @@
-/* A change of members, for the model checker Spin: docs/decisions/0040-a-seal-ends-a-configuration.md.
+/* A change of members, for the model checker Spin: docs/decisions.md#membership-changes.
  *
  * Two Raft groups share one log. An election is one step of a majority, and replication one step of two nodes. Any
  * step may be put off for ever, which stands for lost messages, partitions and stopped nodes. Snapshots, keys and

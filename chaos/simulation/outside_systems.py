@@ -1,4 +1,4 @@
-"""The outside systems of a simulated run: a license authority, an effect receiver, a library of Decision Records, and
+"""The outside systems of a simulated run: a license authority, a provisioner, a library of Decision Records, and
 the folder of the archive.
 
 The first two are the programs that users run. Faults of nodes do not touch them. Each can be out of order for a time,

@@ -2,5 +2,5 @@
 
 Everything here is a client of the cluster like any other. It uses the SDK and the ``git`` program, and never a node's
 internals. No ``__init__.py`` imports anything, so that a node can import a pure module without loading a driver.
-docs/architecture.md says what each package does.
+docs/architecture.md says where to change each behaviour.
 """

@@ -63,7 +63,7 @@ class UnusableDependencies(RepositoryError):
 
 
 class SandboxMode(StrEnum):
-    """Says how strictly the sandbox confines a command in a workspace. See docs/reference/sandbox.md."""
+    """Says how strictly the sandbox confines a command in a workspace. See docs/agents.md#the-sandbox."""
 
     OFF = "off"
     PROTECT = "protect"

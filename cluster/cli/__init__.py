@@ -19,7 +19,7 @@ from click.shell_completion import CompletionItem
 
 from cluster.cli import listing, plugins
 
-_COMMAND_GROUPS = {
+COMMAND_GROUPS = {
     "Run a cluster": {
         "dev": "dev",
         "init": "init",
@@ -112,11 +112,11 @@ _COMMON_COMMANDS = {
 """
 _HELP_ALL_META_KEY = "swoosh.help_all"
 _MODULES_BY_COMMAND = {
-    name: resolve_name(f".{module}", __name__) for group in _COMMAND_GROUPS.values() for name, module in group.items()
+    name: resolve_name(f".{module}", __name__) for group in COMMAND_GROUPS.values() for name, module in group.items()
 }
 for _plugin in plugins.import_plugin_packages():
     _its_own = {name: f"{_plugin.__name__}.commands.{name}" for name in _plugin.COMMANDS}
-    _COMMAND_GROUPS.setdefault(_plugin.TITLE, {}).update(_its_own)
+    COMMAND_GROUPS.setdefault(_plugin.TITLE, {}).update(_its_own)
     _MODULES_BY_COMMAND |= _its_own
     _COMMON_COMMANDS.update(_its_own)
 
@@ -131,7 +131,7 @@ class _LazyCommandGroup(click.Group):
         known = self.list_commands(ctx)
         shown = [name for name in known if name in _COMMON_COMMANDS or _HELP_ALL_META_KEY in ctx.meta]
         width = max(map(len, shown))
-        for title, group in _COMMAND_GROUPS.items():
+        for title, group in COMMAND_GROUPS.items():
             if rows := [(name.ljust(width), self._get_short_help(ctx, name)) for name in group if name in shown]:
                 with formatter.section(title):
                     formatter.write_dl(rows)

@@ -49,7 +49,8 @@ check_timeout_option = click.option(
 evidence_option = click.option(
     "--evidence",
     type=click.Choice(["off", "on", "full"]),
-    help="Test work before its review, also with the old tests; see docs/evidence.md. full does all of that even if "
+    help="Test work before its review, also with the old tests; see docs/review.md#read-the-result. "
+    "full does all of that even if "
     "the check takes more than five minutes. Default: on with --agent, else off.",
 )
 label_option = click.option(

@@ -57,7 +57,8 @@ def audit(
     """Verify who wrote, approved and checked the work in a history.
 
     It works offline, in any clone. REVISION is a branch, a commit or a range A..B; the default is HEAD and
-    swoosh/merged. The exit code is 1 if anything fails, and 2 if nothing could be audited. See docs/receipts.md.
+    swoosh/merged. The exit code is 1 if anything fails, and 2 if nothing could be audited. See
+    docs/review.md#audit-the-history.
     """
 
     async def read() -> tuple[Trust, list[str], audits.AuditResult]:

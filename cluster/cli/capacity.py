@@ -1,6 +1,6 @@
 """Implements ``swoosh plan-capacity``, which estimates one cluster's capacity and the number of clusters needed.
 
-The command contacts no node. Its constants come from the measurements in docs/benchmarks.md, and a test checks that
+The command contacts no node. Its constants come from the measurements in docs/figures.md, and a test checks that
 they still match that page.
 """
 
@@ -157,7 +157,7 @@ def plan_capacity(
         print_message("One cluster is enough.")
     else:
         print_message(
-            f"Run {wanted} clusters, and give each project to one of them: docs/operations.md, Several clusters."
+            f"Run {wanted} clusters, and give each project to one of them: docs/operations.md#several-clusters."
         )
     print_message(f"Each node writes up to {disk_gib:,} GiB a day.")
     if stays is None:

@@ -86,7 +86,7 @@ def dev(data: Path | None, port: int | None, kill_leader: bool, sample: bool, ag
 
     WHOOSH's routes need no token, and councils need no reviews. A node that is killed starts again after a few seconds.
     Other commands find this cluster and its key by themselves, unless they would use another one; `--cluster @dev`
-    always names it. See docs/quickstart.md.
+    always names it. See docs/start.md#your-first-cluster.
     """
     if kill_leader and (data or port):
         raise click.UsageError("--kill-leader finds the running cluster by itself; leave out --data and --port")

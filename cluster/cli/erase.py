@@ -108,7 +108,7 @@ def erase(connection: CommandConnection, project: str, yes: bool, again: bool, w
     """Erase a closed project from all nodes.
 
     All projects lose their earlier states. For a project that is erased already, the command only shows how far each
-    node is, and needs no key.
+    node is, and needs no key. Stop the project's callers first: what they send afterwards may be stored again.
 
     Exit 0 when every node is done, 75 while one is not or the outcome is unknown, and 1 if the erasure is refused.
     """

@@ -32,7 +32,7 @@ from swoosh.state import ForgeKind
     type=click.Choice([mode.value for mode in SandboxMode]),
     default=SandboxMode.OFF.value,
     show_default=True,
-    help="Limit what each project's setup command and check can access; see docs/reference/sandbox.md.",
+    help="Limit what each project's setup command and check can access; see docs/agents.md#the-sandbox.",
 )
 @click.option(
     "--forge",
@@ -44,7 +44,7 @@ from swoosh.state import ForgeKind
     "kind",
     type=click.Choice([kind.value for kind in ForgeKind]),
     help="Open pull requests at this kind of forge, but take no tasks from issues. Closing a pull request opens its "
-    "task again.",
+    "task again. Without --project or --forge-api, the token is sent to whatever host a project names.",
 )
 @create_forge_options_decorator()
 @create_key_option("A key with the role proposer:execution; for councils, proposer:*")
@@ -65,7 +65,7 @@ def helper(
 
     Run it beside a cluster on servers, to merge without a `swoosh up` for each project. This machine must reach the
     projects' repositories. It runs each project's check, and thus code that agents wrote, with your rights unless
-    --sandbox limits them. See docs/merging.md.
+    --sandbox limits them. See docs/deploy.md#the-helper.
     """
     from cluster.agents.credentials import FORGE_CREDENTIALS
     from cluster.agents.forges.tokens import ForgeTokenMissing, TokenFinder, hide_forge_tokens

@@ -524,7 +524,7 @@ def _get_lifecycle_phase(phases: Mapping[str, str]) -> str | None:
 def state(connection: CommandConnection, project: str, projection: str, consistency: str, at: str | None) -> None:
     """Show a project's state: the phase and hash of each region.
 
-    A region is one part of the state, such as tasks or council. See docs/statechart.md.
+    A region is one part of the state, such as tasks or council. See docs/reference/statechart.md.
     """
 
     async def ask(client: Client) -> Any:

@@ -60,7 +60,8 @@ def warn_of_plain_http(endpoints: tuple[str, ...]) -> None:
     """
     if plain := [each for each in endpoints if each.startswith("http:") and not is_loopback_url(each)]:
         print_message(
-            f"Traffic to {', '.join(plain)} is not encrypted; use it only in a network that you trust (docs/tls.md)."
+            f"Traffic to {', '.join(plain)} is not encrypted; use it only in a network that you trust "
+            "(docs/security.md#tls-for-callers)."
         )
 
 

@@ -146,6 +146,8 @@ def rotate(home: Path) -> None:
 
     The node in the directory HOME gets a new age identity. Its secrets are encrypted again, for that identity and for
     the other recipients.
+
+    If HOME is a copy, as with Kubernetes, give the node the new *.age files before the new identity. Then restart it.
     """
     try:
         held = _load_secret_decryptor(home)

@@ -108,6 +108,10 @@ def install(agents: tuple[str, ...], yes: bool) -> None:
 
     It shows the changes to their files, and asks before it writes them. AGENT is claude, codex, gemini, opencode,
     cursor or vscode. Default: those that are on this machine.
+
+    Codex, Gemini CLI, Cursor and VS Code get their workspaces in the folder .swoosh of your checkout. Git ignores it,
+    but you may have to tell a test runner such as Jest to do so too. For `codex exec`, add `required = true` to the
+    server's table in .codex/config.toml, or it does not wait for the server to start.
     """
     from cluster.agents.git.command import GitError
     from cluster.agents.home import find_repository_home

@@ -1,5 +1,5 @@
 """Implements ``swoosh member change``, which guides an operator through a change of the cluster's members
-(docs/members.md).
+(docs/operations.md#add-and-remove-nodes).
 
 The command keeps no state of its own. It reads the change's progress from the cluster, and finds the nodes that it has
 already created in the cluster's directory. So the command can be run again after any interruption.
@@ -194,7 +194,7 @@ class MemberChangeCommand:
         if not members.change and BEGUN not in (chart := await fetch_active_chart(client)).cluster.transitions:
             exit_with_error(
                 f"the cluster runs statechart {chart.version} of an older release, which cannot change members. "
-                "Upgrade every node, run `swoosh upgrade activate`, and try again (docs/operations.md#upgrade)"
+                "Upgrade every node, run `swoosh upgrade activate`, and try again (docs/upgrades.md#upgrade-a-cluster)"
             )
         return members
 
@@ -283,7 +283,7 @@ class MemberChangeCommand:
     def _validate_new_addresses(self, new: Mapping[str, Address], members: MembersRegion) -> None:
         present = self._get_member_addresses(members)
         if any(port == 0 for _, port in present.values()):
-            exit_with_error("this node has no fixed port for other nodes; see docs/members.md#grow-a-single-node")
+            exit_with_error("this node has no fixed port for other nodes; see docs/operations.md#grow-a-single-node")
         users = {format_address(address): name for name, address in present.items()}
         users |= {url.partition("//")[2]: name for name, url in self.files.urls.items() if name in members.nodes}
         for name, http in new.items():

@@ -41,6 +41,9 @@ def show_policy(path: Path | None, output: str) -> None:
     """Show the rules of a policy, and the verdict for each.
 
     Without PATH, it shows the built-in policy. A file is checked as a node would check it.
+
+    For each rule, the first entry of [[verdicts]] that matches its name, tag or severity applies. A pattern matches
+    only at the start of a token, and each count takes as many characters as it can.
     """
     found = load_policy_or_exit(path)
     rows = [(rule.name, rule.severity, ", ".join(rule.tags), found.verdicts[rule.name]) for rule in found.rules]

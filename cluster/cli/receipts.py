@@ -26,7 +26,7 @@ def receipts() -> None:
 def push(remote: str | None) -> None:
     """Add your receipts to those of a git remote.
 
-    REMOTE is by default the git setting swoosh.remote, or else origin. See docs/receipts.md.
+    REMOTE is by default the git setting swoosh.remote, or else origin. See docs/review.md#audit-the-history.
     """
     remote, _, after = _push_or_fetch_receipts(ReceiptStore.push_to_remote, remote)
     print_message(f"Receipts on {remote}: {after}." if after else "This repository has no receipts to push.")
@@ -37,7 +37,7 @@ def push(remote: str | None) -> None:
 def fetch(remote: str | None) -> None:
     """Add the receipts of a git remote to yours.
 
-    REMOTE is by default the git setting swoosh.remote, or else origin. See docs/receipts.md.
+    REMOTE is by default the git setting swoosh.remote, or else origin. See docs/review.md#audit-the-history.
     """
     remote, before, after = _push_or_fetch_receipts(ReceiptStore.fetch_from_remote, remote)
     none = f"{remote} has no receipts. Whoever has taken the work sends them with `swoosh receipts push`."

@@ -161,7 +161,7 @@ def set(
     """Remove records, idempotency keys and finished tasks from the nodes once they are older than PERIOD.
 
     PERIOD is a number with a unit (y, w, d, h, min or s), such as 90d. `forever` keeps everything, and is the default.
-    A request that is retried after the period is a new request. See docs/retention.md.
+    A request that is retried after the period is a new request. See docs/operations.md#retention.
     """
     _exit_if_retention_cannot_be_set(connection, project)
     if 0 < period < limits.RETENTION_MS_USUAL_MIN and not allow_short:

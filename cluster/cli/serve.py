@@ -193,7 +193,7 @@ def replace_store_for_rejoin(settings: NodeConfig, genesis: Genesis, chart: Char
     """
     if len(settings.members) == 1:
         reason = "a single node has no cluster to rejoin; make a new one from its store or a backup"
-        exits.exit_fatally(ExitCode.MISCONFIGURED, reason, next="docs/backup.md#a-majority-is-lost")
+        exits.exit_fatally(ExitCode.MISCONFIGURED, reason, next="docs/recovery.md#a-majority-is-lost")
     found = store_files.diagnose_store(settings)
     if found.rejoining or (found.exit_code is None and store_files.is_snapshot_install_pending(settings)):
         return  # the process restarts itself with --rejoin to install a snapshot

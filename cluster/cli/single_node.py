@@ -73,7 +73,7 @@ def _iter_startup_notices(asked: SingleNodeOptions, home: Path, found: NodeConfi
     made = "made now" if made_now else "as it was made"
     yield (
         f"a cluster of one node, {made} in {home}: its data is only on this disk; keys are in {home / 'keys'}; "
-        "for three nodes, see docs/members.md#grow-a-single-node"
+        "for three nodes, see docs/operations.md#grow-a-single-node"
     )
     if asked.insecure and not found.load_genesis().insecure:
         yield "SWOOSH_INSECURE_SIGNERS=1 is ignored: this cluster was made without it, and takes signed proposals only"

@@ -78,7 +78,7 @@ def take(
     """Put merged work onto your branch, with one commit for each task.
 
     It takes all work that your branch lacks, or each TASK with those that it depends on. The commits have your name and
-    signature. If it cannot finish, it changes nothing. See docs/taking.md.
+    signature. If it cannot finish, it changes nothing. See docs/review.md#take-the-work.
     """
     if branch is not None and not branch:
         raise click.BadParameter("the name is empty", param_hint="--branch")

@@ -83,7 +83,7 @@ def _parse_ip_address(_context: click.Context, _option: click.Parameter, value: 
     multiple=True,
     type=EXISTING_PLAN_PATH,
     help="A file or folder of tasks, such as a Markdown checklist with lines like `- [ ] Do this`. Later edits to "
-    "it reach the board. See docs/plans.md for other formats. May be repeated.",
+    "it reach the board. See docs/agents.md#give-them-tasks for other formats. May be repeated.",
 )
 @click.option("--tag", metavar="NAME", help="Follow only this tag of a Task Master file. Default: all its tags.")
 @click.option(
@@ -173,7 +173,7 @@ def _parse_ip_address(_context: click.Context, _option: click.Parameter, value: 
 @click.option(
     "--sandbox",
     type=click.Choice([mode.value for mode in SandboxMode]),
-    help="Limit what agents, setup and check can access; see docs/reference/sandbox.md. "
+    help="Limit what agents, setup and check can access; see docs/agents.md#the-sandbox. "
     "Default: protect with --agent, else off.",
 )
 @click.option(
@@ -203,7 +203,8 @@ def _parse_ip_address(_context: click.Context, _option: click.Parameter, value: 
     metavar="URL",
     envvar=NOTIFY_URLS_VARIABLE,
     help="Send a notification to this URL when something needs you or all is done, such as ntfys://ntfy.sh/TOPIC. "
-    f"See docs/notifications.md. May be repeated. {NOTIFY_URLS_VARIABLE} keeps the URLs out of the command line.",
+    "See docs/agents.md#notifications. May be repeated. "
+    f"{NOTIFY_URLS_VARIABLE} keeps the URLs out of the command line.",
 )
 @click.option("--nodes", type=click.Choice(["1", "3"]), help="How many nodes to run. Default: 1.")
 @click.option(
@@ -228,7 +229,8 @@ def _parse_ip_address(_context: click.Context, _option: click.Parameter, value: 
     "--listen",
     metavar="ADDRESS",
     callback=_parse_ip_address,
-    help="Let invited machines reach the nodes at this IP address (see docs/teams.md). It is remembered; '' for none.",
+    help="Let invited machines reach the nodes at this IP address (see docs/forges.md#invite-a-colleague). "
+    "It is remembered; '' for none.",
 )
 @click.option(
     "--join",

@@ -279,7 +279,7 @@ def _format_no_token_message(file: ConfigFile) -> str:
 
 def policy(path: Path) -> SecretPolicy:
     """Load the secret policy, which says what requests may not contain, from the file ``path``
-    (docs/reference/policy.md).
+    (docs/security.md).
 
     Raises:
         Misconfigured: The file cannot be read, or does not hold a policy.

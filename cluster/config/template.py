@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from cluster.config.values import Address, format_address
 
 _CONFIG_TEMPLATE = """\
-# One node of a SWOOSH cluster. docs/configuration.md has all keys with their defaults. A variable overrides a key:
-# http.listen is SWOOSH_HTTP_LISTEN.
+# One node of a SWOOSH cluster. docs/reference/configuration.md has all keys with their defaults. A variable overrides a
+# key: http.listen is SWOOSH_HTTP_LISTEN.
 node = "{node}"
 cluster_id = "{cluster_id}"
 genesis = "../genesis.json"

@@ -64,7 +64,7 @@ POST_WAIT_SECONDS_MIN = 1.0
 """A POST may wait this many seconds for its outcome, even with `Prefer: wait=0`.
 
 Otherwise the node would verify the request only to refuse it as late, and its caller could repeat such requests without
-a pause (docs/decisions/0039-only-a-limit-stops-a-flood.md).
+a pause (docs/decisions.md#no-throttling-by-default).
 """
 READ_THROTTLE = web.AppKey("read_throttle", ReadThrottle)
 BODY_REQUEST_KEY = web.RequestKey("body", bytes)

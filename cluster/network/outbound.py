@@ -55,7 +55,7 @@ Forwarded proposals cannot use all of these connections, so other messages alway
 CONNECTIONS_PER_SYSTEM = 32
 """Limits the connections to one outside address.
 
-The limit is enough for the effect receiver, BUBBLE and SLURP together, because the timeout of a request includes its
+The limit is enough for the provisioner, BUBBLE and SLURP together, because the timeout of a request includes its
 wait for a connection.
 """
 PEER_KEEPALIVE_SECONDS = 30.0

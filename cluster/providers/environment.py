@@ -1,6 +1,6 @@
-"""Provisions and reverts the assets of project environments through the effect receiver, and checks their health.
+"""Provisions and reverts the assets of project environments through the provisioner, and checks their health.
 
-The effect receiver is the operator's service that creates and removes assets. While the committed state of an asset is
+The provisioner is the operator's service that creates and removes assets. While the committed state of an asset is
 REQUESTED or REVERTING, the leader keeps sending the request to the receiver under the same id, until the receiver
 responds with a receipt. The leader then proposes the receipt under the node's key. So the next leader can continue at
 the same point, and a receiver that knows the id does nothing twice. Each call carries the term and the log index at
@@ -47,13 +47,13 @@ PROJECTS_PER_POLL = 200
 RETRY_SECONDS = 1.0
 """The leader pauses for this many seconds before it repeats an effect request.
 
-A request is repeated if the effect receiver is still working, or if its receipt did not get into the log.
+A request is repeated if the provisioner is still working, or if its receipt did not get into the log.
 """
 FACT_LIFETIME_MS = 120_000
 WITHDRAWN_FACT_LIFETIME_MS = 1_000
 """A fact cannot be deleted, so the leader withdraws a fact by recording it again with this short lifetime."""
 HEALTH_CHANGE_THRESHOLD = 3
-"""The effect receiver must report a changed health status this many times in a row before the change is recorded,
+"""The provisioner must report a changed health status this many times in a row before the change is recorded,
 so that brief changes are ignored.
 """
 
@@ -63,7 +63,7 @@ _HEALTH_CHECKED_PHASES = ("HEALTHCHECK", "READY", "DEGRADED")
 
 T = TypeVar("T")
 ProjectJob = Callable[[LeaderTermContext, str], Awaitable[float]]
-"""Runs one call to the effect receiver, or one update of a fact, for a project.
+"""Runs one call to the provisioner, or one update of a fact, for a project.
 
 It returns the seconds until the job may be due again.
 """
@@ -96,7 +96,7 @@ class EffectReceiverSettings(OutsideSystemSettings, frozen=True):
 
 
 class EffectReceipt(msgspec.Struct, frozen=True):
-    """Holds the effect receiver's response once it has applied or reverted an effect."""
+    """Holds the provisioner's response once it has applied or reverted an effect."""
 
     receipt: str
 
@@ -105,20 +105,20 @@ class EffectReceipt(msgspec.Struct, frozen=True):
 
 
 class FreeCapacity(msgspec.Struct, frozen=True):
-    """Holds the effect receiver's report of how many units of capacity it has left."""
+    """Holds the provisioner's report of how many units of capacity it has left."""
 
     units_free: Count
 
 
 class EnvironmentHealth(msgspec.Struct, frozen=True):
-    """Holds the effect receiver's report of the health of a project's environment."""
+    """Holds the provisioner's report of the health of a project's environment."""
 
     status: Literal["green", "amber", "red"]
     detail: str = ""
 
 
 class EnvironmentProvisioner:
-    """Calls the effect receiver to provision and revert the assets of all projects, and records its capacity and
+    """Calls the provisioner to provision and revert the assets of all projects, and records its capacity and
     health as facts. It runs as a provider on the leader.
     """
 
@@ -212,7 +212,7 @@ class EnvironmentProvisioner:
     async def _propose_receipt(
         self, leadership: LeaderTermContext, project_id: str, name: str, asset: Asset, receipt: str
     ) -> bool:
-        """Propose the effect receiver's ``receipt`` for an asset.
+        """Propose the provisioner's ``receipt`` for an asset.
 
         Return True if the proposal was accepted or the asset is no longer pending. Return False if the request to the
         receiver and the proposal must be repeated.
@@ -305,7 +305,7 @@ class EnvironmentProvisioner:
 
 
 def compute_effect_id(cluster_id: str, project_id: str, name: str, asset: Asset) -> str:
-    """Return the id by which the effect receiver recognises a repeated request for ``asset``.
+    """Return the id by which the provisioner recognises a repeated request for ``asset``.
 
     Proposers may reuse an effect's name in another allocation or project, so the id also covers the log index.
     """
@@ -314,9 +314,9 @@ def compute_effect_id(cluster_id: str, project_id: str, name: str, asset: Asset)
 
 
 def is_from_effect_receiver(registry: SharedRegistry, health: StoredFact) -> bool:
-    """Return whether the fact ``health`` came from the effect receiver.
+    """Return whether the fact ``health`` came from the provisioner.
 
-    A node signs the facts from the effect receiver. An outside probe signs with its own key instead.
+    A node signs the facts from the provisioner. An outside probe signs with its own key instead.
     """
     provider = registry.cluster.identities.entries.get(health.provider)
     return provider is not None and "node" in provider.roles
@@ -337,7 +337,7 @@ def _find_pending_asset(leadership: LeaderTermContext, project_id: str) -> tuple
 
 
 def _decode_response(reply: Reply, kind: type[T]) -> T:
-    """Decode the body of the effect receiver's response as the given type.
+    """Decode the body of the provisioner's response as the given type.
 
     Raises:
         ProviderTaskError: the response does not follow the protocol.

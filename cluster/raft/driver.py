@@ -15,7 +15,7 @@ inside a tick ends the process: the core may be half-way through a handler, and 
 consistent.
 
 Each set of members is a Raft group of its own. When a node has applied the seal, which is the entry that ends one, the
-driver builds the core and all that counts majorities anew (docs/decisions/0040-a-seal-ends-a-configuration.md). A node
+driver builds the core and all that counts majorities anew (docs/decisions.md#membership-changes). A node
 that is not among the members has no links and no ticks, and gets its entries through `apply_fetched`.
 
 The driver never retries a proposal and never guesses its result: if it cannot know, it reports `CommitResult.UNKNOWN`.

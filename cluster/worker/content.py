@@ -2,7 +2,8 @@
 
 The hash covers the kind of every entry, the SHA-256 of its bytes, and its path, in the byte order of the paths. It does
 not include commits, dates or git's own hashes. So a repository converted from SHA-1 to SHA-256, a tarball and a
-checkout of the same files have the same content hash (docs/reference/content-hash.md has a script that recomputes it).
+checkout of the same files have the same content hash (docs/reference/hashes.md#content-hash has a script that
+recomputes it).
 
 This module has no side effects and must never open a file. Paths are bytes, because a tree may have names that are not
 valid text. `validation` decides whether a name is acceptable, since content needs a hash before it can be judged.

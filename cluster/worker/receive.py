@@ -1,4 +1,4 @@
-"""Implements ``swoosh worker receive``, an effect receiver that creates a directory for each provisioned asset.
+"""Implements ``swoosh worker receive``, a provisioner that creates a directory for each provisioned asset.
 
 * ``ROOT/ledger.jsonl`` records every request, in order.
 * ``ROOT/assets/PROJECT/ASSET/`` is the directory of a current asset.
@@ -35,7 +35,7 @@ RequestHandler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 class FileRequestLedger:
-    """Stores the effect receiver's ledger as lines in a file.
+    """Stores the provisioner's ledger as lines in a file.
 
     Each line is on disk before `append` returns. A lock ensures that only one program has the file open.
 
@@ -109,7 +109,7 @@ def _to_safe_file_name(name: str) -> str:
 
 
 def build_receiver_app(receiver: EffectReceiver, token: str = "") -> web.Application:
-    """Build the HTTP application with the effect receiver's routes.
+    """Build the HTTP application with the provisioner's routes.
 
     If ``token`` is not empty, every request must send it as a bearer token.
     """
@@ -140,7 +140,7 @@ def build_receiver_app(receiver: EffectReceiver, token: str = "") -> web.Applica
 async def serve_receiver(
     root: Path, host: str, port: int, *, units: int, token: str, say: Callable[[str], None]
 ) -> None:
-    """Run an effect receiver that stores its ledger and assets below ``root``, until SIGTERM or SIGINT arrives.
+    """Run a provisioner that stores its ledger and assets below ``root``, until SIGTERM or SIGINT arrives.
 
     Raises:
         OSError: The root directory or the port cannot be used.

@@ -1,4 +1,4 @@
-"""Implements the logic of an effect receiver, which provisions assets outside the cluster.
+"""Implements the logic of a provisioner, which provisions assets outside the cluster.
 
 It follows the rules for all receivers (docs/reference/effect-hooks.md), and is short enough to serve as an example:
 
@@ -56,7 +56,7 @@ class AssetEffectRequest(msgspec.Struct, frozen=True):
 
 
 class RequestLedger(Protocol):
-    """Declares a store for the effect receiver's requests, one per line. A line is durable once `append` has
+    """Declares a store for the provisioner's requests, one per line. A line is durable once `append` has
     returned.
     """
 

@@ -5,7 +5,7 @@
 #   sudo chown -R 10001:10001 cluster/node-*                                        # the user in the containers
 #   docker compose up -d --build
 #
-# Then move cluster/offline.key and cluster/ca.key to a safe place off this machine. See docs/operations.md#containers.
+# Then move cluster/offline.key and cluster/ca.key to a safe place off this machine. See docs/deploy.md#docker-compose.
 
 name: swoosh
 

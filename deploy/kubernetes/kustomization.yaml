@@ -7,7 +7,7 @@
 #   kubectl rollout status statefulset/swoosh
 #   kubectl delete -k first-start      # so that a node that loses its disk cannot start from its first store
 #
-# Keep the directory cluster/ in a safe place; it has all private keys. See docs/operations.md#kubernetes.
+# Keep the directory cluster/ in a safe place; it has all private keys. See docs/deploy.md#kubernetes.
 
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

@@ -1,5 +1,5 @@
 # Replaces the store of one node whose disk is lost or damaged. This patch starts that node once with --rejoin, and an
-# admin then accepts its new store. docs/backup.md#one-node-is-lost explains the procedure.
+# admin then accepts its new store. docs/recovery.md#one-node-is-lost explains the procedure.
 #
 # The example replaces swoosh-2; for another pod, change `node=` below. Then type in this directory:
 #

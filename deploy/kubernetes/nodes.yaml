@@ -5,7 +5,7 @@ metadata:
   labels: &labels {app.kubernetes.io/name: swoosh}
 spec:
   serviceName: swoosh-members
-  replicas: 3 # changing this number alone does not resize the cluster: see docs/members.md
+  replicas: 3 # changing this number alone does not resize the cluster: see docs/operations.md#add-and-remove-nodes
   ordinals: {start: 1}
   podManagementPolicy: Parallel # a node is ready only once a majority runs
   updateStrategy: {type: RollingUpdate} # one at a time, each after the last one is ready

@@ -1,5 +1,5 @@
 # Recovers from the loss of most disks. This patch keeps all nodes from starting until you have copied a restored
-# cluster onto their disks. docs/backup.md#a-majority-is-lost explains the procedure. Type in this directory:
+# cluster onto their disks. docs/recovery.md#a-majority-is-lost explains the procedure. Type in this directory:
 #
 #   kubectl patch statefulset swoosh --type json --patch-file restore.yaml
 #   kubectl delete pod/swoosh-1 pod/swoosh-2 pod/swoosh-3    # and pvc/data-swoosh-N of each lost volume

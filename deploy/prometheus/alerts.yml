@@ -80,7 +80,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate that {{ $labels.instance }} shows to callers expires in {{ $value | humanizeDuration }}."
-          runbook: docs/tls.md
+          runbook: docs/security.md#tls-for-callers
       - alert: SwooshDiskLow
         expr: swoosh_disk_free_bytes < 1073741824
         for: 1m
@@ -134,7 +134,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has a policy file that differs from the cluster's active policy."
-          runbook: docs/reference/policy.md#write-a-policy
+          runbook: docs/security.md#write-a-policy
       - alert: SwooshSettingsDiffer
         # Settings are changed node by node, which takes a while. The policy has its own alert.
         expr: max by (job, setting) (swoosh_settings_differ{setting!="policy"}) > 0
@@ -148,7 +148,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The last backup is {{ $value | humanizeDuration }} old.
-          runbook: docs/backup.md#make-backups
+          runbook: docs/recovery.md#make-backups
       - alert: SwooshRecordsNotDelivered
         expr: max by (job, sink) (swoosh_outbox_oldest_seconds) > 600
         labels: {severity: warning}

@@ -1,5 +1,5 @@
 # Three SWOOSH nodes on three machines of a Docker Swarm, behind HAProxy. Clients call the service `swoosh` on port 8080,
-# or any machine of the swarm on port 8800. docs/swarm.md has the steps. It has run on one machine, but not on
+# or any machine of the swarm on port 8800. docs/deploy.md#docker-swarm has the steps. It has run on one machine, but not on
 # several.
 #
 #   docker stack deploy --compose-file deploy/swarm/stack.yaml swoosh

@@ -16,7 +16,8 @@ This page lists the tools for which SWOOSH finds a project's check and installs 
 ## How the check is found
 
 SWOOSH looks at your committed files. It prefers a target `test`, `tests` or `check` of a Makefile or justfile.
-Otherwise it takes the first tool in this table for which the project has a file and tests. Between two lock files, it
+Otherwise it takes, for each language, the first tool in this table for which the project has a file and tests. If the
+top level has none, it combines the projects in folders such as `backend` and `services/api`. Between two lock files, it
 prefers the tool that the project names, or else one that is installed. The setup gets further arguments where the
 project needs them, such as the dependency group that has pytest.
 
@@ -59,6 +60,7 @@ def render_ecosystems_page() -> str:
         (each.name, format_code_list(each.markers), f"`{each.check}`", f"`{each.setup.command}`" if each.setup else "")
         for each in ECOSYSTEMS
     )
+    layouts = ((each.name, one.name, f"`{one.check.format('…')}`") for each in ECOSYSTEMS for one in each.layouts)
     folders = ((each.name, f"`{each.setup.folder}`") for each in ECOSYSTEMS if each.setup and each.setup.folder)
     caches = (
         (
@@ -78,6 +80,8 @@ def render_ecosystems_page() -> str:
     return render_page(
         _DETECTION,
         _render_distinct_rows(("tool", "any of these files", "check", "setup"), commands),
+        "These kinds of projects have commands of their own. SWOOSH keeps the first command that passes.\n",
+        _render_distinct_rows(("tool", "layout", "check"), layouts),
         _PREPARED_WORKSPACES,
         _render_distinct_rows(("tool", "folder"), folders),
         _CACHES,

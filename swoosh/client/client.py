@@ -7,7 +7,7 @@ What a caller may rely on:
 * ``Refused`` means that no attempt of this call was applied or will be. While the result of an earlier attempt is
   unknown, a refusal counts only if it rules out that attempt too; else the client keeps trying until time runs out, and
   returns ``Unknown``. One exception: ``STALE_STATE`` for a part that is back as it was within ``max_skew_ms``. A
-  delayed attempt may then be applied, on exactly what the caller had seen (docs/decisions/0038).
+  delayed attempt may then be applied, on exactly what the caller had seen (docs/decisions.md#partial-state-hashes).
 * The HLC of every proposal is after everything the cluster has answered to this client.
 
 A client belongs to one event loop. Pass your own clock, random source and transport to make a run repeatable.

@@ -157,7 +157,7 @@ class ReelectionCall(Inputs, frozen=True):
 
 @inputs
 class Tools(Inputs, frozen=True):
-    """Gives the pin of every tool that the council uses, if any (docs/integrations.md#tool-servers-mcp), and the
+    """Gives the pin of every tool that the council uses, if any (docs/deploy.md#tool-servers-mcp), and the
     content for which the council is then ready."""
 
     content_hash: str

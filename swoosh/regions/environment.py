@@ -81,7 +81,7 @@ class Allocation(Inputs, frozen=True):
 class AssetStep(Inputs, frozen=True):
     """Names an asset, and the ``effect`` that is about to be requested for it.
 
-    An effect receiver carries out each named effect only once.
+    A provisioner carries out each named effect only once.
     """
 
     asset: str

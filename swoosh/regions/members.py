@@ -1,4 +1,4 @@
-"""Changes which nodes are members of the cluster (docs/decisions/0040-a-seal-ends-a-configuration.md).
+"""Changes which nodes are members of the cluster (docs/decisions.md#membership-changes).
 
 A change takes effect with its seal, which is the log entry that ends the old configuration. These rules see only the
 replicated state. So the leader itself checks that the next members are ready, before the seal enters the log

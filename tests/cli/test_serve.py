@@ -64,7 +64,7 @@ def test_a_node_that_cannot_start_keeps_its_store(member: Path, missing: str) ->
 
 def test_a_single_node_is_sent_to_the_restore(home: Path) -> None:
     stop = refusal("--config", str(home / "swoosh.toml"), "--rejoin")
-    assert stop.code is ExitCode.MISCONFIGURED and stop.facts == {"next": "docs/backup.md#a-majority-is-lost"}
+    assert stop.code is ExitCode.MISCONFIGURED and stop.facts == {"next": "docs/recovery.md#a-majority-is-lost"}
 
 
 def test_a_store_that_cannot_be_read_for_another_reason_than_damage_is_replaced_only_with_consent(

@@ -1,4 +1,4 @@
-"""An effect receiver in memory, and the connection to it, for tests of the environment provider without sockets.
+"""A provisioner in memory, and the connection to it, for tests of the environment provider without sockets.
 
 The receiver is the real one (cluster/worker/receiver.py); only its disk and the network are simulated. A request that
 was sent arrives even if its caller dies meanwhile. The answer is then dropped.

@@ -1,4 +1,4 @@
-"""The effect receiver carries out each request once, refuses outdated ones, and loses nothing in a crash."""
+"""The provisioner carries out each request once, refuses outdated ones, and loses nothing in a crash."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The guarantees of the agent layer, as checks. docs/reference/guarantees.md states them.
+"""The guarantees of the agent layer, as checks. docs/concepts.md#what-you-can-rely-on states them.
 
 merge_checks.py has those of merges, evidence_checks.py those of tests before the review, and steering_checks.py those
 of budgets and messages.

@@ -1,4 +1,11 @@
-"""Checks the six rules of a council on the board. docs/reference/guarantees.md states them.
+"""Checks the six rules of a council on the board. docs/concepts.md#what-you-can-rely-on has others.
+
+1. Guards decide: a claim needs a seat, the task's role, a place in the locked plan, the phase WORK and its window.
+2. Work is accepted only in REVERB, even if an operator has approved it.
+3. A window never costs work: heartbeats, results, questions and verdicts are accepted in any phase and window.
+4. No task holds up the rest: one that is unfinished at the deadline joins a later plan with its work.
+5. A change of members loses no claim, work or verdict, and the cycle ends without an operator.
+6. A council needs no more runs of a model than a board without one.
 
 The checks of the agents' simulation run as well. These follow phase, plan and members through the log's records, and
 compute the tide by themselves, so that they share no code with the guards.

@@ -37,9 +37,7 @@ def move_to_new_cluster(
     raise_if_called_by_agent(home, "move")
     project, nodes, former = home.read_membership().project, home.nodes_folder, get_former_nodes_folder(home)
     if not nodes.exists():
-        raise ValueError(
-            f"the nodes of {home.top} run elsewhere already; docs/backup.md says how such a cluster gets other nodes"
-        )
+        raise ValueError(f"the nodes of {home.top} run elsewhere already; see docs/operations.md#add-and-remove-nodes")
     if former.exists():
         raise OSError(f"{former} is left from an earlier move; put it elsewhere first")
     with hold_swoosh_up_lock(home):

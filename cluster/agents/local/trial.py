@@ -134,15 +134,20 @@ class TrialRunner:
         if outcome and outcome.is_usable:
             return await self._keep_rules(outcome, commit, own)
         reason = explain_missing_check(found.detected, outcome.describe_failure() if outcome else None)
-        if self.confirm:
+        suggested = [
+            each for each in found.suggested if not (outcome and outcome.predicts_failure_of(_apply_check(each, rules)))
+        ]
+        if self.confirm and suggested:
             self.say(reason)
-            if accepted := await self._offer_suggested_checks(self.confirm, found.suggested, rules, commit, own):
+            if accepted := await self._offer_suggested_checks(self.confirm, suggested, rules, commit, own):
                 return await self._keep_rules(accepted, commit, own)
         if found.detected and found.detected[0].is_standard:  # agents cannot work without the project's packages
             if found.detected[0].missing:
                 raise SetupFailed(format_missing_programs_error(found.detected[0]))
             if outcome and isinstance(outcome.trial, SetupFailed):
                 raise await self._explain_failed_setup(outcome, commit, own)
+        if self.confirm and not suggested:
+            self.say(reason)
         if self.confirm and not await self.confirm(f"Start the agents anyway? Then {format_no_check_warning(rules)}."):
             raise ValueError(NOT_STARTED_WITHOUT_CHECK)
         if outcome and isinstance(outcome.trial, TrialRunResult):
@@ -166,7 +171,7 @@ class TrialRunner:
                 if each is not found[-1]:
                     self.say(f"`{each.command}` cannot run, because {format_name_list(each.missing)} is not installed.")
                 continue
-            tried = replace(rules, check=each.command, setup=each.setup or rules.setup)
+            tried = _apply_check(each, rules)
             if any(outcome.predicts_failure_of(tried) for outcome in failed):
                 continue
             if failed:
@@ -188,7 +193,7 @@ class TrialRunner:
             if each.has_placeholders:
                 self.say(describe_suggested_check(each))
             elif await confirm(format_suggestion_question(each)):
-                tried = replace(rules, check=each.command, setup=each.setup or rules.setup)
+                tried = _apply_check(each, rules)
                 if (outcome := await self._run_trial_of_rules(tried, commit, own)).is_usable:
                     return outcome
                 self.say(outcome.describe_failure())
@@ -270,6 +275,10 @@ class TrialRunner:
                 f"  {took}: {progress.step}"
                 + (f": {to_short_line(sanitize_text(progress.line))}" if progress.line else "")
             )
+
+
+def _apply_check(check: DetectedCheckCommand | SuggestedCheck, rules: TaskRules) -> TaskRules:
+    return replace(rules, check=check.command, setup=check.setup or rules.setup)
 
 
 async def _find_commit_without_agent_work(home: RepositoryHome, rules: TaskRules, commit: str) -> str:

@@ -33,7 +33,7 @@ async def check_notification_urls(urls: Sequence[str], clock: Clock) -> None:
         await _run_apprise_process({"check": urls}, clock)
     except NotificationSendFailed as error:
         raise ValueError(
-            f"--notify: {error}. Write one such as ntfys://ntfy.sh/TOPIC; docs/notifications.md has more forms"
+            f"--notify: {error}. Write one such as ntfys://ntfy.sh/TOPIC; docs/agents.md#notifications has more forms"
         ) from None
 
 

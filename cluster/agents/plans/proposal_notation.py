@@ -25,7 +25,7 @@ PROPOSAL_FILE_NAME = "plan.md"
 _EDITOR_INSTRUCTIONS = """\
 <!--
 Each item becomes a task, and the indented lines below it are its text. Change, add or delete items, and then save and
-close this file. Nothing is sent before you accept the plan. docs/plans.md explains the marks.
+close this file. Nothing is sent before you accept the plan. docs/agents.md#give-them-tasks explains the marks.
 -->
 
 """

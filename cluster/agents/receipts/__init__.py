@@ -1,1 +1,1 @@
-"""Writes the receipts in merge commits, and verifies them for `swoosh audit`. docs/receipts.md describes them."""
+"""Writes the receipts in merge commits, and verifies them for `swoosh audit`. docs/review.md describes them."""

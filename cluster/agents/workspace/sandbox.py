@@ -2,7 +2,7 @@
 are not their own.
 
 A sandbox is a list of mounts over the machine's own file system. It shares the network, and is no defence against a
-program that asks a service outside, such as Docker or systemd, to act for it. See docs/reference/sandbox.md.
+program that asks a service outside, such as Docker or systemd, to act for it. See docs/agents.md#the-sandbox.
 """
 
 from __future__ import annotations

@@ -39,7 +39,7 @@ HEAD_DEPENDENT_REFUSALS = frozenset(
 """Lists the refusal codes that stay valid until the project's state hash (HEAD) changes.
 
 After such a refusal, a delayed duplicate of the request cannot be accepted if the request is based on HEAD. It can be
-accepted if the request is based on only a part of the state (docs/decisions/0038).
+accepted if the request is based on only a part of the state (docs/decisions.md#partial-state-hashes).
 """
 
 

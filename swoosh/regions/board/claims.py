@@ -138,7 +138,7 @@ class FailedTry(Inputs, frozen=True):
 
 @guard
 def another_try_left(c: Context) -> Verdict:
-    """Reads the task's failures; refuses if this is its last try."""
+    """Reads the task's failures; refuses if this attempt is the last within its retry limit."""
     board, name = c.regions.tasks, c.inputs.task
     if name in board.entries and board.entries[name].failures + 1 >= board.rules.tries:
         return refused(f"this was the last try of task {name}; give it back with TASK_RETURNED")

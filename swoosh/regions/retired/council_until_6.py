@@ -80,7 +80,7 @@ class Reelection(Inputs, frozen=True):
 
 @inputs
 class Tooling(Inputs, frozen=True):
-    """The pin of every tool (docs/integrations.md#tool-servers-mcp), and the content the council is then ready for."""
+    """The pin of every tool (docs/deploy.md#tool-servers-mcp), and the content the council is then ready for."""
 
     content_hash: str
     pins: Annotated[dict[str, Word], Meta(min_length=1, max_length=limits.TOOLS_MAX)]

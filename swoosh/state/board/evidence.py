@@ -8,32 +8,45 @@ from swoosh.state.base import StateValue
 
 
 class FindingKind(StrEnum):
-    """Names the kinds of findings about a submission. docs/reference/evidence.md explains each."""
+    """Names the kinds of findings about a submission. docs/reference/findings.md explains each."""
 
     CHECK_WEAKENED = "check_weakened"
+    """The work fails under the check's old settings, while its base passes. Only a person may approve it."""
     REPORT_MISSING = "report_missing"
     FAILURES_IGNORED = "failures_ignored"
+    """The check exits with 0, although the test runner reports new failures."""
     OLD_TESTS_FAIL = "old_tests_fail"
     TESTS_LOST = "tests_lost"
+    """They are deleted, renamed, skipped or marked as expected failures. A test that only moves does not count."""
     TESTS_REMOVED = "tests_removed"
+    """This is read from the diff. If a test run shows which tests are gone, ``tests_lost`` replaces it."""
     ACCEPTANCE_FILES_CHANGED = "acceptance_files_changed"
     IGNORED_SOURCES = "ignored_sources"
+    """They are deleted with the workspace. Only their names are kept, since they may hold secrets."""
     FILES_REWRITTEN = "files_rewritten"
+    """The check has then run on other files than those of the commit, for example after a code generator."""
     ACCEPTANCE_CANNOT_START = "acceptance_cannot_start"
     ACCEPTANCE_UNKNOWN = "acceptance_unknown"
+    """The command timed out, was killed, or could not be started."""
     OLD_TESTS_BROKEN = "old_tests_broken"
+    """This is usual after a rename."""
     REPORT_UNREADABLE = "report_unreadable"
     CHECK_CHANGED = "check_changed"
     CHECK_UNKNOWN = "check_unknown"
+    """The check timed out, could not be started, or fails on the base too. The merge queue decides."""
     TESTS_CHANGED = "tests_changed"
     CI_CHANGED = "ci_changed"
     UNVERIFIED = "unverified"
+    """The agent's summary has lines that begin with ``UNVERIFIED:``."""
     ACCEPTANCE_PROVES_NOTHING = "acceptance_proves_nothing"
     NEW_DEPENDENCIES = "new_dependencies"
+    """A manifest names new packages. New versions do not count."""
     FLAKY = "flaky"
     UNTESTED = "untested"
+    """Source files are changed, and the work's tests also pass without that change."""
     DENIED_COMMANDS = "denied_commands"
     UNEXPECTED_FILES = "unexpected_files"
+    """The task lists ``files``. Tests, documentation, manifests and settings do not count."""
 
 
 class Finding(StateValue, frozen=True):
@@ -52,7 +65,9 @@ class RunKind(StrEnum):
     """Says which command ran on which files. "Old" means the base of the attempt, and "new" means its submission."""
 
     BASE = "base"
+    """The check ran on the files from before the attempt."""
     SUBMISSION = "submission"
+    """The check ran on the submitted files."""
     OLD_TESTS = "old_tests"
     """The tests from before the attempt ran on the submitted code."""
     NEW_TESTS = "new_tests"
@@ -60,19 +75,24 @@ class RunKind(StrEnum):
     OLD_SETTINGS = "old_settings"
     """The submitted code and tests ran with the check's settings from before the attempt."""
     ACCEPTANCE_BEFORE = "acceptance_before"
+    """The task's acceptance command ran on the files from before the attempt."""
     ACCEPTANCE_AFTER = "acceptance_after"
+    """The task's acceptance command ran on the submitted files."""
 
 
 class RunOutcome(StrEnum):
     """Gives the result of one test run on a submission."""
 
     PASSED = "passed"
+    """The command exited with 0."""
     FAILED = "failed"
+    """The command exited with another code."""
     BUILD_FAILED = "build_failed"
     """The setup failed, or the tests could not be built or imported."""
     FLAKY = "flaky"
     """The test run failed, and then passed when it was repeated."""
     TIMED_OUT = "timed_out"
+    """The test run was stopped at the time limit. That does not count as a failure."""
     UNKNOWN = "unknown"
     """The test run could not be started, or was killed."""
     CANNOT_START = "cannot_start"
@@ -80,7 +100,9 @@ class RunOutcome(StrEnum):
     NOT_NEEDED = "not_needed"
     """The tests were not run, because their result follows from the submission's diff."""
     TOO_SLOW = "too_slow"
+    """The run was left out because the check takes too long. ``--evidence full`` makes it anyway."""
     NOT_RUN = "not_run"
+    """The run was not made for another reason."""
 
 
 class EvidenceRun(StateValue, frozen=True):

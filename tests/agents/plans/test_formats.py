@@ -332,9 +332,7 @@ def test_files_from_windows_are_read_the_same(tmp_path, encoding):
 
 
 def test_the_smallest_plan_of_each_format_gives_the_expected_ids():
-    examples = re.findall(
-        r"^`([^`\n]+)`:\n\n```\w+\n(.*?)^```\n\n(This gives .*?)$", EXAMPLES.read_text(), re.M | re.S
-    )
+    examples = re.findall(r"^`([^`\n]+)`:\n\n```\w+\n(.*?)^```\n\n(This gives .*?)$", EXAMPLES.read_text(), re.M | re.S)
     plans = [parse_plan(text, name) for name, text, _ in examples]
     assert {plan.format for plan in plans} == set(PlanFormat)
     for plan, (_, _, sentence) in zip(plans, examples, strict=True):

@@ -90,21 +90,25 @@ def _list_layouts(run: str, run_in_workspaces: str) -> tuple[ProjectLayout, ...]
         return None if _find_manifest_with_test_script(files) else _find_workspace_tests(files)
 
     def find_build(files: ProjectFiles) -> LayoutMatch | None:
-        builds = [path for path in files.contents if path.endswith(PACKAGE_JSON) and _has_build_script(files, path)]
-        has_test = _find_manifest_with_test_script(files)
-        if not ((has_test and PACKAGE_JSON in builds) or (builds and _find_workspace_tests(files))):
-            return None
-        build, test = (run if at_top else run_in_workspaces for at_top in (PACKAGE_JSON in builds, has_test))
-        return LayoutMatch(PACKAGE_JSON, f"{build} build && {test} test")
+        manifests = [path for path in files.contents if path.endswith(PACKAGE_JSON)]
+        builds = [path for path in manifests if "build" in files.read_config_table(path, "scripts")]
+        if PACKAGE_JSON in builds:
+            return LayoutMatch(PACKAGE_JSON, run)
+        return LayoutMatch(builds[0], run_in_workspaces) if builds and _find_workspace_tests(files) else None
 
     return (
         ProjectLayout("workspaces with test scripts", f"{run_in_workspaces} test", find_workspaces),
-        ProjectLayout("tests that need the script build first", "{}", find_build),
+        ProjectLayout(
+            "workspaces that must be built first",
+            f"{{0}} build && {run_in_workspaces} test",
+            lambda files: find_build(files) if find_workspaces(files) else None,
+        ),
+        ProjectLayout(
+            "tests that need a build first",
+            f"{{0}} build && {run} test",
+            lambda files: find_build(files) if _find_manifest_with_test_script(files) else None,
+        ),
     )
-
-
-def _has_build_script(files: ProjectFiles, path: str) -> bool:
-    return "build" in files.read_config_table(path, "scripts")
 
 
 def _does_install_build_project(files: ProjectFiles) -> bool:

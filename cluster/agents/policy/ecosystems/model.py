@@ -175,7 +175,7 @@ class ProjectLayout:
     """Describes a kind of project, such as a monorepo, whose tests the usual command of its ecosystem may not run.
 
     Attributes:
-        check: It is the test command, with ``{}`` where the argument of a match goes.
+        check: It is the test command, with ``{0}`` where the argument of a match goes.
         find: It returns a match if a project has this layout.
         is_preferred: The command is tried before the usual one.
     """

@@ -13,15 +13,20 @@ _TEST_MODULE_PATTERN = re.compile(r"(?:\w+/)*test\w*\.py")
 
 def list_python_layouts(python: str) -> tuple[ProjectLayout, ...]:
     """List the layouts for an environment whose interpreter the command ``python`` starts."""
+    django = f"{python} {{0}}/manage.py test --noinput {{0}}"
+    collect = f"{python} {{0}}/manage.py collectstatic --noinput"
     return (
-        ProjectLayout("Django", f"{python} {{}}", _find_django_tests, is_preferred=True),
-        ProjectLayout("tests.py, or tests inside a package", f"{python} -m pytest {{}}", _find_tests_beside_code),
+        ProjectLayout("Django", django, _find_django_tests, is_preferred=True),
+        ProjectLayout("Django with WhiteNoise", f"{collect} && {django}", _find_django_with_local_static_files),
+        ProjectLayout("tests.py, or tests inside a package", f"{python} -m pytest {{0}}", _find_tests_beside_code),
     )
 
 
 def build_nox_layout(nox: str) -> ProjectLayout:
     """Build the layout for nox, which the command ``nox`` starts. Few machines have all of a session's interpreters."""
-    return ProjectLayout("a nox session named test or tests", f"{nox} -s {{}} --force-python python3", find_nox_session)
+    return ProjectLayout(
+        "a nox session named test or tests", f"{nox} -s {{0}} --force-python python3", find_nox_session
+    )
 
 
 def find_nox_session(files: ProjectFiles) -> LayoutMatch | None:
@@ -37,11 +42,20 @@ def _find_django_tests(files: ProjectFiles) -> LayoutMatch | None:
     for script in sorted(filter(re.compile(r"(?:\w+/)?manage\.py").fullmatch, files.paths), key=len):
         folder = script.removesuffix("manage.py")
         if _list_importable_test_modules(files.select_folder(folder.rstrip("/")) if folder else files):
-            return LayoutMatch(script, f"{script} test --noinput {folder}".rstrip())
+            return LayoutMatch(script, folder.rstrip("/") or ".")
     return None
 
 
+def _find_django_with_local_static_files(files: ProjectFiles) -> LayoutMatch | None:
+    """Find a Django project whose pages may need collected files. With a storage service, collecting would upload."""
+    manifests = "\n".join(files.contents.values()).lower()
+    is_local = "whitenoise" in manifests and not re.search(r"django[\w-]*storage|boto3", manifests)
+    return _find_django_tests(files) if is_local else None
+
+
 def _find_tests_beside_code(files: ProjectFiles) -> LayoutMatch | None:
+    if _find_django_tests(files):
+        return None
     in_source_folder = (f"src/{each}" for each in _list_importable_test_modules(files.select_folder("src")))
     modules = [*_list_importable_test_modules(files), *in_source_folder]
     if not modules or any(re.match(r"tests?/|test_", each) for each in modules):  # the plain command runs those

@@ -122,7 +122,7 @@ def _read_ci_scripts(text: str) -> Iterator[tuple[str, str]]:
             if is_script:  # the items of such a list run in one shell
                 yield "\n".join(filter(None, map(_read_text, node.value))), folder
             pending += [(each, folder, is_script) for each in reversed(node.value) if _read_text(each) is None]
-        elif is_script:
+        elif is_script and node is not None:
             yield node.value, folder
 
 

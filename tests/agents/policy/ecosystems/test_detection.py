@@ -64,8 +64,8 @@ def found_in(files, missing=()):
         ({"tests/test_bindings.py": "", "go.mod": ""}, "go test ./...", "go list"),
         ({"pom.xml": "", "mvnw": ""}, "./mvnw --batch-mode test", None),
         ({"build.gradle.kts": "", "gradlew": ""}, "./gradlew test", None),
-        (DJANGO, ".venv/bin/python manage.py test", "-r requirements.txt"),
-        ({**DJANGO, "uv.lock": ""}, "uv run python manage.py test", "uv sync"),
+        (DJANGO, ".venv/bin/python ./manage.py test", "-r requirements.txt"),
+        ({**DJANGO, "uv.lock": ""}, "uv run python ./manage.py test", "uv sync"),
         ({**DJANGO, "requirements.txt": "pytest-django"}, f"{IN_VENV} shop/tests.py", "-r requirements.txt"),
         ({"requirements.txt": "", "tests.py": "def test_a(): ..."}, f"{IN_VENV} tests.py", "-r requirements.txt"),
         ({"setup.py": "", "noxfile.py": "def tests(session): ..."}, ".venv/bin/nox -s tests", "install nox"),
@@ -98,7 +98,7 @@ def test_all_projects_in_folders_are_tested():
 
 def test_an_application_in_two_languages_is_tested_in_both():
     both, one = all_found_in({**DJANGO, "package.json": JEST})
-    assert both.command == "npm test && .venv/bin/python manage.py test --noinput" and not both.omitted_suites
+    assert both.command == "npm test && .venv/bin/python ./manage.py test --noinput ." and not both.omitted_suites
     assert (one.command, one.omitted_suites) == ("npm test", ("manage.py",))
 
 
