@@ -123,7 +123,11 @@ def test_a_certificate_without_its_key_is_a_wrong_configuration(cluster: Path, t
     ("key", "cipher", "reason"),
     [
         (ec.generate_private_key(ec.SECP256R1()), BestAvailableEncryption(b"x"), "has a passphrase; remove it with"),
-        (rsa.generate_private_key(65537, 2048), NoEncryption(), "is not an EC key; renew the certificate with your own"),
+        (
+            rsa.generate_private_key(65537, 2048),
+            NoEncryption(),
+            "is not an EC key; renew the certificate with your own",
+        ),
     ],
     ids=["passphrase", "rsa"],
 )
