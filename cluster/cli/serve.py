@@ -220,7 +220,7 @@ def replace_store_for_rejoin(settings: NodeConfig, genesis: Genesis, chart: Char
 
 
 def _choose_event_loop_factory() -> Callable[[], asyncio.AbstractEventLoop] | None:
-    """Return uvloop's loop factory if the extra ``fast`` is installed, or else None for the standard event loop."""
+    """Return uvloop's loop factory, or None for the standard event loop on a system without uvloop."""
     try:
         import uvloop
     except ImportError:
