@@ -31,7 +31,8 @@ sys.dont_write_bytecode = False
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 
 # Programs that `make test-tools` installs from conda-forge, unless the machine has them.
-os.environ["PATH"] += os.pathsep + str(Path.home() / ".cache" / "swoosh-test-tools" / "go" / "bin")
+for tool in ("go", "etcd"):
+    os.environ["PATH"] += os.pathsep + str(Path.home() / ".cache" / "swoosh-test-tools" / tool / "bin")
 
 SYSTEM = Path(__file__).parent / "system"
 FAST, SLOW = "not system", "system and not extended"

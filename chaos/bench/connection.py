@@ -1,7 +1,7 @@
 """A small HTTP/1.1 client, so that the load program leaves the processor to the servers it measures.
 
 One request at a time on one connection, which stays open unless an answer says otherwise. It reads JSON answers of
-known length or in chunks, which is what SWOOSH and etcd send, and nothing else.
+known length or in chunks, which is what SWOOSH and Restate send, and nothing else.
 """
 
 from __future__ import annotations
@@ -88,9 +88,11 @@ class Connection(asyncio.Protocol):
 
 
 @asynccontextmanager
-async def connected(addresses: Sequence[str], count: int, source: str = "") -> AsyncIterator[list[Connection]]:
+async def connected(
+    addresses: Sequence[str], count: int, source: str = "", kind: type[Connection] = Connection
+) -> AsyncIterator[list[Connection]]:
     """New connections, spread over the servers; ``source`` as for `Connection.open`."""
-    connections = [await Connection.open(addresses[number % len(addresses)], source) for number in range(count)]
+    connections = [await kind.open(addresses[number % len(addresses)], source) for number in range(count)]
     try:
         yield connections
     finally:

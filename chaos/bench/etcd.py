@@ -1,4 +1,4 @@
-"""Three etcd members to be measured through their JSON gateway.
+"""Three etcd members to be measured over gRPC, which etcd's own clients use.
 
 The nearest thing to a transition is a transaction that compares the revision of a project's key, makes sure that the
 idempotency key is new, and writes state, idempotency key and log record. etcd verifies no signatures.
@@ -6,34 +6,47 @@ idempotency key is new, and writes state, idempotency key and log record. etcd v
 
 from __future__ import annotations
 
-import base64
+import subprocess
 from collections.abc import Sequence
 from http import HTTPStatus
 from itertools import count
 from pathlib import Path
 from typing import Any
 
-import msgspec
-
 from chaos.bench.connection import Connection
+from chaos.bench.grpc import GrpcConnection, decode_fields, encode_field
 from chaos.bench.load import Unavailable
 from chaos.bench.peer import Project
 from chaos.bench.servers import Servers
 from cluster.chaos.programs import find_free_ports
-from swoosh import canonical
 
 TRANSACTION_MAX = 256  # operations: 64 transitions write 192 keys
+STATE, IDEMPOTENCY, RECORD = b"s" * 500, b"i" * 64, b"r" * 600
+
+# Field numbers and enum values from etcd's rpc.proto and kv.proto, one line for each message.
+_HEADER = 1
+_HEADER_MEMBER_ID, _HEADER_REVISION = 2, 3
+_STATUS_LEADER = 4
+_TXN_COMPARE, _TXN_SUCCESS, _TXN_FAILURE = 1, 2, 3
+_TXN_SUCCEEDED, _TXN_RESPONSES = 2, 3
+_COMPARE_TARGET, _COMPARE_KEY, _COMPARE_CREATE_REVISION, _COMPARE_MOD_REVISION = 2, 3, 5, 6
+_TARGET_CREATE, _TARGET_MOD = 1, 2
+_OP_RANGE, _OP_PUT = 1, 2
+_KEY, _VALUE = 1, 2
+_RANGE_KVS = 2
+_KV_MOD_REVISION = 3
 
 
-def _encoded(text: str) -> str:
-    return base64.b64encode(text.encode()).decode()
-
-
-STATE, IDEMPOTENCY, RECORD = _encoded("s" * 500), _encoded("i" * 64), _encoded("r" * 600)
+def describe_method() -> str:
+    """Say which version of etcd is installed, and how it is called."""
+    version = subprocess.run(["etcd", "--version"], capture_output=True, text=True, check=True).stdout.split()[2]
+    return f"etcd {version} is called over gRPC, always at its leader, with a connection for each caller."
 
 
 class Etcd(Servers):
     """A cluster on this machine, durable as by default: every write is synced on a majority."""
+
+    connection_type: type[Connection] = GrpcConnection
 
     def __init__(self, directory: Path) -> None:
         super().__init__(directory)
@@ -52,6 +65,7 @@ class Etcd(Servers):
                 "initial-advertise-peer-urls": f"http://{peer}",
                 "initial-cluster": members,
                 "max-txn-ops": str(TRANSACTION_MAX),
+                "quota-backend-bytes": str(8 << 30),  # a fast machine would fill the default
                 "logger": "zap",
                 "log-level": "error",
             }
@@ -62,8 +76,8 @@ class Etcd(Servers):
 
     async def _leader(self) -> str | None:
         found = [await _status(client) for client in self._clients]
-        leaders = {status.get("leader") for status in found}
-        followed = (status["header"]["member_id"] for status in found)
+        leaders = {_get_field(status, _STATUS_LEADER) for status in found}
+        followed = (_get_field(status, _HEADER, _HEADER_MEMBER_ID) for status in found)
         return next(
             (client for client, member in zip(self._clients, followed, strict=True) if leaders == {member}), None
         )
@@ -94,48 +108,59 @@ class Etcd(Servers):
 
     async def propose_all(self, connection: Connection, projects: Sequence[Project]) -> int:
         """One transaction for all: where one project has moved on, none is written."""
-        compare, puts = [], []
+        fields = []
         for project in projects:
             number = next(self._numbers)
-            key, idempotency = _encoded(project.name), _encoded(f"idempotency/{number}")
-            compare += [
-                {"target": "MOD", "result": "EQUAL", "key": key, "mod_revision": project.head},
-                {"target": "CREATE", "result": "EQUAL", "key": idempotency, "create_revision": "0"},
+            key, idempotency = project.name.encode(), b"idempotency/%d" % number
+            fields += [
+                _compare(key, _TARGET_MOD, encode_field(_COMPARE_MOD_REVISION, int(project.head))),
+                _compare(idempotency, _TARGET_CREATE, encode_field(_COMPARE_CREATE_REVISION, 0)),
+                *(_put(key, STATE), _put(idempotency, IDEMPOTENCY), _put(b"record/%d" % number, RECORD)),
+                encode_field(_TXN_FAILURE, encode_field(_OP_RANGE, encode_field(_KEY, key))),
             ]
-            puts += [_put(key, STATE), _put(idempotency, IDEMPOTENCY), _put(_encoded(f"record/{number}"), RECORD)]
-        look = [{"request_range": {"key": _encoded(project.name)}} for project in projects]
-        answer = await _ask(connection, "/v3/kv/txn", {"compare": compare, "success": puts, "failure": look})
-        if answer.get("succeeded"):
+        answer = decode_fields(await _call(connection, "KV/Txn", b"".join(fields)))
+        if answer[_TXN_SUCCEEDED]:
+            revision = str(_get_field(answer[_HEADER][0], _HEADER_REVISION))
             for project in projects:
-                project.head = answer["header"]["revision"]
+                project.head = revision
             return len(projects)
-        for project, found in zip(projects, answer["responses"], strict=True):
-            project.head = found["response_range"]["kvs"][0]["mod_revision"]
+        for project, found in zip(projects, answer[_TXN_RESPONSES], strict=True):
+            project.head = str(_get_field(found, _OP_RANGE, _RANGE_KVS, _KV_MOD_REVISION))
         return 0
 
     async def read(self, connection: Connection, project: Project) -> int:
         """The value of the project's key, linearizable as by default."""
-        await _ask(connection, "/v3/kv/range", {"key": _encoded(project.name)})
-        return 1
+        return int(STATE in await _call(connection, "KV/Range", encode_field(_KEY, project.name.encode())))
 
 
-def _put(key: str, value: str) -> dict[str, Any]:
-    return {"request_put": {"key": key, "value": value}}
+def _compare(key: bytes, target: int, expected: bytes) -> bytes:
+    return encode_field(
+        _TXN_COMPARE, encode_field(_COMPARE_TARGET, target) + encode_field(_COMPARE_KEY, key) + expected
+    )
 
 
-async def _ask(connection: Connection, path: str, question: dict[str, Any]) -> dict[str, Any]:
-    answer = await connection.ask("POST", path, canonical.encode(question))
-    if answer.status == HTTPStatus.SERVICE_UNAVAILABLE:
-        raise Unavailable
+def _put(key: bytes, value: bytes) -> bytes:
+    return encode_field(_TXN_SUCCESS, encode_field(_OP_PUT, encode_field(_KEY, key) + encode_field(_VALUE, value)))
+
+
+def _get_field(message: bytes, *numbers: int) -> int:
+    """Return the integer at this path of field numbers. An integer that was left out is 0."""
+    value: Any = message
+    for number in numbers:
+        value = next(iter(decode_fields(value)[number]), 0)
+    return int(value)
+
+
+async def _call(connection: Connection, method: str, message: bytes) -> bytes:
+    answer = await connection.ask("POST", f"/etcdserverpb.{method}", message)
     if answer.status != HTTPStatus.OK:
-        raise RuntimeError(f"etcd answered {answer.status}: {answer.body[:500]!r}")
-    decoded: dict[str, Any] = msgspec.json.decode(answer.body)
-    return decoded
+        raise Unavailable
+    return answer.body
 
 
-async def _status(client: str) -> dict[str, Any]:
-    connection = await Connection.open(client)
+async def _status(client: str) -> bytes:
+    connection = await GrpcConnection.open(client)
     try:
-        return await _ask(connection, "/v3/maintenance/status", {})
+        return await _call(connection, "Maintenance/Status", b"")
     finally:
         connection.close()

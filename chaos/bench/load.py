@@ -64,6 +64,10 @@ class Cpu(NamedTuple):
     background: float
     others: float
 
+    def since(self, before: Cpu) -> Cpu:
+        """Return the processor time that was used after ``before``."""
+        return Cpu(*(late - early for early, late in zip(before, self, strict=True)))
+
 
 async def attempt(request: Request) -> int:
     """Send a request once. Returns the completed operations: 0 after any refusal, which the caller must count."""
@@ -86,24 +90,39 @@ async def measure(requests: Sequence[Request], servers: Collection[int], seconds
     start = time.perf_counter() + WARM_UP_SECONDS
     end = start + seconds
 
-    async def call(request: Request) -> None:
-        now = sent = time.perf_counter()
-        while now < end:
-            operations = await attempt(request)
-            now = time.perf_counter()
-            answered.append(Answered(now, now - sent, operations))
-            if operations:  # so the latency of an operation includes its refused requests
-                sent = now
-
     async with asyncio.timeout(WARM_UP_SECONDS + seconds + ANSWER_SECONDS), asyncio.TaskGroup() as callers:
         for request in requests:
-            callers.create_task(call(request))
+            callers.create_task(_repeat_until(request, end, answered))
         await asyncio.sleep(start - time.perf_counter())
         before = cpu(servers)
         await asyncio.sleep(end - time.perf_counter())
-        after = cpu(servers)
-    used = Cpu(*(late - early for early, late in zip(before, after, strict=True)))
+        used = cpu(servers).since(before)
     return figures([each for each in answered if start <= each.at < end], used, seconds)
+
+
+async def measure_until_answered(requests: Sequence[Request], servers: Collection[int], seconds: float) -> Figures:
+    """Send requests to idle servers for ``seconds``, and measure from the first request to the last answer.
+
+    The processor time then belongs to exactly the counted operations, however many are in progress at once.
+    """
+    answered: list[Answered] = []
+    before, start = cpu(servers), time.perf_counter()
+    async with asyncio.timeout(seconds + ANSWER_SECONDS), asyncio.TaskGroup() as callers:
+        for request in requests:
+            callers.create_task(_repeat_until(request, start + seconds, answered))
+    elapsed = time.perf_counter() - start
+    await asyncio.sleep(PAUSE_SECONDS)  # followers apply the last entry after it was answered
+    return figures(answered, cpu(servers).since(before), elapsed)
+
+
+async def _repeat_until(request: Request, end: float, answered: list[Answered]) -> None:
+    now = sent = time.perf_counter()
+    while now < end:
+        operations = await attempt(request)
+        now = time.perf_counter()
+        answered.append(Answered(now, now - sent, operations))
+        if operations:  # so the latency of an operation includes its refused requests
+            sent = now
 
 
 def figures(answered: Sequence[Answered], used: Cpu, seconds: float) -> Figures:

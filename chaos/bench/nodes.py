@@ -14,7 +14,7 @@ from chaos.live import LiveCluster, usage
 from chaos.live.host import Host
 from chaos.live.outside import Haproxy
 from cluster import config
-from cluster.chaos.programs import LOOPBACK
+from cluster.chaos.programs import LOOPBACK, PACKAGE_ROOT
 from cluster.cli.queries import iter_project_rows
 from cluster.storage.snapshots import MANIFEST_FILE_NAME
 from swoosh.client import Accepted, Key
@@ -37,6 +37,7 @@ class Nodes(Requests):
         whoosh_token: if given, it may use WHOOSH's routes as a service and for any agent, without a rate limit.
         trusts_proxy: whether the nodes believe `X-Forwarded-For` from this machine, as they should behind HAProxy.
         sections: further sections of each node's configuration.
+        version: the folder with the code that the nodes run.
     """
 
     def __init__(
@@ -48,8 +49,12 @@ class Nodes(Requests):
         whoosh_token: str = "",
         trusts_proxy: bool = False,
         sections: str = "",
+        version: Path = PACKAGE_ROOT,
     ) -> None:
-        self._cluster = cluster = LiveCluster.create_on_free_ports(directory, "--windows", "always_open")
+        self._cluster = cluster = LiveCluster.create_on_free_ports(
+            directory, "--windows", "always_open", version=version
+        )
+        cluster.versions = dict.fromkeys(cluster.nodes, version)
         cluster.apart = apart
         if read_token:
             cluster.write_encrypted_file_to_nodes("read-tokens.age", read_token)

@@ -20,6 +20,8 @@ class Project:
 class Sender(Protocol):
     """Sends the requests of one system. The methods from `propose` on return the number of completed operations."""
 
+    connection_type: type[Connection]
+
     async def create(self, connection: Connection, count: int) -> list[Project]:
         """New projects."""
 

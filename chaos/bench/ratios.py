@@ -66,8 +66,7 @@ class Ratio(msgspec.Struct, frozen=True):
     def of(cls, pairs: Sequence[tuple[Turn, Turn]]) -> Ratio:
         """From the turns of load and baseline in each pair."""
         ratios = sorted(load.rate / baseline.rate if baseline.rate else math.inf for load, baseline in pairs)
-        outside = _outside_interval(len(ratios))
-        low, high = (ratios[outside - 1], ratios[-outside]) if outside else (0.0, math.inf)
+        low, high = compute_median_interval(ratios)
         retried = (sum(turn.retried for turn in side) for side in zip(*pairs, strict=True))
         return cls(median(load.rate for load, _ in pairs), median(ratios), low, high, len(ratios), *retried)
 
@@ -75,6 +74,12 @@ class Ratio(msgspec.Struct, frozen=True):
     def interval(self) -> str:
         """The confidence interval, for a table."""
         return f"{self.low:.2f} to {self.high:.2f}" if self.high < math.inf else "too few pairs"
+
+
+def compute_median_interval(ordered: Sequence[float]) -> tuple[float, float]:
+    """Return the confidence interval for the median of sorted ratios. It is unbounded if there are too few."""
+    outside = _outside_interval(len(ordered))
+    return (ordered[outside - 1], ordered[-outside]) if outside else (0.0, math.inf)
 
 
 def _outside_interval(count: int) -> int:

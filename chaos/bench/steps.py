@@ -37,6 +37,7 @@ class Outcome(msgspec.Struct):
 class Steps(ABC):
     """Makes and signs proposals as the SDK does. ``operator`` works on tasks, and ``policy`` updates policies."""
 
+    connection_type = Connection
     numbers = count()
     """Numbers for the names of projects and tasks. All senders share them, since several may use one cluster."""
 

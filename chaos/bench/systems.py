@@ -15,7 +15,7 @@ from statistics import median
 from typing import NamedTuple
 
 from chaos.bench import etcd, restate
-from chaos.bench.connection import Connection, connected
+from chaos.bench.connection import connected
 from chaos.bench.load import Figures, Unavailable, cpu, measure
 from chaos.bench.nodes import Nodes
 from chaos.bench.peer import Peer, Project
@@ -67,7 +67,7 @@ async def run(systems: Mapping[str, System], rounds: int, seconds: float, direct
     """Measure every workload in every round, on one system after the other, and the failover of each at the end."""
     with ExitStack() as stack:
         peers = {name: stack.enter_context(closing(start(directory / name))) for name, start in systems.items()}
-        projects = {name: await _create_projects(peer) for name, peer in peers.items()}
+        projects = {name: await create_projects(peer) for name, peer in peers.items()}
         idle = await _idle_cpu(peers)
         found: dict[str, dict[str, list[Figures]]] = {work.title: {name: [] for name in peers} for work in WORKLOADS}
         for _ in range(rounds):
@@ -87,8 +87,9 @@ def medians(rounds: Sequence[Figures]) -> Figures:
     return Figures(**middle | {"retried": sum(each.retried for each in rounds)})
 
 
-async def _create_projects(peer: Peer) -> list[Project]:
-    async with connected([await peer.leader()], 1) as (connection,):
+async def create_projects(peer: Peer) -> list[Project]:
+    """Create as many projects as the largest workload needs."""
+    async with connected([await peer.leader()], 1, kind=peer.connection_type) as (connection,):
         return await peer.create(connection, PROJECTS)
 
 
@@ -105,7 +106,7 @@ async def _failover(peer: Peer, projects: Sequence[Project]) -> float:
 
     async def change(project: Project) -> None:
         while True:
-            connection = await Connection.open(survivor)
+            connection = await peer.connection_type.open(survivor)
             try:
                 async with asyncio.timeout(ATTEMPT_SECONDS):  # any system may lose a request that comes just now
                     if await peer.propose(connection, project):

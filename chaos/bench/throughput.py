@@ -1,4 +1,4 @@
-"""``make bench``: the rates that the SDK's requests get, beside Restate and etcd, and on each path into a cluster.
+"""``make bench``: the CPU time and rate of the SDK's requests, beside other systems and on each path into a cluster.
 
 The tables are printed in Markdown, for the manual. All figures are added as a line to ``out/bench.jsonl``.
 """
@@ -11,7 +11,7 @@ from enum import StrEnum
 from pathlib import Path
 from statistics import median
 
-from chaos.bench import request_paths, scaling, systems
+from chaos.bench import cpu_time, etcd, request_paths, scaling, systems
 from chaos.bench.ratios import CONFIDENCE, Ratio
 from chaos.bench.systems import ETCD, RESTATE, SWOOSH, Results, medians
 from chaos.bench.workloads import AGENTS
@@ -28,6 +28,8 @@ RATIOS_MIN = {
 """The share of its baseline's rate that a row must reach, by its title."""
 FEWER_PAIRS_SHARE = 0.2
 """Only the headers get all pairs. The other parts need less precision."""
+CPU_ROUNDS_FACTOR = 2
+"""Processor time is measured in more rounds than rates, so that its ratios get a confidence interval."""
 RETRIED = "refusals retried"
 INTERVAL = f"{CONFIDENCE * 100:.0f} % interval"
 
@@ -35,6 +37,7 @@ INTERVAL = f"{CONFIDENCE * 100:.0f} % interval"
 class Part(StrEnum):
     """The parts of a run. Each starts clusters of its own, so it can run alone."""
 
+    CPU = "cpu"
     SYSTEMS = "systems"
     HEADERS = "headers"
     PATHS = "paths"
@@ -43,12 +46,13 @@ class Part(StrEnum):
 
 
 async def conduct(parts: Collection[str], rounds: int, seconds: float, pairs: int, directory: Path) -> RunVerdict:
-    """Measure these parts, and print their tables. The run fails if a ratio is certainly too low."""
+    """Measure these parts, and print their tables. The run fails if a ratio certainly misses its limit."""
     results: Results | None = None
     headers: dict[str, Ratio] = {}
     paths: dict[str, Ratio] = {}
     sizes: dict[str, Ratio] = {}
     fewer_pairs = math.ceil(pairs * FEWER_PAIRS_SHARE)
+    cpu = await cpu_time.run(rounds * CPU_ROUNDS_FACTOR, seconds, directory / Part.CPU) if Part.CPU in parts else {}
     if Part.SYSTEMS in parts:
         results = await systems.run(systems.installed(), rounds, seconds, directory)
     if Part.HEADERS in parts:
@@ -60,15 +64,17 @@ async def conduct(parts: Collection[str], rounds: int, seconds: float, pairs: in
     if Part.POLLS in parts:
         sizes |= await scaling.more_projects(fewer_pairs, directory / Part.POLLS)
     ratios = {"headers": headers, "paths": paths, "sizes": sizes}
-    append("bench", {"seconds": seconds, "systems": results and results._asdict(), **ratios})
-    lines = summary_table(headers, results) if headers else []
+    append("bench", {"seconds": seconds, "cpu": cpu, "systems": results and results._asdict(), **ratios})
+    lines = [*cpu_time.format_table(cpu), *describe_conditions(cpu), ""] if cpu else []
+    if headers:
+        lines += summary_table(headers, results)
     if results:
-        lines += [*systems_table(results), *systems_notes(results), ""]
+        lines += [*systems_table(results), *systems_notes(results), *describe_conditions(results.rounds), ""]
     if paths:
         lines += ratios_table("path and workload", "SDK to the leader", paths)
     if sizes:
         lines += ratios_table("larger against smaller", "the smaller", sizes)
-    misses = list(missed(headers | paths | sizes))
+    misses = [*cpu_time.list_missed_limits(cpu), *missed(headers | paths | sizes)]
     ending = RunVerdict.VIOLATED if misses else RunVerdict.HELD
     print("", *lines, *misses, f"bench: {ending.name}", sep="\n")
     return ending
@@ -89,7 +95,9 @@ def summary_table(headers: Mapping[str, Ratio], results: Results | None) -> list
         for title, ratio in headers.items()
     ]
     return markdown_table(
-        ["rate of the SDK's requests", "÷ bare requests", INTERVAL, RETRIED, "÷ etcd", "÷ Restate"], "<>>>>>", rows
+        ["rate of the SDK's requests", "÷ bare requests", INTERVAL, RETRIED, "÷ etcd over gRPC", "÷ Restate"],
+        "<>>>>>",
+        rows,
     )
 
 
@@ -107,12 +115,18 @@ def systems_table(results: Results) -> list[str]:
 
 
 def systems_notes(results: Results) -> Iterator[str]:
-    """Idle processor time, failover, and a warning if other programs disturbed the run."""
+    """Idle processor time and failover."""
     yield f"Idle, the servers use {_by_system(results.idle)} ms of processor time a second."
     yield f"After a leader is killed, every project goes on within {_by_system(results.failovers)} s."
-    others = max(medians(each).others for rounds in results.rounds.values() for each in rounds.values())
+
+
+def describe_conditions(rounds: cpu_time.Rounds) -> Iterator[str]:
+    """Say how etcd was called, and warn if other programs disturbed the run."""
+    if any(ETCD in each for each in rounds.values()):
+        yield etcd.describe_method()
+    others = median(each.others for row in rounds.values() for figures in row.values() for each in figures)
     if others > BUSY_CORES:
-        yield f"Other programs used up to {others:.1f} cores: measure again on an idle machine."
+        yield f"Other programs used {others:.1f} cores: measure again on an idle machine."
 
 
 def ratios_table(subject: str, baseline: str, ratios: Mapping[str, Ratio]) -> list[str]:

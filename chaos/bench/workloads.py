@@ -57,7 +57,7 @@ async def callers(
     sender: Sender, address: str, workload: Workload, projects: Sequence[Project]
 ) -> AsyncIterator[list[Request]]:
     """Connect the callers of a workload, and give the request that each repeats. Agents get a new project."""
-    async with connected([address], workload.callers) as connections:
+    async with connected([address], workload.callers, kind=sender.connection_type) as connections:
         match workload.kind:
             case Kind.OWN:
                 yield [partial(sender.propose, *each) for each in zip(connections, projects, strict=False)]

@@ -17,7 +17,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from msgspec.structs import replace
 
-from chaos.bench import core, floods, load, pace, ratios, retention, steady, throughput
+from chaos.bench import core, cpu_time, floods, grpc, load, pace, ratios, retention, steady, throughput
 from chaos.bench.connection import Answer, connected, parse
 from chaos.bench.load import Answered, Cpu, Figures, Unavailable, cpu, figures, measure
 from chaos.bench.restate_service import changed
@@ -275,6 +275,26 @@ def test_the_tables_have_swoosh_s_rate_divided_by_that_of_each_other_system():
     assert cells(throughput.summary_table(headers, results)) == [
         ["reads", "0.97", "0.94 to 0.99", "3 (baseline: 1)", "0.50 (0.40 to 0.90)", "-"]
     ]
+
+
+def test_cpu_time_is_compared_round_by_round_and_a_certain_miss_is_reported():
+    def rounds(share):
+        earlier = [replace(FIGURES, cpu_us=100.0 * number) for number in range(1, 8)]
+        ours = [replace(each, cpu_us=each.cpu_us * share, retried=1) for each in earlier]
+        return {"20 agents through HAProxy": {"SWOOSH": ours, cpu_time.RELEASE: earlier}}
+
+    assert cells(cpu_time.format_table(rounds(0.5))) == [
+        ["20 agents through HAProxy", "200", "400", "-", "0.50 (0.50 to 0.50)", "-", "7 / 0"]
+    ]
+    assert not list(cpu_time.list_missed_limits(rounds(0.79)))
+    [miss] = cpu_time.list_missed_limits(rounds(0.81))
+    assert miss.endswith("0.81 of the CPU time of 53dcc22f; the limit is 0.8")
+
+
+def test_fields_are_encoded_as_protocol_buffers():
+    message = grpc.encode_field(1, 150) + grpc.encode_field(2, b"testing") + grpc.encode_field(2, b"")
+    assert message == b"\x08\x96\x01\x12\x07testing\x12\x00"
+    assert grpc.decode_fields(message) == {1: [150], 2: [b"testing", b""]}
 
 
 @pytest.mark.parametrize(("count", "low", "high"), [(5, 0, math.inf), (6, 1, 6), (10, 2, 9), (100, 40, 61)])

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from chaos.bench import etcd, ratios, request_paths, restate, scaling
-from chaos.bench.connection import Connection
-from chaos.bench.load import Unavailable
+from chaos.bench import cpu_time, etcd, ratios, request_paths, restate, scaling
+from chaos.bench.load import Figures, Unavailable
 from chaos.bench.nodes import Nodes
+from chaos.live import UnsupportedOnMachine
 from tests.helpers.needs import needs
 
 pytestmark = pytest.mark.extended
@@ -38,7 +38,7 @@ async def test_each_system_accepts_the_requests_of_the_load_program(
     servers: Callable[[Path], Nodes | restate.Restate | etcd.Etcd], tmp_path: Path
 ) -> None:
     with closing(servers(tmp_path / "servers")) as peer:
-        connection = await Connection.open(await peer.leader())
+        connection = await peer.connection_type.open(await peer.leader())
         try:
             first, second = await peer.create(connection, 2)
             late = replace(first)
@@ -61,6 +61,22 @@ async def test_requests_succeed_on_every_path(tmp_path, monkeypatch):
     monkeypatch.setattr(ratios, "_turn", four_requests_of_one_caller)
     found = await request_paths.paths_against_leader(1, tmp_path)
     assert [ratio.rate for ratio in found.values()] == [4] * 9
+
+
+@needs("etcd")
+@needs("haproxy")
+async def test_every_row_of_cpu_time_is_measured_on_all_three_systems(tmp_path, monkeypatch):
+    async def one_request(requests, servers, seconds):
+        return Figures(await done(requests[0]), 1.0, 1.0, cpu_us=len(servers), background=0.0, others=0.0)
+
+    monkeypatch.setattr(cpu_time, "measure_until_answered", one_request)
+    try:
+        found = await cpu_time.run(1, 0.0, tmp_path / "cpu")
+    except UnsupportedOnMachine as error:
+        pytest.skip(str(error))
+    assert {title: [each.rate for [each] in systems.values()] for title, systems in found.items()} == {
+        title: [64 if title.startswith("64 ") else 1] * 3 for title in cpu_time.RATIOS_MAX
+    }
 
 
 async def test_both_sizes_of_a_poll_answer_with_a_full_page(tmp_path, monkeypatch):

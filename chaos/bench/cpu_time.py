@@ -1,0 +1,123 @@
+"""Measures the processor time for a step, beside an earlier release and etcd.
+
+The systems take short turns on each workload, so that all meet the same speed of the machine. Each round gives one
+ratio, and the result is the median of the rounds.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing
+from pathlib import Path
+from statistics import median
+from typing import NamedTuple
+
+from chaos.bench import etcd
+from chaos.bench.load import Figures, measure_until_answered
+from chaos.bench.nodes import Nodes
+from chaos.bench.peer import Peer
+from chaos.bench.ratios import compute_median_interval
+from chaos.bench.systems import ETCD, SWOOSH, create_projects
+from chaos.bench.workloads import AGENTS, OWN_PROJECTS, WORKLOADS, Workload, callers
+from chaos.live.tools import lacks, unpacked
+from chaos.output import markdown_table
+
+RELEASE = "53dcc22f"
+BALANCED_AGENTS = AGENTS._replace(title="20 agents through HAProxy")
+RATIOS_MAX = {each.title: 1.1 for each in WORKLOADS} | {
+    OWN_PROJECTS.title: 0.85,
+    AGENTS.title: 0.9,
+    BALANCED_AGENTS.title: 0.8,
+}
+"""Limits the processor time of each workload, as a share of the release's."""
+
+Rounds = Mapping[str, Mapping[str, Sequence[Figures]]]
+"""Holds the figures of each round, by workload and system."""
+
+
+class CpuRatio(NamedTuple):
+    """Holds SWOOSH's processor time divided by another system's: the median and its confidence interval."""
+
+    median: float
+    low: float
+    high: float
+
+    @classmethod
+    def of(cls, systems: Mapping[str, Sequence[Figures]], other: str) -> CpuRatio | None:
+        """Compute the ratio from the rounds in which both systems completed something. Return None if there is none."""
+        pairs = zip(systems[SWOOSH], systems.get(other, ()), strict=False)
+        ratios = sorted(ours.cpu_us / theirs.cpu_us for ours, theirs in pairs if ours.rate and theirs.cpu_us > 0)
+        return cls(median(ratios), *compute_median_interval(ratios)) if ratios else None
+
+    def __str__(self) -> str:
+        return f"{self.median:.2f}" + (f" ({self.low:.2f} to {self.high:.2f})" if self.high < math.inf else "")
+
+
+async def run(rounds: int, seconds: float, directory: Path) -> Rounds:
+    """Measure all workloads at the leader, and then the agents through HAProxy, on clusters that trust it."""
+    directory.mkdir()
+    release = unpacked(RELEASE, directory / "release")
+    for reason in filter(None, map(lacks, ("etcd", "haproxy"))):
+        print(f"Some figures are not measured: {reason}", flush=True)
+    found = await _measure_clusters(WORKLOADS, release, rounds, seconds, directory / "direct")
+    if not lacks("haproxy"):
+        found |= await _measure_clusters([BALANCED_AGENTS], release, rounds, seconds, directory / "balanced")
+    return found
+
+
+async def _measure_clusters(
+    workloads: Sequence[Workload], release: Path, rounds: int, seconds: float, directory: Path
+) -> dict[str, dict[str, list[Figures]]]:
+    directory.mkdir()
+    is_balanced = BALANCED_AGENTS in workloads
+    with ExitStack() as stack:
+        ours = stack.enter_context(closing(Nodes(directory / SWOOSH, trusts_proxy=is_balanced)))
+        earlier = stack.enter_context(closing(Nodes(directory / RELEASE, trusts_proxy=is_balanced, version=release)))
+        peers: dict[str, Peer] = {SWOOSH: ours, RELEASE: earlier}
+        if not lacks("etcd"):
+            peers[ETCD] = stack.enter_context(closing(etcd.Etcd(directory / ETCD)))
+        projects = {name: await create_projects(peer) for name, peer in peers.items()}
+        balancers = {
+            name: stack.enter_context(closing(peer.start_haproxy())).url.removeprefix("http://")
+            for name, peer in peers.items()
+            if is_balanced and isinstance(peer, Nodes)
+        }
+        found: dict[str, dict[str, list[Figures]]] = {each.title: {name: [] for name in peers} for each in workloads}
+        for number in range(rounds):
+            print(f"round {number + 1} of {rounds}{' through HAProxy' * is_balanced}", flush=True)
+            for workload in workloads:
+                for name, peer in reversed(peers.items()) if number % 2 else peers.items():
+                    address = balancers.get(name) or await peer.leader()
+                    async with callers(peer, address, workload, projects[name]) as requests:
+                        found[workload.title][name].append(await measure_until_answered(requests, peer.pids, seconds))
+    return found
+
+
+def format_table(rounds: Rounds) -> list[str]:
+    """Format the median processor times, SWOOSH's ratios, and the requests that it refused."""
+    rows = [
+        [
+            title,
+            *(_format_median(systems.get(name, ())) for name in (SWOOSH, RELEASE, ETCD)),
+            *(str(CpuRatio.of(systems, name) or "-") for name in (RELEASE, ETCD)),
+            " / ".join(f"{sum(each.retried for each in figures):,}" for figures in systems.values()),
+        ]
+        for title, systems in rounds.items()
+    ]
+    head = ["CPU µs for a step", SWOOSH, RELEASE, ETCD, f"÷ {RELEASE}", "÷ etcd over gRPC", "refusals retried"]
+    return markdown_table(head, "<>>>>>>", rows)
+
+
+def _format_median(rounds: Sequence[Figures]) -> str:
+    times = [each.cpu_us for each in rounds if each.rate]
+    return f"{median(times):,.0f}" if times else "-"
+
+
+def list_missed_limits(rounds: Rounds) -> Iterator[str]:
+    """Describe the rows that have no ratio, or whose whole confidence interval is above their limit."""
+    for title, systems in rounds.items():
+        if (ratio := CpuRatio.of(systems, RELEASE)) is None:
+            yield f"{title}: there is no round in which both versions completed a request"
+        elif ratio.low > RATIOS_MAX[title]:
+            yield f"{title}: {ratio.median:.2f} of the CPU time of {RELEASE}; the limit is {RATIOS_MAX[title]:g}"
