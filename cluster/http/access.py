@@ -1,5 +1,4 @@
-"""Controls access to WHOOSH's routes with tokens, webhook signatures and CORS, and adds the security headers to every
-response.
+"""Controls access to WHOOSH's routes with tokens, webhook signatures and CORS.
 
 Every route of WHOOSH calls `authorise_caller` before it reads anything else. A request without a valid token counts
 against the rate limit of its IP address. A request with a valid token counts against the limit of its caller at that
@@ -204,13 +203,9 @@ def answer_cors_preflight(request: web.Request) -> None:
     raise responses.EarlyResponse(responses.build_cors_preflight_response(methods, _CORS_ALLOWED_HEADERS))
 
 
-def add_common_headers(request: web.Request, response: web.StreamResponse) -> None:
-    """Add the headers that every HTTP response carries, including error responses: the browser security headers and
-    the request's id. On WHOOSH's routes, also add the CORS and cache headers.
-    """
+def add_request_id_and_cors_headers(request: web.Request, response: web.StreamResponse) -> None:
+    """Repeat the request's id in the response. On WHOOSH's routes, also add the CORS and cache headers."""
     headers = response.headers
-    for name, value in BROWSER_SECURITY_HEADERS.items():
-        headers.setdefault(name, value)
     request_id = request.headers.get(REQUEST_ID_HEADER, "")
     if 0 < len(request_id) <= REQUEST_ID_CHARS_MAX and is_printable(request_id):
         headers[REQUEST_ID_HEADER] = request_id

@@ -17,7 +17,7 @@ from aiohttp import web
 
 from cluster.http import checks, responses, transition
 from cluster.http.rate import charge_address_rate_limit
-from cluster.http.request import LIMITS_APP_KEY, NODE_APP_KEY, read_body
+from cluster.http.request import LIMITS_APP_KEY, NODE_APP_KEY, get_request_context, read_body
 from cluster.http.responses import EarlyResponse
 from cluster.node.node import Node
 from cluster.runtime.clock import run_with_timeout
@@ -52,7 +52,8 @@ async def post_admin_proposal(request: web.Request) -> web.Response:
 
     Refuse it unless `TRANSITIONS_BY_PATH` lists its transition for the request's path.
     """
-    document = transition.parse_proposal(request, await transition.read_proposal_body(request))
+    body = await transition.read_proposal_body(request)
+    document = transition.parse_proposal(get_request_context(request), request.headers, body)
     if isinstance(document, dict):
         _require_transition_allowed_on_path(request, document)
     [answer] = await transition.check_and_submit_proposals(request, [document])

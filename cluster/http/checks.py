@@ -15,14 +15,14 @@ its project is quarantined. Only admitted proposals are scanned, so strangers ca
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeAlias, TypeVar
 
 from aiohttp import web
 
 from cluster.http import placement
 from cluster.http.rate import RATE_LIMITS
-from cluster.http.request import NODE_APP_KEY, get_request_context
+from cluster.http.request import NODE_APP_KEY, RequestContext, get_request_context
 from cluster.shhh.report import select_quarantining_findings
 from swoosh import principal
 from swoosh.outcome import Code, Refused, Unavailable
@@ -63,18 +63,21 @@ async def check_documents_for_admission(
     Raises:
         Malformed: ``judge``, the admission check, has found an invalid document.
     """
+    app, context = request.app, get_request_context(request)
     verdicts: list[AdmissionResult[T]] = []
     for position, document in enumerate(documents):
         if position and position % DOCUMENTS_PER_SLICE == 0:
-            await request.app[NODE_APP_KEY].clock.sleep(0)
+            await app[NODE_APP_KEY].clock.sleep(0)
         verdicts.append(
-            document if isinstance(document, Refused) else await check_document_for_admission(request, judge, document)
+            document
+            if isinstance(document, Refused)
+            else await check_document_for_admission(app, context, request.headers, judge, document)
         )
     return verdicts
 
 
 async def check_document_for_admission(
-    request: web.Request, judge: AdmissionCheck[T], document: Any
+    app: web.Application, context: RequestContext, headers: Mapping[str, str], judge: AdmissionCheck[T], document: Any
 ) -> AdmissionResult[T]:
     """Check one signed ``document``, such as a proposal, with the admission check ``judge``, the rate limits and the
     scan for secrets. Return the admitted value, or the reason why the document is not admitted.
@@ -82,7 +85,7 @@ async def check_document_for_admission(
     Raises:
         Malformed: ``judge`` has found the document invalid.
     """
-    node, context, verdict = request.app[NODE_APP_KEY], get_request_context(request), judge(document)
+    node, verdict = app[NODE_APP_KEY], judge(document)
     if isinstance(verdict, Refused) and verdict.code in REGISTRY_REFUSAL_CODES and not context.is_current:
         missing = await node.reader.read("linearizable", context.due)
         if missing is not None:
@@ -95,18 +98,17 @@ async def check_document_for_admission(
         signed = document.get("proposals", [document])
         proposals = () if isinstance(verdict, Refused) else [each for each in signed if "transition" in each]
         projects = [each.get("project", DEFAULT_PROJECT) for each in proposals]
-        excess = request.app[RATE_LIMITS].charge_signer_and_project_limits(signer, len(signed), projects)
+        excess = app[RATE_LIMITS].charge_signer_and_project_limits(signer, len(signed), projects)
         if excess is not None:
             return excess
     result: AdmissionResult[T] = verdict
-    if not isinstance(verdict, Refused) and (
-        secrets := select_quarantining_findings(node.secret_check.scan_request(document))
-    ):
+    findings = () if isinstance(verdict, Refused) else node.secret_check.scan_request(document)
+    if findings and (secrets := select_quarantining_findings(findings)):
         result = await node.secret_check.quarantine_projects_and_refuse(
             document, secrets, context.due, dry_run=context.dry_run
         )
     elif not isinstance(verdict, Refused):
-        result = placement.find_wrong_cluster_refusal(request, document) or verdict
+        result = placement.find_wrong_cluster_refusal(node.machine, headers, document) or verdict
     if isinstance(result, Refused) and signer and not context.dry_run:
         node.refusals.record_refusal(result, signer)
     return result

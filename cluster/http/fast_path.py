@@ -1,16 +1,15 @@
-"""Implements the fast path, on which the most frequent requests reach their handlers with less work by aiohttp.
+"""Implements the fast path, on which the most frequent requests are served with little or no work by aiohttp.
 
-A complete request to one of `FAST_PATH_ROUTES` or to WHOOSH's task routes is given to the application's own middleware
-and handler, so its response, limits and checks are those of any other request. Three things differ: parsed request
-heads are cached, the handler starts at once instead of in a new task (cluster/runtime/eager.py), and a plain response
-is written directly. Every other request goes through aiohttp as usual.
+A request starts at once instead of in a new task (cluster/runtime/eager.py), so request_admission.py can limit the time
+that a flood takes. Through aiohttp, even an empty handler costs two thirds of a whole read on the fast path.
 
-The fast path exists because aiohttp is slower. Through aiohttp, the same handler takes almost twice the processor time
-for a read of a state, and half as much again for a proposal, not counting signatures, system calls and consensus. Even
-an empty handler in aiohttp costs two thirds of a whole read on the fast path. Also, request_admission.py can limit the
-time spent on a flood of requests only if a request's work starts when the request is admitted.
+* A proposal goes straight to `transition.decide_proposal`, as it does from aiohttp's handler. What the middleware would
+  derive from its head is derived once for all proposals with that head, and a head that it might refuse is left to
+  aiohttp before anything is charged. An accepted proposal is answered without any object of aiohttp.
+* A read of a state or a board, or a request to WHOOSH's task routes, is given to the application's own middleware and
+  handler, and a plain response is written directly.
 
-The middleware of plugins and that of shared_answers.py do not run on the fast path, so `FAST_PATH_ROUTES` must have no
+The middleware of plugins and that of shared_answers.py do not run on the fast path, so request_heads.py must name no
 route that a plugin handles. WHOOSH's task routes are left to aiohttp while a plugin has middleware, as during the
 migration from WHOOSH. tests/http/test_both_paths.py checks that both paths give the same responses.
 """
@@ -18,140 +17,194 @@ migration from WHOOSH. tests/http/test_both_paths.py checks that both paths give
 from __future__ import annotations
 
 import asyncio
-import re
+from collections.abc import Awaitable, Mapping
+from dataclasses import dataclass
 from email.utils import formatdate
 from functools import lru_cache
-from typing import Any, NamedTuple
+from typing import Any
 
 import structlog
 from aiohttp import web
-from aiohttp.base_protocol import BaseProtocol
-from aiohttp.http import HttpProcessingError, HttpRequestParser, HttpVersion11, RawRequestMessage, StreamWriter
+from aiohttp.http import StreamWriter
 from aiohttp.streams import EMPTY_PAYLOAD
 
+from cluster.http import hosts, middleware, responses, transition
 from cluster.http.access import REQUEST_ID_HEADER
 from cluster.http.connections import HttpConnectionHandler
 from cluster.http.fatal_errors import exit_if_error_is_fatal
-from cluster.http.middleware import add_swoosh_headers, check_and_handle_request
-from cluster.http.request import BODY_REQUEST_KEY, NODE_APP_KEY
-from swoosh import limits
-
-FAST_PATH_ROUTES = frozenset({("POST", "/transition"), ("GET", "/state"), ("GET", "/board"), ("GET", "/board/excerpt")})
-TASK_REQUEST_PREFIXES = (b"GET /api/v1/tasks", b"POST /api/v1/tasks/")
-"""Lists the bytes with which a raw HTTP request to one of WHOOSH's task routes begins."""
-HAS_PLUGIN_MIDDLEWARE = web.AppKey("has_plugin_middleware", bool)
-HEAD_BYTES_MAX = 4_096
-FAST_PATH_HEADERS_MAX = 48
-"""Is the largest number of headers that a request on the fast path may have.
-
-This limit and `HEAD_BYTES_MAX` are below the HTTP listener's own limits. `HEAD_BYTES_MAX` also bounds the memory of the
-cache of parsed request heads.
-"""
-
-_FAST_REQUEST_PREFIXES = TASK_REQUEST_PREFIXES + tuple(
-    f"{method} {path}{end}".encode() for method, path in FAST_PATH_ROUTES for end in " ?"
+from cluster.http.rate import RATE_LIMITS, derive_rate_limit_key, get_client_address
+from cluster.http.request import (
+    BODY_REQUEST_KEY,
+    CONTEXT_REQUEST_KEY,
+    NODE_APP_KEY,
+    RequestContext,
+    check_media_type,
+    get_request_context,
+    parse_bool_parameter,
 )
-_REQUEST_ID_PATTERN = re.compile(rb"\r\n[Xx]-[Rr]equest-[Ii][Dd]: ([!-~]++)(?=\r\n)")
-_SLOW_PATH_HEADERS = ("Transfer-Encoding", "Expect", "Upgrade", "Cache-Control")
-"""Lists the headers that make a request go through aiohttp instead of the fast path.
+from cluster.http.request_heads import CACHED_HEADS_MAX, FAST_READ_PATHS, TASK_REQUEST_PREFIXES, ParsedRequestHead
+from cluster.http.short_waits import SHORT_WAIT_LIMITER, SHORT_WAIT_THRESHOLD_SECONDS
+from swoosh.errors import Malformed
+from swoosh.outcome import Accepted, Answer
 
-`Cache-Control` is listed because the middleware of shared_answers.py must read it.
-"""
+HAS_PLUGIN_MIDDLEWARE = web.AppKey("has_plugin_middleware", bool)
+
 _NO_TASK: Any = None
 _log = structlog.get_logger(__name__)
 
 
-class ParsedRequestHead(NamedTuple):
-    """Holds the parsed head of a request, and the offsets at which its body starts and ends in the received bytes."""
+@dataclass(frozen=True, slots=True)
+class _CheckedProposalHead:
+    """Holds what is the same for all proposals that come with one head from one address."""
 
-    message: RawRequestMessage
-    body_start: int
-    body_end: int
-
-
-def parse_request_head(data: bytes) -> ParsedRequestHead | None:
-    """Parse the HTTP request line and headers at the start of ``data``.
-
-    Return None if they are incomplete, or if the request cannot take the fast path.
-    """
-    end = data.find(b"\r\n\r\n", 0, HEAD_BYTES_MAX)
-    if end < 0 or not data.startswith(_FAST_REQUEST_PREFIXES):
-        return None
-    head = data[: end + 4]
-    # A proxy gives each request its own id. Without that line, a caller's heads repeat, so the cache has them.
-    request_id = _REQUEST_ID_PATTERN.search(head)
-    parsed = _parse_head_cached(head[: request_id.start()] + head[request_id.end() :] if request_id else head)
-    if parsed is None:
-        return None
-    message, length = parsed
-    if request_id:
-        if REQUEST_ID_HEADER in message.headers:  # twice, so their order matters
-            return None
-        headers = message.headers.copy()
-        headers[REQUEST_ID_HEADER] = request_id[1].decode()
-        message = message._replace(headers=type(message.headers)(headers))
-    return ParsedRequestHead(message, len(head), len(head) + length)
-
-
-@lru_cache(maxsize=1_024)
-def _parse_head_cached(head: bytes) -> tuple[RawRequestMessage, int] | None:
-    """Parse the request line and headers in ``head`` with aiohttp's parser, and return the parsed message and the
-    length of the request's body.
-
-    Return None if the request cannot take the fast path.
-    """
-    loop = asyncio.get_running_loop()
-    parser = HttpRequestParser(
-        BaseProtocol(loop), loop, HEAD_BYTES_MAX, max_headers=FAST_PATH_HEADERS_MAX, auto_decompress=False
-    )
-    try:
-        [(message, _)], _, _ = parser.feed_data(head)
-    except (HttpProcessingError, ValueError):
-        return None
-    if message.version != HttpVersion11 or any(name in message.headers for name in _SLOW_PATH_HEADERS):
-        return None
-    length = int(message.headers.get("Content-Length", 0))
-    return (message, length) if length <= limits.BODY_BYTES_MAX else None
+    address: str
+    rate_limit_key: str
+    wait: float
+    preferences: Mapping[str, str]
+    dry_run: bool
+    wants_plain_response: bool
 
 
 class FastPath:
     """Serves the most frequent requests of one listener, bypassing most of aiohttp."""
 
     def __init__(self, app: web.Application) -> None:
-        self._app, self._loop, self._clock = app, asyncio.get_running_loop(), app[NODE_APP_KEY].clock
-        self._routes: dict[tuple[str, str], web.UrlMappingMatchInfo] = {}
+        self._app, self._loop, self._node = app, asyncio.get_running_loop(), app[NODE_APP_KEY]
+        self._clock, self._address_limit = self._node.clock, app[RATE_LIMITS].address
+        self._checked_heads: dict[tuple[bytes, str], _CheckedProposalHead] = {}
+        self._config_of_checked_heads = self._node.config
+        self._read_routes: dict[str, web.UrlMappingMatchInfo] = {}
         for route in app.router.routes():
-            if route.resource is not None and (key := (route.method, route.resource.canonical)) in FAST_PATH_ROUTES:
-                self._routes[key] = web.UrlMappingMatchInfo({}, route)
-                self._routes[key].add_app(app)
+            if route.method == "GET" and route.resource is not None and route.resource.canonical in FAST_READ_PATHS:
+                self._read_routes[route.resource.canonical] = self._bind_route(route)
+            elif route.handler is transition.post_transition:
+                self._proposal_route = self._bind_route(route)
 
-    def may_handle_request(self, data: bytes) -> bool:
-        """Return whether the fast path may serve the raw request ``data``.
+    def _bind_route(self, route: web.AbstractRoute) -> web.UrlMappingMatchInfo:
+        bound = web.UrlMappingMatchInfo({}, route)
+        bound.add_app(self._app)
+        return bound
 
-        It may not serve a request to WHOOSH's task routes while a plugin has middleware, which must see such requests.
+    def serve_request(
+        self, connection: HttpConnectionHandler, address: str, head: ParsedRequestHead, data: bytes
+    ) -> Awaitable[bool] | None:
+        """Return the work that answers a complete request, or None if aiohttp must serve it.
+
+        The result of the work says whether the connection stays open.
         """
-        return not (data.startswith(TASK_REQUEST_PREFIXES) and self._app[HAS_PLUGIN_MIDDLEWARE])
+        if not head.is_proposal:
+            if data.startswith(TASK_REQUEST_PREFIXES) and self._app[HAS_PLUGIN_MIDDLEWARE]:
+                return None
+            return self._serve_with_handler(connection, head, data)
+        if not self._node.health.has_caught_up:
+            return None
+        if self._node.config is not self._config_of_checked_heads or len(self._checked_heads) >= CACHED_HEADS_MAX:
+            self._checked_heads, self._config_of_checked_heads = {}, self._node.config
+        if (checked := self._checked_heads.get((head.text, address))) is None:
+            if (checked := self._check_proposal_head(connection, address, head)) is None:
+                return None
+            self._checked_heads[head.text, address] = checked
+        return self._serve_proposal(connection, head, checked, data[head.body_start :])
 
-    async def serve_request(self, connection: HttpConnectionHandler, head: ParsedRequestHead, data: bytes) -> bool:
-        """Handle a complete request and write its response. Return whether the connection stays open."""
-        message, loop = head.message, self._loop
-        writer = StreamWriter(connection, loop)
-        request = web.Request(message, EMPTY_PAYLOAD, connection, writer, _NO_TASK, loop)
-        if message.method == "POST":
-            request[BODY_REQUEST_KEY] = data[head.body_start :]
+    # --- proposals ----------------------------------------------------------------------------------------------------
+
+    def _check_proposal_head(
+        self, connection: HttpConnectionHandler, address: str, head: ParsedRequestHead
+    ) -> _CheckedProposalHead | None:
+        """Check a head as the middleware and the handler would. Return None if they would object to it."""
+        request = self._create_request(connection, head, self._proposal_route)
+        if hosts.is_disallowed_host(request.headers.get("Host"), self._node.config.hosts):
+            return None
         try:
-            if (route := self._routes.get((message.method, message.url.raw_path))) is None:
-                route = await self._app.router.resolve(request)
-                route.add_app(self._app)
-            request._match_info = route  # what aiohttp's application would do
-            response = await check_and_handle_request(request, route.handler)
-            body = response.body if isinstance(response, web.Response) else None
-            if isinstance(body, bytes) and response.keep_alive is None and not message.should_close:
-                add_swoosh_headers(request, response)
-                response.headers["Content-Length"] = str(len(body))
-                response.headers["Date"] = _format_http_date(self._clock.wall_us() // 1_000_000)
-                await writer.write_headers(f"HTTP/1.1 {response.status} {response.reason}", response.headers)
-                await writer.write_eof(body)
+            check_media_type(request, responses.JSON_MEDIA_TYPE)
+        except Malformed:
+            return None
+        context = get_request_context(request)
+        return _CheckedProposalHead(
+            address=address,
+            rate_limit_key=derive_rate_limit_key(get_client_address(request)),
+            wait=context.wait,
+            preferences=context.preferences,
+            dry_run=parse_bool_parameter(request, "dry_run"),
+            wants_plain_response=not head.message.should_close and "respond-async" not in context.preferences,
+        )
+
+    async def _serve_proposal(
+        self, connection: HttpConnectionHandler, head: ParsedRequestHead, checked: _CheckedProposalHead, body: bytes
+    ) -> bool:
+        due = self._clock.monotonic() + checked.wait
+        context = RequestContext(due, checked.wait, checked.preferences, dry_run=checked.dry_run)
+        result: Answer | Exception
+        try:
+            self._address_limit.take_tokens_or_raise(checked.rate_limit_key, 1)
+            decision = transition.decide_proposal(self._app, context, head.message.headers, checked.address, body)
+            if checked.wait < SHORT_WAIT_THRESHOLD_SECONDS:
+                with self._app[SHORT_WAIT_LIMITER].count_or_extend_short_wait(context):
+                    result = await decision
+            else:
+                result = await decision
+            is_plain = checked.wants_plain_response and not (self._node.health.stopping or connection.writing_paused)
+            if is_plain and isinstance(result, Accepted):
+                return self._write_accepted(connection.transport, head, result)
+        except Exception as error:
+            result = error
+        request = self._create_request(connection, head, self._proposal_route)
+        request[CONTEXT_REQUEST_KEY] = context
+        return await self._write_response(request, head, _build_proposal_response(request, result))
+
+    def _write_accepted(self, transport: asyncio.Transport | None, head: ParsedRequestHead, answer: Accepted) -> bool:
+        if transport is None or transport.is_closing():
+            return False
+        headers = _format_common_headers(
+            self._node.config.node_id, self._node.raft.leader, self._clock.wall_us() // 1_000_000
+        )
+        if head.request_id is not None:
+            headers += f"{REQUEST_ID_HEADER}: {head.request_id}\r\n"
+        transport.write(responses.encode_accepted_response(answer, headers))
+        return True
+
+    # --- aiohttp's requests and responses -----------------------------------------------------------------------------
+
+    def _serve_with_handler(
+        self, connection: HttpConnectionHandler, head: ParsedRequestHead, data: bytes
+    ) -> Awaitable[bool]:
+        is_read = head.message.method == "GET"
+        route = self._read_routes.get(head.message.url.raw_path) if is_read else None
+        request = self._create_request(connection, head, route)
+        if not is_read:
+            request[BODY_REQUEST_KEY] = data[head.body_start :]
+        if route is None:
+            return self._write_response(request, head, self._route_and_handle(request))
+        return self._write_response(request, head, middleware.check_and_handle_request(request, route.handler))
+
+    async def _route_and_handle(self, request: web.Request) -> web.StreamResponse:
+        route = request._match_info = await self._app.router.resolve(request)
+        route.add_app(self._app)
+        return await middleware.check_and_handle_request(request, route.handler)
+
+    def _create_request(
+        self, connection: HttpConnectionHandler, head: ParsedRequestHead, route: web.UrlMappingMatchInfo | None
+    ) -> web.Request:
+        writer = StreamWriter(connection, self._loop)
+        request = web.Request(head.message, EMPTY_PAYLOAD, connection, writer, _NO_TASK, self._loop)
+        request._match_info = route  # what aiohttp's application would do
+        return request
+
+    async def _write_response(
+        self, request: web.Request, head: ParsedRequestHead, pending: Awaitable[web.StreamResponse]
+    ) -> bool:
+        """Wait for a response, and write it. Return whether the connection stays open."""
+        try:
+            response = await pending
+            headers, body = response.headers, response.body if isinstance(response, web.Response) else None
+            if head.request_id is not None:
+                headers[REQUEST_ID_HEADER] = head.request_id
+            if isinstance(body, bytes) and response.keep_alive is None and not head.message.should_close:
+                middleware.add_swoosh_headers(request, response)
+                headers["Content-Length"] = str(len(body))
+                headers["Date"] = _format_http_date(self._clock.wall_us() // 1_000_000)
+                await request.writer.write_headers(f"HTTP/1.1 {response.status} {response.reason}", headers)
+                await request.writer.write_eof(body)
             else:  # it is chunked, has no body, or ends the connection
                 await response.prepare(request)
                 await response.write_eof()
@@ -162,6 +215,18 @@ class FastPath:
             _log.exception("handler raised", method=request.method, path=request.path)
             return False
         return response.keep_alive is not False
+
+
+async def _build_proposal_response(request: web.Request, result: Answer | Exception) -> web.StreamResponse:
+    if isinstance(result, Exception):
+        return await middleware.build_error_response(request, result)
+    return transition.build_proposal_response(get_request_context(request), result)
+
+
+@lru_cache(maxsize=1)
+def _format_common_headers(node_id: str, leader: str | None, seconds: int) -> str:
+    headers = {**middleware.build_common_headers(node_id, leader), "Date": _format_http_date(seconds)}
+    return "".join(f"{name}: {value}\r\n" for name, value in headers.items())
 
 
 @lru_cache(maxsize=1)

@@ -13,10 +13,10 @@ from aiohttp import web
 from cluster.http import responses, transition
 from cluster.http.request import (
     NODE_APP_KEY,
+    get_request_context,
     get_request_deadline,
     parse_project_parameter,
     read_body,
-    record_request_project_id,
 )
 from cluster.http.responses import EarlyResponse
 from cluster.providers import hmmm_votes
@@ -40,13 +40,13 @@ async def post_hmmm_message(request: web.Request) -> web.Response:
         )
     if isinstance(message, SubmittedVote):
         return await _handle_vote(request, message)
-    record_request_project_id(request, message.get("project", DEFAULT_PROJECT))
+    get_request_context(request).record_project_id(message.get("project", DEFAULT_PROJECT))
     [answer] = await transition.check_and_submit_proposals(request, [message])
     return responses.build_outcome_response(answer)
 
 
 async def _handle_vote(request: web.Request, vote: SubmittedVote) -> web.Response:
-    record_request_project_id(request, vote.project)
+    get_request_context(request).record_project_id(vote.project)
     tally = await _tally_votes_on_leader(request, vote.project, vote)
     return responses.build_ok_response(
         {

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Awaitable
 from dataclasses import dataclass
 from functools import partial
 from ipaddress import ip_address
@@ -20,9 +21,10 @@ from aiohttp.abc import AbstractAccessLogger
 
 from cluster.http import responses
 from cluster.http.connections import HttpConnectionHandler, build_connection_handler_factory
-from cluster.http.fast_path import FastPath, ParsedRequestHead, parse_request_head
+from cluster.http.fast_path import FastPath
 from cluster.http.request import NODE_APP_KEY, ListenerLimits
 from cluster.http.request_admission import RequestStartScheduler
+from cluster.http.request_heads import ParsedRequestHead, parse_request_head
 from cluster.network.closing import close_listening_port
 from cluster.network.opening import add_acceptor_servers, open_listening_port
 from cluster.network.tls_port import TlsAndPlaintextListener
@@ -243,8 +245,10 @@ class TimeLimitedConnection(asyncio.Protocol):
             self._transport.pause_reading()
         elif self._in_aiohttp or self._head_timer is not None or self._has_queued_requests():
             self._handler.data_received(data)
-        else:
+        elif data.lstrip(b"\r\n"):
             self._begin_request(data)
+        else:  # some clients send an empty line after a body, which begins no request (RFC 9112 §2.2)
+            self._handler.data_received(data)
 
     def _has_queued_requests(self) -> bool:
         """Return whether aiohttp has answered one of several pipelined requests and has not begun the next yet."""
@@ -253,7 +257,7 @@ class TimeLimitedConnection(asyncio.Protocol):
     def _begin_request(self, data: bytes) -> None:
         self._unused_timer = _cancel_timer(self._unused_timer)
         self._idle_since, self._holds_request = None, True
-        head = parse_request_head(data) if self._fast_path.may_handle_request(data) else None
+        head = parse_request_head(data)
         if head is not None and len(data) < head.body_end:
             timer = self._clock.call_later(BODY_WAIT_SECONDS, self._stop_waiting_for_body)
             self._incomplete = _IncompleteRequest(head, bytearray(data), timer)
@@ -275,14 +279,16 @@ class TimeLimitedConnection(asyncio.Protocol):
         if self not in self._connections or self._transport is None or self._transport.is_closing():
             return
         if head is not None and len(data) == head.body_end:
-            run_eagerly(self._serve_on_fast_path(self._transport, head, data))
-            return
+            work = self._fast_path.serve_request(self._handler, self._address, head, data)
+            if work is not None:
+                run_eagerly(self._serve_on_fast_path(self._transport, work))
+                return
         self._holds_request = False
         self._head_timer = self._clock.call_later(self._limits.head, self._on_header_timeout)
         self._handler.data_received(data + self._pop_buffered_data())
 
-    async def _serve_on_fast_path(self, transport: asyncio.Transport, head: ParsedRequestHead, data: bytes) -> None:
-        if not await self._fast_path.serve_request(self._handler, head, data):
+    async def _serve_on_fast_path(self, transport: asyncio.Transport, work: Awaitable[bool]) -> None:
+        if not await work:
             transport.close()
             return
         self.on_request_finished()

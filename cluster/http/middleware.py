@@ -3,12 +3,15 @@ response.
 
 Every error in a handler becomes a response here. An unexpected exception is a bug: it is logged with its traceback, and
 the caller learns that the outcome is unknown. All checks are in one middleware because each additional middleware costs
-time on every request. The fast path calls the same middleware.
+time on every request. The fast path calls the same middleware, except for proposals: a new check that concerns them
+belongs in fast_path.py too.
 """
 
 from __future__ import annotations
 
 import hmac
+from collections.abc import Mapping
+from functools import lru_cache
 
 import structlog
 from aiohttp import web
@@ -70,25 +73,28 @@ async def check_and_handle_request(request: web.Request, handler: Handler) -> we
                 response = await handler(request)
         else:
             response = await handler(request)
-    except responses.EarlyResponse as ended:
-        if isinstance(ended.answer, web.Response):
-            response = ended.answer
-        else:
-            await delay_overload_refusals(request, [ended.answer])
-            response = transition.build_response_before_submission(request, ended.answer)
-    except Malformed as error:
-        response = transition.build_response_before_submission(
-            request, Refused(error.code, (error.reason,), get_request_context(request).project)
-        )
-    except responses.RoutingError as error:
-        response = responses.build_routing_error_response(error, _redact_request_path(request))
     except Exception as error:
-        exit_if_error_is_fatal(error, _redact_request_path(request))
-        _log.exception("handler raised", method=request.method, path=request.path)
-        response = responses.build_internal_error_response(request)
+        response = await build_error_response(request, error)
     if access.is_whoosh_path(request.path):
         _log_refusal(request, response)
     return response
+
+
+async def build_error_response(request: web.Request, error: Exception) -> web.StreamResponse:
+    """Build the response for the exception that has ended a request."""
+    if isinstance(error, responses.EarlyResponse):
+        if isinstance(error.answer, web.Response):
+            return error.answer
+        await delay_overload_refusals(request.app, get_request_context(request), [error.answer])
+        return transition.build_response_before_submission(request, error.answer)
+    if isinstance(error, Malformed):
+        refused = Refused(error.code, (error.reason,), get_request_context(request).project)
+        return transition.build_response_before_submission(request, refused)
+    if isinstance(error, responses.RoutingError):
+        return responses.build_routing_error_response(error, _redact_request_path(request))
+    exit_if_error_is_fatal(error, _redact_request_path(request))
+    _log.error("handler raised", method=request.method, path=request.path, exc_info=error)
+    return responses.build_internal_error_response(request)
 
 
 def _log_refusal(request: web.Request, response: web.StreamResponse) -> None:
@@ -195,15 +201,22 @@ def add_swoosh_headers(request: web.Request, response: web.StreamResponse) -> No
         )
     if responses.STATE_HASH_HEADER not in headers:
         headers[responses.STATE_HASH_HEADER] = _get_visible_state_hash(request)
-    headers["Server"] = "SWOOSH"
-    headers.setdefault("X-Swoosh-Node", node.config.node_id)
-    headers.setdefault("X-Swoosh-Leader", node.raft.leader or "")
+    headers.popall("Server", None)  # aiohttp's own
+    for name, value in build_common_headers(node.config.node_id, node.raft.leader).items():
+        headers.setdefault(name, value)
     headers.setdefault(responses.INDEX_HEADER, str(node.machine.position.index))
     if node.health.stopping:
         response.force_close()  # so that the next request goes to another node
         headers["Connection"] = "close"
     parameters.add_warning_header(request, response)
-    access.add_common_headers(request, response)
+    access.add_request_id_and_cors_headers(request, response)
+
+
+@lru_cache(maxsize=1)
+def build_common_headers(node_id: str, leader: str | None) -> Mapping[str, str]:
+    """Build the headers that every response of a node carries, whatever the request."""
+    origin = {"Server": "SWOOSH", "X-Swoosh-Node": node_id, "X-Swoosh-Leader": leader or ""}
+    return origin | access.BROWSER_SECURITY_HEADERS
 
 
 def _get_visible_state_hash(request: web.Request) -> str:

@@ -10,23 +10,21 @@ only forbid a creation, so its sender need not be trusted.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
-from aiohttp import web
-
-from cluster.http.request import NODE_APP_KEY
+from swoosh.machine import Machine
 from swoosh.outcome import Code, Refused
 from swoosh.proposal import DEFAULT_PROJECT
 
 PROJECT_MAP_HEADER = "X-Swoosh-Projects"
 
 
-def find_wrong_cluster_refusal(request: web.Request, document: Any) -> Refused | None:
+def find_wrong_cluster_refusal(machine: Machine, headers: Mapping[str, str], document: Any) -> Refused | None:
     """Return a refusal if an admitted proposal or batch would create a project in the wrong cluster."""
-    rules = request.headers.get(PROJECT_MAP_HEADER)
+    rules = headers.get(PROJECT_MAP_HEADER)
     if rules is None:
         return None
-    machine = request.app[NODE_APP_KEY].machine
     for proposal in document.get("proposals", [document]):
         row = machine.chart.project.find_transition(proposal.get("transition", ""))
         project = proposal.get("project", DEFAULT_PROJECT)

@@ -22,7 +22,7 @@ from math import ceil
 
 from aiohttp import web
 
-from cluster.http.request import NODE_APP_KEY, get_request_deadline
+from cluster.http.request import NODE_APP_KEY, RequestContext
 from cluster.http.responses import EarlyResponse
 from cluster.runtime.clock import Clock
 from swoosh.outcome import Answer, Code, Unavailable
@@ -87,6 +87,11 @@ class TokenBuckets:
         reason = f"{who[:120]} may send {self.rate} {self._share} to this node; try again in {wait} s"
         return Unavailable(Code.RATE_LIMITED, admitted=False, reason=reason, retry_after_s=wait)
 
+    def take_tokens_or_raise(self, who: str, count: int) -> None:
+        """Take `count` tokens from the bucket of `who`. Raise ``EarlyResponse`` if it has too few."""
+        if refusal := self.take_tokens_or_refuse(who, count):
+            raise EarlyResponse(refusal)
+
     def refund_tokens(self, key: str, count: int) -> None:
         """Put `count` unused tokens back into the bucket of `key`."""
         if key in self._full_at:
@@ -140,9 +145,10 @@ class RateLimits:
         The signer is charged `count` tokens, and each entry of `projects` is charged one token. If any of these buckets
         has too few tokens, charge none of them, and return the refusal.
         """
+        if not self.project.rate:
+            return self.signer.take_tokens_or_refuse(signer, count)
         bills = [(self.signer, signer, count)]
-        if self.project.rate:
-            bills += [(self.project, f"project {name}", each) for name, each in Counter(projects).items()]
+        bills += [(self.project, f"project {name}", each) for name, each in Counter(projects).items()]
         for number, (buckets, who, tokens) in enumerate(bills):
             if refusal := buckets.take_tokens_or_refuse(who, tokens):
                 for paid, payer, taken in bills[:number]:
@@ -159,7 +165,7 @@ def charge_address_rate_limit(request: web.Request, count: int) -> None:
 
     Raise ``EarlyResponse`` if that address has sent too many proposals.
     """
-    _take_tokens_or_raise(request.app[RATE_LIMITS].address, derive_rate_limit_key(get_client_address(request)), count)
+    request.app[RATE_LIMITS].address.take_tokens_or_raise(derive_rate_limit_key(get_client_address(request)), count)
 
 
 def charge_whoosh_rate_limit(request: web.Request, name: str) -> None:
@@ -169,22 +175,16 @@ def charge_whoosh_rate_limit(request: web.Request, name: str) -> None:
     share one token. Raise ``EarlyResponse`` if the caller has sent too many requests.
     """
     address = derive_rate_limit_key(get_client_address(request))
-    _take_tokens_or_raise(request.app[RATE_LIMITS].caller, f"caller {name} at {address}" if name else address, 1)
+    request.app[RATE_LIMITS].caller.take_tokens_or_raise(f"caller {name} at {address}" if name else address, 1)
 
 
-async def delay_overload_refusals(request: web.Request, answers: Sequence[Answer]) -> None:
+async def delay_overload_refusals(app: web.Application, context: RequestContext, answers: Sequence[Answer]) -> None:
     """Delay the response if all of ``answers`` are refusals due to overload or a rate limit.
 
     The delay slows down a client that repeats each refused request at once.
     """
-    if seconds := request.app[RATE_LIMITS].refusal_delay.compute_delay_seconds(answers, get_request_deadline(request)):
-        await request.app[NODE_APP_KEY].clock.sleep(seconds)
-
-
-def _take_tokens_or_raise(buckets: TokenBuckets, who: str, count: int) -> None:
-    refusal = buckets.take_tokens_or_refuse(who, count)
-    if refusal is not None:
-        raise EarlyResponse(refusal)
+    if seconds := app[RATE_LIMITS].refusal_delay.compute_delay_seconds(answers, context.due):
+        await app[NODE_APP_KEY].clock.sleep(seconds)
 
 
 # --- addresses --------------------------------------------------------------------------------------------------------

@@ -103,6 +103,13 @@ class RequestContext:
     is_foreign: bool = False
     warning: str = ""
 
+    def record_project_id(self, project_id: object) -> None:
+        """Record the project that a body names. Ignore an invalid project id."""
+        try:
+            self.project = proposal.project_id(str(project_id))
+        except Malformed:
+            return
+
 
 CONTEXT_REQUEST_KEY = web.RequestKey("context", RequestContext)
 
@@ -149,8 +156,9 @@ async def read_body(request: web.Request, largest: int, *media: str) -> bytes:
         Malformed: Its code is UNSUPPORTED_MEDIA, TOO_LARGE or TOO_SLOW.
     """
     check_media_type(request, *media)
-    if (request.content_length or 0) > largest:
-        raise Malformed(f"the body has {request.content_length} bytes; at most {largest} are read", Code.TOO_LARGE)
+    length = int(request.headers.get("Content-Length", "").lstrip("0") or 0)  # `int` refuses thousands of digits
+    if length > largest:
+        raise Malformed(f"the body has {length} bytes; at most {largest} are read", Code.TOO_LARGE)
     return await read_limited_body(request, largest, request.app[NODE_APP_KEY].clock, request.app[LIMITS_APP_KEY].body)
 
 
@@ -222,14 +230,6 @@ async def _read_body_chunks(request: web.Request, take: Callable[[bytes], None])
     take(request.get(BODY_REQUEST_KEY, b""))
     while piece := await request.content.readany():
         take(piece)
-
-
-def record_request_project_id(request: web.Request, project_id: object) -> None:
-    """Record the project that a body names in the request's context. Ignore an invalid project id."""
-    try:
-        get_request_context(request).project = proposal.project_id(str(project_id))
-    except Malformed:
-        return
 
 
 # --- query ------------------------------------------------------------------------------------------------------------

@@ -129,6 +129,7 @@ _V1_GUARD_FAMILIES = {
         {"tools_green", "tools_green_or_unused", "tools_green_or_unused_v2", "tools_pinned_or_unneeded"}
     ),
 }
+_ALL_V1_GUARDS_PASSED = dict.fromkeys(_V1_GUARD_FAMILIES, True)
 _V1_GUARD_BY_GATE_CODE = {Code.NOT_LICENSED: "LicenseOK", Code.QUARANTINED: "PolicyOK"}
 
 
@@ -175,7 +176,7 @@ def _build_accepted_body(answer: Accepted) -> dict[str, Any]:
         "state_post_hash": answer.state_post_hash,
         "record_hash": answer.record_hash,
         "guard_outcomes": answer.guard_outcomes,
-        "guards_v1": compute_legacy_guard_flags(answer.guard_outcomes),
+        "guards_v1": _ALL_V1_GUARDS_PASSED,
         "decision": answer.decision,
     }
     return body if answer.changes is None else {**body, "changes": answer.changes}
@@ -215,6 +216,15 @@ def build_outcome_response(answer: Answer) -> web.Response:
     """Build the HTTP response for one outcome."""
     status, body = build_status_and_body(answer)
     return _build_json_response(status, body, build_outcome_headers(answer))
+
+
+def encode_accepted_response(answer: Accepted, header_lines: str) -> bytes:
+    """Encode the raw response for an accepted proposal, with these further headers."""
+    body = msgspec.json.encode(_build_accepted_body(answer))
+    return (
+        f"HTTP/1.1 200 OK\r\n{INDEX_HEADER}: {answer.index}\r\n{STATE_HASH_HEADER}: {answer.state_post_hash}\r\n"
+        f"Content-Type: {JSON_MEDIA_TYPE}\r\nContent-Length: {len(body)}\r\n{header_lines}\r\n"
+    ).encode() + body
 
 
 def build_async_accepted_response(answer: Accepted) -> web.Response:

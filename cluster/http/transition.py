@@ -7,7 +7,7 @@ Status 202 means the same as 200 and is sent no earlier.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from itertools import islice
 from typing import Any
 
@@ -20,13 +20,13 @@ from cluster.http.request import (
     METRICS_APP_KEY,
     NODE_APP_KEY,
     TRACES_APP_KEY,
+    RequestContext,
     get_committed_project,
     get_request_context,
     get_request_deadline,
     parse_bool_parameter,
     parse_project_parameter,
     read_body,
-    record_request_project_id,
     wait_for_requested_consistency,
 )
 from cluster.http.request_admission import extract_claimed_caller
@@ -35,7 +35,7 @@ from cluster.http.windows import add_window_wait_to_refusal
 from cluster.node.node import Node
 from swoosh import canonical, idempotency, limits, wal
 from swoosh import proposal as proposals
-from swoosh.entry import Item, SignedBatchItem, count_proposals_and_facts
+from swoosh.entry import Item, ProposalItem, SignedBatchItem, count_proposals_and_facts
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
 from swoosh.hlc import format_timestamp
 from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable
@@ -49,17 +49,46 @@ PARSED_BYTES_PER_SLICE = 16 * 1024
 @routes.post("/transition")
 async def post_transition(request: web.Request) -> web.Response:
     """Submit one proposal (Brief §5). With `?dry_run=true`, evaluate it without committing it."""
-    body = await read_proposal_body(request)
+    context, body = get_request_context(request), await read_proposal_body(request)
+    answer = await decide_proposal(request.app, context, request.headers, request.remote or "", body)
+    return build_proposal_response(context, answer)
+
+
+async def decide_proposal(
+    app: web.Application, context: RequestContext, headers: Mapping[str, str], address: str, body: bytes
+) -> Answer:
+    """Parse, check and submit the proposal in ``body``, and return its outcome. The fast path calls this too.
+
+    Raises:
+        Malformed: `parse_proposal` refuses the body.
+        EarlyResponse: The node is overloaded.
+    """
+    node, dry_run = app[NODE_APP_KEY], context.dry_run
     # Parsing and verifying take most of the time, which an overloaded node does not have.
-    refusal = request.app[NODE_APP_KEY].submitter.find_overload_refusal(
-        extract_claimed_caller(body, request.remote or "")
-    )
-    if refusal is not None:
+    if refusal := node.submitter.find_overload_refusal(extract_claimed_caller(body, address)):
         raise EarlyResponse(refusal)
-    document = parse_proposal(request, body)
-    dry_run, preferred = get_request_context(request).dry_run, get_request_context(request).preferences
-    [answer] = await check_and_submit_proposals(request, [document], in_turn="turn" in preferred and not dry_run)
-    if isinstance(answer, Accepted) and "respond-async" in preferred and not dry_run:
+    document, admit = parse_proposal(context, headers, body), node.admission.admit_or_refuse_proposal
+    item: checks.AdmissionResult[ProposalItem]
+    item = await checks.check_document_for_admission(app, context, headers, admit, document)
+    received = node.clock.monotonic()
+    if isinstance(item, ProposalItem):
+        if (traces := app[TRACES_APP_KEY]) is not None and not dry_run:
+            traces.remember_trace_contexts([item], headers)
+        in_turn = "turn" in context.preferences and not dry_run
+        [answer] = await node.submitter.submit([item], context.due, dry_run=dry_run, in_turn=in_turn)
+        answer = add_window_wait_to_refusal(node, answer)
+    else:
+        answer = _redact_and_complete_refusal(node, context, item)
+    if not dry_run:
+        record_outcome_telemetry(app, answer, received)
+    if isinstance(answer, Unavailable):
+        await delay_overload_refusals(app, context, [answer])
+    return answer
+
+
+def build_proposal_response(context: RequestContext, answer: Answer) -> web.Response:
+    """Build the response for an outcome of `decide_proposal`."""
+    if isinstance(answer, Accepted) and "respond-async" in context.preferences and not context.dry_run:
         return responses.build_async_accepted_response(answer)
     return responses.build_outcome_response(answer)
 
@@ -74,7 +103,7 @@ async def read_proposal_body(request: web.Request) -> bytes:
     return await read_body(request, limits.BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE)
 
 
-def parse_proposal(request: web.Request, body: bytes) -> Any:
+def parse_proposal(context: RequestContext, headers: Mapping[str, str], body: bytes) -> Any:
     """Parse the proposal in the body and the headers of a request.
 
     Raises:
@@ -82,35 +111,31 @@ def parse_proposal(request: web.Request, body: bytes) -> Any:
     """
     document = canonical.parse(body)
     if isinstance(document, dict):
-        _merge_headers_into_proposal(request, document)
-        record_request_project_id(request, document.get("project", proposals.DEFAULT_PROJECT))
+        _merge_headers_into_proposal(headers, document)
+        context.record_project_id(document.get("project", proposals.DEFAULT_PROJECT))
     return document
 
 
-async def check_and_submit_proposals(
-    request: web.Request, documents: Sequence[Any], *, in_turn: bool = False
-) -> list[Answer]:
+async def check_and_submit_proposals(request: web.Request, documents: Sequence[Any]) -> list[Answer]:
     """Check parsed proposals and submit them. Return the outcomes in order."""
     admitted = await checks.check_documents_for_admission(
         request, request.app[NODE_APP_KEY].admission.admit_or_refuse_proposal, documents
     )
-    return await submit_admitted_items(request, admitted, in_turn=in_turn)
+    return await submit_admitted_items(request, admitted)
 
 
-async def submit_admitted_items(
-    request: web.Request, admitted: Sequence[Item | Refused | Unavailable], *, in_turn: bool = False
-) -> list[Answer]:
+async def submit_admitted_items(request: web.Request, admitted: Sequence[Item | Refused | Unavailable]) -> list[Answer]:
     """Submit the items that have passed the admission checks. Return the outcomes in order, one per proposal or fact.
 
     A refusal in ``admitted`` keeps its place among the outcomes, and the project's current state is added to it.
     """
-    answers = await _submit_without_refusal_delay(request, admitted, in_turn=in_turn)
-    await delay_overload_refusals(request, answers)
+    answers = await _submit_without_refusal_delay(request, admitted)
+    await delay_overload_refusals(request.app, get_request_context(request), answers)
     return answers
 
 
 async def _submit_without_refusal_delay(
-    request: web.Request, admitted: Sequence[Item | Refused | Unavailable], *, in_turn: bool = False
+    request: web.Request, admitted: Sequence[Item | Refused | Unavailable]
 ) -> list[Answer]:
     """Submit the items that have passed the admission checks, and return the outcomes in order.
 
@@ -121,14 +146,12 @@ async def _submit_without_refusal_delay(
     items = [item for item in admitted if not isinstance(item, Refused | Unavailable)]
     if traces is not None and not dry_run:
         traces.remember_trace_contexts(items, request.headers)
-    submitted = (
-        node.submitter.submit(items, get_request_deadline(request), dry_run=dry_run, in_turn=in_turn) if items else None
-    )
+    submitted = node.submitter.submit(items, get_request_deadline(request), dry_run=dry_run) if items else None
     judged = iter(await submitted if submitted else ())
     answers: list[Answer] = []
     for item in admitted:
         if isinstance(item, Refused | Unavailable):
-            answers.append(_redact_and_complete_refusal(request, item))
+            answers.append(_redact_and_complete_refusal(node, get_request_context(request), item))
         else:
             answers.extend(
                 add_window_wait_to_refusal(node, answer) for answer in islice(judged, count_proposals_and_facts(item))
@@ -150,18 +173,18 @@ def record_outcome_telemetry(app: web.Application, answer: Answer, received: flo
 
 def build_response_before_submission(request: web.Request, answer: Answer) -> web.Response:
     """Build the response for an outcome that was reached before anything was submitted to the node."""
-    return responses.build_outcome_response(_redact_and_complete_refusal(request, answer))
+    node, context = request.app[NODE_APP_KEY], get_request_context(request)
+    return responses.build_outcome_response(_redact_and_complete_refusal(node, context, answer))
 
 
-def _redact_and_complete_refusal(request: web.Request, answer: Answer) -> Answer:
+def _redact_and_complete_refusal(node: Node, context: RequestContext, answer: Answer) -> Answer:
     """Prepare a refusal for the caller: redact any secret that it quotes, and add the project's current state.
 
     Return any other outcome unchanged.
 
     A request for a host name that is not allowed may come from anybody, so its refusal is only redacted.
     """
-    node = request.app[NODE_APP_KEY]
-    if get_request_context(request).is_foreign and isinstance(answer, Refused):
+    if context.is_foreign and isinstance(answer, Refused):
         return node.secret_check.redact_refusal(answer)
     return add_project_state_to_refusal(node, answer)
 
@@ -186,17 +209,17 @@ def add_project_state_to_refusal(node: Node, refused: Answer) -> Answer:
     )
 
 
-def _merge_headers_into_proposal(request: web.Request, document: dict[str, Any]) -> None:
+def _merge_headers_into_proposal(headers: Mapping[str, str], document: dict[str, Any]) -> None:
     """Copy the signature from its request header into the proposal ``document``.
 
     Raise ``Malformed`` if any header contradicts the document.
     """
-    signature = request.headers.get("X-HMMM-Signature")
+    signature = headers.get("X-HMMM-Signature")
     if signature is not None and document.setdefault("signature", signature) != signature:
         raise Malformed("X-HMMM-Signature differs from signature in the body", Code.HEADER_MISMATCH)
-    for member, headers in proposals.FIELD_HEADERS.items():
-        for header in headers:
-            stated = request.headers.get(header)
+    for member, names in proposals.FIELD_HEADERS.items():
+        for header in names:
+            stated = headers.get(header)
             # Some clients send the value as a structured field (RFC 8941), in quotes.
             if stated is not None and document.get(member) not in (stated, stated.strip('"')):
                 raise Malformed(f"{header} differs from {member} in the body", Code.HEADER_MISMATCH)
@@ -229,9 +252,8 @@ async def post_transitions(request: web.Request) -> web.Response:
         if refusal is not None:
             raise EarlyResponse(refusal)
         answers = await _submit_without_refusal_delay(request, await _parse_and_check_batch(request, body, lines=lines))
-    await delay_overload_refusals(
-        request, answers
-    )  # after the block, so that a delayed refusal keeps no other batch waiting
+    # This comes after the block, so that a delayed refusal keeps no other batch waiting.
+    await delay_overload_refusals(request.app, get_request_context(request), answers)
     return responses.build_batch_response(answers, lines=lines)
 
 

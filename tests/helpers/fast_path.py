@@ -12,9 +12,11 @@ def record_fast_requests(listener, monkeypatch):
     """A list that gets the parsed head of each request that takes the listener's fast path."""
     heads, answer = [], listener._fast_path.serve_request
 
-    def recording(connection, head, data):
-        heads.append(head.message)
-        return answer(connection, head, data)
+    def recording(connection, address, head, data):
+        work = answer(connection, address, head, data)
+        if work is not None:
+            heads.append(head)
+        return work
 
     monkeypatch.setattr(listener._fast_path, "serve_request", recording)
     return heads

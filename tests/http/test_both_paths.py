@@ -11,16 +11,18 @@ from dataclasses import dataclass
 import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
+from structlog.testing import capture_logs
 
 from chaos.simulation.http import Connection
 from cluster.http import listener
 from cluster.http.rate import TokenBuckets
 from cluster.http.request import ListenerLimits
+from cluster.node.refusal_log import RefusalLog
 from cluster.providers.whoosh_settings import DISABLED_WHOOSH_SETTINGS, WhooshSettings
 from cluster.runtime.clock import ManualClock
 from cluster.security.bearer_tokens import BearerAccessConfig
 from cluster.telemetry.metrics import Metrics
-from swoosh import canonical
+from swoosh import canonical, limits, signing
 from swoosh.outcome import Code, build_not_admitted_response
 from tests.helpers.desk import Desk
 from tests.helpers.fast_path import record_fast_requests
@@ -35,6 +37,9 @@ BODIES = {
     "forged": lambda desk: canonical.encode(desk.created("gemini") | {"idem_key": "forged"}),
     "stranger": lambda desk: canonical.encode(desk.created("gemini", by="stranger")),
     "no right": lambda desk: canonical.encode(desk.created("gemini", by="admin")),
+    "secret": lambda desk: canonical.encode(desk.created("mercury", window_id="ghp_" + "a1" * 18)),
+    "largest": lambda desk: canonical.encode(desk.created("saturn")).ljust(limits.BODY_BYTES_MAX),
+    "oversized": lambda _: b" " * (limits.BODY_BYTES_MAX + 1),
     "no proposal": lambda _: b'{"project": "apollo"}',
     "issue": lambda _: b'{"project_id": "apollo", "number": 1, "title": "Land", "agent_id": "ada"}',
     "no object": lambda _: b"[1]",
@@ -57,10 +62,17 @@ HEADERS = [
     *(b"Forwarded: " + value for value in (b"for=198.51.100.3;proto=https", b'for="[2001:db8::8]", for=192.0.2.9')),
     *(b"X-Forwarded-Proto: https", b"X-Real-IP: 198.51.100.4", b"Via: 1.1 proxy", b"Origin: https://site.example"),
     *(b"Idempotency-Key: create:gemini", b"X-HMMM-Signature: 00", b"If-None-Match: *", b'If-None-Match: "other"'),
+    *(b"X-Swoosh-Projects: +/ -/p", b"X-Swoosh-HLC: 1-0-a", b"traceparent: 00-1-2-01"),
     *(b"Connection: close", b"Connection: keep-alive", b"Content-Encoding: gzip", b"Cookie: \xe4"),
     *(b"x-request-id: " + value for value in (b"7f3a", b"with space", b"\xe4", b"x" * 129, b"")),
 ]
-"""Each is valid HTTP and allowed on the fast path."""
+"""Each is valid HTTP."""
+REFUSABLE_HEADERS = {
+    *(b"Host: site.example", b"Content-Encoding: gzip"),
+    *(b"Content-Type: text/plain", b"Content-Type: application/json; charset=latin-1"),
+}
+"""A proposal with one of these may be left to aiohttp."""
+PROPOSAL, REQUEST_ID = b"POST /transition", b"x-request-id: 7f3a"
 ODD_HEADERS = [
     *(b"Host: twice", b"Content-Length: 3", b"Content-Length: -1", b"Content-Type: text/plain", b"X-Request-Id: 8"),
     *(b"Transfer-Encoding: chunked", b"Expect: 100-continue", b"Expect: more", b"Upgrade: websocket", b" folded"),
@@ -81,10 +93,13 @@ class Request:
     cut: int | None
     is_completed: bool
 
-    @property
-    def is_for_the_fast_path(self):
-        ids = sum(header.startswith(b"x-request-id") for header in self.headers)
-        return not self.odd_headers and self.damage is None and self.cut is None and ids < 2
+    def is_for_the_fast_path(self, desk):
+        if self.body == "oversized":
+            return False
+        ids = [header for header in self.headers if header.startswith(b"x-request-id")]
+        if self.route == PROPOSAL and (self.query or not desk.has_caught_up or REFUSABLE_HEADERS & {*self.headers}):
+            return False
+        return not self.odd_headers and self.damage is None and self.cut is None and ids in ([], [REQUEST_ID])
 
     @property
     def may_be_incomplete(self):
@@ -138,6 +153,7 @@ nodes = st.fixed_dictionaries(
         "trusted_proxies": st.sampled_from([("192.0.2.0/24",), ()]),
         "rate_per_ip": st.sampled_from([0, 2]),
         "rate_per_signer": st.sampled_from([0, 1]),
+        "rate_per_project": st.sampled_from([0, 1]),
         "has_caught_up": rarely(st.just(False), True),
         "stopping": rarely(st.just(True), False),
         "crowded": rarely(st.just(build_not_admitted_response(Code.OVERLOADED, "2,000 wait")), None),
@@ -177,17 +193,21 @@ async def exchange(port, desk, request):
 
 
 async def observe(node, sent, *, has_fast_path):
-    """Everything that a node answers, charges and counts for these requests."""
+    """Everything that a node answers, verifies, charges, counts and logs for these requests."""
     desk, seen = Desk(clock=ManualClock(), **node), []
     desk.first_hlc = desk.now_hlc()
     desk.begins("apollo")
-    with pytest.MonkeyPatch.context() as patch:
+    with pytest.MonkeyPatch.context() as patch, capture_logs() as logged:
         take = TokenBuckets.take_tokens_or_get_wait_seconds
         patch.setattr(
             TokenBuckets,
             "take_tokens_or_get_wait_seconds",
             lambda self, *charge: seen.append(charge) or take(self, *charge),
         )
+        verify = signing.is_signature_valid
+        patch.setattr(signing, "is_signature_valid", lambda *given: seen.append("verified") or verify(*given))
+        patch.setattr(Metrics, "record_proposal_outcome", lambda _, answer, seconds: seen.append(answer))
+        patch.setattr(RefusalLog, "record_refusal", lambda _, *refusal: seen.append(refusal))
         patch.setattr(Metrics, "count_refusal", lambda _, code: seen.append(code))
         patch.setattr(
             listener, "LINGER_SECONDS", listener.DISABLED_TIMEOUT_SECONDS
@@ -199,9 +219,30 @@ async def observe(node, sent, *, has_fast_path):
             for request in sent:
                 before = len(fast)
                 seen.append(await exchange(port, desk, request))
-                if request.is_for_the_fast_path:
+                if request.is_for_the_fast_path(desk):
                     assert len(fast) - before == has_fast_path
-    return seen, desk.machine.position.index
+    return seen, logged, desk.machine.position.index
+
+
+def proposal(body, *further, query=(), odd=(), cut=None):
+    usual = [b"Host: localhost", b"Content-Type: application/json"]
+    return Request(PROPOSAL, [*query], [*usual, *further], body, [*odd], None, cut, False)
+
+
+@pytest.mark.parametrize(
+    "sent",
+    [
+        pytest.param([proposal(body, REQUEST_ID) for body in BODIES], id="bodies"),
+        pytest.param([proposal(body, query=[b"dry_run=true"]) for body in BODIES], id="dry runs"),
+        pytest.param([proposal("new", header) for header in HEADERS], id="headers"),
+        pytest.param([proposal("new", odd=[header]) for header in ODD_HEADERS], id="odd headers"),
+        pytest.param([proposal("new", cut=cut) for cut in (5, 40, 200)], id="never completed"),
+    ],
+)
+def test_both_paths_treat_each_kind_of_proposal_alike(sent):
+    node = {"trusted_proxies": ("192.0.2.0/24",), "hosts": frozenset({"localhost"})}
+    fast, slow = (asyncio.run(observe(node, sent, has_fast_path=each)) for each in (True, False))
+    assert fast == slow
 
 
 @settings(max_examples=30, deadline=None)

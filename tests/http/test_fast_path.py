@@ -6,14 +6,15 @@ test_both_paths.py compares the answers of the two paths.
 import asyncio
 import json
 import time
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from cluster.http import listener, rate, state
-from cluster.http.fast_path import FAST_PATH_HEADERS_MAX, HEAD_BYTES_MAX, parse_request_head
+from cluster.http import fast_path, listener, rate, state
 from cluster.http.listener import BODY_WAIT_SECONDS, TimeLimitedConnection
 from cluster.http.request import ListenerLimits
+from cluster.http.request_heads import FAST_PATH_HEADERS_MAX, HEAD_BYTES_MAX, parse_request_head
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.eager import run_eagerly
 from cluster.telemetry.metrics import Metrics
@@ -46,7 +47,7 @@ async def test_the_requests_of_the_sdk_take_the_fast_path(serve, monkeypatch, se
     ask = await serve(desk)
     fast = record_fast_requests(ask.listener, monkeypatch)
     sent = await use_the_sdk(desk, ask.base, "sesame" if settings else None)
-    assert [(message.method, message.url.path) for message in fast] == sent
+    assert [(head.message.method, head.message.url.path) for head in fast] == sent
 
 
 async def test_a_body_that_comes_after_its_head_takes_the_fast_path_unless_it_is_late(serve, monkeypatch):
@@ -72,13 +73,14 @@ async def test_a_large_state_is_sent_in_chunks(desk, ask, monkeypatch):
     assert chunked.body == whole.body
 
 
-async def test_the_next_request_waits_while_a_client_does_not_read(desk, ask, monkeypatch):
+@pytest.mark.parametrize("is_proposal", [False, True])
+async def test_the_next_request_waits_while_a_client_does_not_read(desk, ask, monkeypatch, is_proposal):
     """Otherwise its unread answers would fill this node's memory."""
     async with Line(ask, monkeypatch) as line, asyncio.timeout(20):
         await line.ask(READ + b"\r\n")
         [connection] = ask.listener._connections
         connection.pause_writing()
-        await line.ask(READ + b"\r\n")
+        await line.ask(request(desk.created("apollo")) if is_proposal else READ + b"\r\n")
         line.writer.write(READ + b"\r\n")
         while not connection._backlog:
             await asyncio.sleep(0)
@@ -86,6 +88,50 @@ async def test_the_next_request_waits_while_a_client_does_not_read(desk, ask, mo
         connection.resume_writing()
         await line.answer()
         assert line.fast == 3
+
+
+async def test_an_accepted_proposal_needs_no_request_object_once_its_head_is_known(desk, ask, monkeypatch):
+    async with Line(ask, monkeypatch) as line:
+        await line.ask(request(desk.created("a"), ORDINARY + b"x-request-id: 1\r\n"))
+        monkeypatch.delattr(fast_path.FastPath, "_create_request")
+        headers, _ = await line.ask(request(desk.created("longer"), ORDINARY + b"x-request-id: 2\r\n"))
+        assert (headers["status"], headers["x-request-id"], line.fast) == ("HTTP/1.1 200 OK", "2", 2)
+
+
+async def test_a_known_head_is_checked_again_after_a_reload(desk, ask, monkeypatch):
+    forged = request(desk.created("default") | {"idem_key": "forged"})
+    async with Line(ask, monkeypatch) as line:
+        assert (await line.ask(forged))[0]["x-swoosh-state-hash"] == desk.head()
+        desk.config = SimpleNamespace(**vars(desk.config) | {"hosts": frozenset({"localhost"})})
+        assert (await line.ask(forged))[0]["x-swoosh-state-hash"] == ""
+
+
+async def test_ever_new_heads_do_not_fill_the_memory(ask, monkeypatch):
+    monkeypatch.setattr(fast_path, "CACHED_HEADS_MAX", 3)
+    async with Line(ask, monkeypatch) as line:
+        for number in range(8):
+            await line.ask(request({}, ORDINARY + b"Via: %d\r\n" % number))
+    assert line.fast == 8 and len(ask.listener._fast_path._checked_heads) <= 3
+
+
+async def test_an_empty_line_after_a_body_starts_no_timeout(serve, monkeypatch):
+    """Its 408 would be taken for the response to the next request."""
+    desk = Desk(clock=(clock := ManualClock()))
+    ask = await serve(desk)
+    async with Line(ask, monkeypatch) as line:
+        await line.ask(request(desk.created("apollo")))
+        [connection] = ask.listener._connections
+        connection.data_received(b"\r\n")
+        clock.advance(ListenerLimits().head + 1)
+        headers, _ = await line.ask(request(desk.created("gemini")))
+        assert (headers["status"], line.fast) == ("HTTP/1.1 200 OK", 2)
+
+
+@pytest.mark.parametrize("zeros", [2, 20, 5_000])
+async def test_a_length_may_begin_with_zeros(desk, ask, monkeypatch, zeros):
+    async with Line(ask, monkeypatch) as line:
+        headers, _ = await line.ask(request(desk.created("apollo")).replace(b"Length: ", b"Length: " + b"0" * zeros))
+        assert headers["status"] == "HTTP/1.1 200 OK"
 
 
 async def test_several_eager_coroutines_can_wait_for_one_future():
@@ -219,9 +265,10 @@ async def test_other_requests_are_left_to_aiohttp(head):
     assert parse_request_head(head + b"\r\n") is None
 
 
-async def test_heads_that_differ_only_in_their_request_id_are_parsed_once():
+async def test_heads_that_differ_only_in_their_request_id_and_length_are_parsed_once():
     first, second = (
-        parse_request_head(POST + b"x-request-id: %d\r\nVia: x\r\n\r\n" % number).message for number in (1, 2)
+        parse_request_head(POST + b"x-request-id: %d\r\nContent-Length: %d\r\n\r\n" % (number, number))
+        for number in (1, 22)
     )
-    assert (first.headers["X-Request-Id"], second.headers["X-Request-Id"]) == ("1", "2")
-    assert first.url is second.url
+    assert [(each.request_id, each.body_end - each.body_start) for each in (first, second)] == [("1", 1), ("22", 22)]
+    assert first.message is second.message

@@ -16,6 +16,6 @@ async def test_the_requests_of_the_sdk_take_the_fast_path(start, tmp_path, monke
         fast = record_fast_requests(listener, monkeypatch)
         balancer = start(Haproxy.of_nodes(tmp_path, [f"http://127.0.0.1:{listener.port}"] * 3))
         sent = await use_the_sdk(desk, balancer.url, "sesame")
-    assert [(message.method, message.url.path) for message in fast] == sent
-    assert all("X-Forwarded-For" in message.headers for message in fast)
-    assert len({message.headers["X-Request-Id"] for message in fast}) == len(sent)
+    assert [(head.message.method, head.message.url.path) for head in fast] == sent
+    assert all("X-Forwarded-For" in head.message.headers for head in fast)
+    assert len({head.request_id for head in fast}) == len(sent)
