@@ -34,6 +34,7 @@ from urllib.parse import urlsplit
 from weakref import WeakSet
 
 import aiohttp
+from aiohttp.abc import AbstractStreamWriter
 
 from cluster.network.circuit_breaker import CircuitBreaker
 from cluster.runtime.clock import Clock
@@ -77,6 +78,13 @@ class UnreachableError(Exception):
 
     The request may or may not have arrived.
     """
+
+
+class _SingleWritePayload(aiohttp.AsyncIterablePayload):
+    """Sends a request's head, body and last chunk in one write, so that the receiver wakes only once."""
+
+    async def write_with_length(self, writer: AbstractStreamWriter, content_length: int | None) -> None:
+        await writer.write_eof(b"".join([chunk async for chunk in self._value]))
 
 
 class PeerHttpClient:
@@ -136,7 +144,7 @@ class PeerHttpClient:
             async with self._session.request(
                 "GET" if body is None else "POST",
                 f"https://{_format_host_and_port(host, port)}{path}",
-                data=body,
+                data=None if body is None else _SingleWritePayload(body),
                 headers={"Content-Type": "application/msgpack"},
                 server_hostname=str(PeerName(peer, self._cluster_id)),
                 allow_redirects=False,

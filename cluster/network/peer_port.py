@@ -13,6 +13,7 @@ import asyncio
 import ssl
 from collections.abc import Callable, Collection, Mapping
 from typing import cast
+from weakref import WeakKeyDictionary
 
 import structlog
 from aiohttp import web
@@ -25,6 +26,8 @@ HANDSHAKE_TIMEOUT_SECONDS = 3.0
 
 ProtocolFactory = Callable[[], asyncio.BaseProtocol]
 
+_peer_by_connection: WeakKeyDictionary[ssl.SSLObject, str] = WeakKeyDictionary()
+"""Spares each request the decoding of its connection's certificate."""
 _log = structlog.get_logger(__name__)
 
 
@@ -139,4 +142,6 @@ def identify_peer(request: web.BaseRequest) -> str | None:
     connection = request.transport.get_extra_info("ssl_object") if request.transport is not None else None
     if connection is None or not isinstance(connection.context, PeerPortTlsContext):
         return None
-    return extract_peer_name(connection.getpeercert()).node
+    if connection not in _peer_by_connection:
+        _peer_by_connection[connection] = extract_peer_name(connection.getpeercert()).node
+    return _peer_by_connection[connection]

@@ -25,13 +25,18 @@ from cluster.network.peer_calls import PeerCall, PeerConnections
 from cluster.proposals.ranks import RoundRobinRanker, extract_item_signer
 from cluster.proposals.wait_estimate import QueueWaitEstimator
 from cluster.providers.hmmm_votes import TallyResult
-from cluster.runtime.clock import Clock, run_with_timeout, wait_for_future_or_deadline
+from cluster.runtime.clock import Clock, TimerHandle, run_with_timeout, wait_for_future_or_deadline
 from swoosh import limits
 from swoosh.entry import Item, count_proposals_and_facts, measure_item_bytes, pack_items
 from swoosh.outcome import Answer, Code, Unavailable, build_not_admitted_response, build_unknown_outcome_response
 from swoosh.quorum import SubmittedVote
 
 MESSAGES_IN_FLIGHT_MAX = 4
+MESSAGE_FILL_SECONDS_MAX = 0.02
+"""While others are in flight, a busy caller's call waits for at most this many seconds for more to share its message.
+
+A message takes more processor time than a step, and the leader has only one log entry in flight anyway.
+"""
 EXPECTED_SECONDS_PER_CALL = 0.008
 """A forwarded call is expected to take this many seconds while few calls wait.
 
@@ -143,7 +148,14 @@ class ForwardedCallQueue:
     serve: Callable[[int], None] = lambda rank: None
     waiting: list[tuple[int, int, ForwardedCall]] = field(default_factory=list)
     """Holds the waiting calls as a heap, ordered by rank and then by arrival."""
-    messages: dict[asyncio.Task[None], None] = field(default_factory=dict)
+    messages: dict[asyncio.Task[None], int] = field(default_factory=dict)
+    """Maps each message in flight to the number of its calls."""
+
+    @property
+    def should_wait_for_more_calls(self) -> bool:
+        """Return whether fewer calls wait than are in flight, and they would not fill a message either."""
+        is_minority = len(self.waiting) < sum(self.messages.values())
+        return is_minority and sum(call.size for *_, call in self.waiting) < self.items_max
 
     @property
     def can_send_message(self) -> bool:
@@ -212,11 +224,12 @@ class LeaderForwarder:
         if refusal is not None:
             return [refusal] * call.size
         channel.enqueue_call(call)
+        give_up = partial(call.answer_with_failure, f"{leader}, the leader, did not answer in time")
+        timer = self._clock.call_later(max(deadline - self._clock.monotonic(), 0.0), give_up)
         try:
-            if not await wait_for_future_or_deadline(self._clock, deadline, call.answers):
-                call.answer_with_failure(f"{leader}, the leader, did not answer in time")
-            return call.answers.result()
+            return await call.answers
         finally:
+            timer.cancel()
             call.answers.cancel()  # removes a caller that left from messages not yet sent
             channel.on_call_finished(call)
 
@@ -270,6 +283,7 @@ class LeaderChannel:
         """Only these calls advance the round. Otherwise one fast caller would make a flood of many keys look light."""
         self._turns = ForwardedCallQueue(TURN_CALLS_IN_FLIGHT_MAX, 1)
         self._is_flush_scheduled = False
+        self._fill_timer: TimerHandle | None = None
         self._wait_estimate = QueueWaitEstimator(clock, EXPECTED_SECONDS_PER_CALL)
         self._unanswered = 0
         """This leaves out calls with `Prefer: turn`, because their wait depends on their project and not on the
@@ -293,7 +307,7 @@ class LeaderChannel:
         """Queue a call for the leader.
 
         The call is sent together with the other calls that arrive in the same iteration of the event loop, or later
-        when a message in flight has finished. A call with `Prefer: turn` is sent alone.
+        if other calls are in flight. A call with `Prefer: turn` is sent alone.
         """
         rank = self._ranks.peek_next_rank(call.caller)
         is_busy = call.size >= BUSY_ITEMS_MAX or (
@@ -321,15 +335,24 @@ class LeaderChannel:
             for message in queue.messages:
                 message.cancel()
 
-    def _send_queued_calls(self) -> None:
+    def _send_queued_calls(self, *, may_wait: bool = True) -> None:
         self._is_flush_scheduled = False
         for queue in (self._light, self._busy):
             while queue.waiting and queue.can_send_message:
+                if may_wait and queue is self._busy and queue.should_wait_for_more_calls:
+                    break
                 self._start_message(queue, queue.pop_calls_for_message(), SUBMIT_CALL)
+        is_filling = bool(self._busy.waiting) and self._busy.can_send_message
+        if is_filling and self._fill_timer is None:
+            send_now = partial(self._send_queued_calls, may_wait=False)
+            self._fill_timer = self._clock.call_later(MESSAGE_FILL_SECONDS_MAX, send_now)
+        elif not is_filling and self._fill_timer is not None:
+            self._fill_timer.cancel()
+            self._fill_timer = None
 
     def _start_message(self, queue: ForwardedCallQueue, calls: list[ForwardedCall], peer_call: SubmitPeerCall) -> None:
         message = asyncio.ensure_future(self._send_message(calls, peer_call))
-        queue.messages[message] = None
+        queue.messages[message] = len(calls)
         message.add_done_callback(partial(self._on_message_done, queue, calls))
 
     def _on_message_done(

@@ -19,7 +19,7 @@ from cluster.node.refusal_log import RefusalLog
 from cluster.proposals.admission import AdmissionChecker
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.proposals.queue import ProposalQueue
-from cluster.proposals.turns import TurnScheduler
+from cluster.proposals.turns import TurnScheduler, may_need_turn
 from cluster.providers.hmmm_votes import TallyResult, VoteCollector
 from cluster.raft.driver import Raft, Role
 from cluster.runtime.clock import Clock, wait_for_future_or_deadline
@@ -27,6 +27,7 @@ from swoosh.chart import Chart
 from swoosh.entry import Item, ProposalItem, count_proposals_and_facts
 from swoosh.errors import Malformed
 from swoosh.outcome import (
+    Accepted,
     Answer,
     Code,
     Refused,
@@ -109,9 +110,12 @@ class ProposalSubmitter:
         lets a single proposal wait for its turn among competing callers (proposals/turns.py).
         """
         held_until = min(deadline, self._clock.monotonic() + self._forward_wait)
+        in_turn = in_turn and may_need_turn(items[0], self._chart())  # otherwise it can share a message to the leader
         is_outcome_unknown = False
         while True:
             answers = await self._submit_once(items, deadline, dry_run, in_turn)
+            if len(answers) == 1 and isinstance(answers[0], Accepted):
+                return answers
             if is_outcome_unknown:
                 answers = convert_inconclusive_refusals_to_unknown(answers)
             undecided = all(isinstance(answer, Unavailable) and answer.code in _LEADER_LOST_CODES for answer in answers)

@@ -21,7 +21,9 @@ import msgspec
 
 from cluster.runtime.clock import Clock, TimerHandle, wait_for_future_or_deadline
 from swoosh import parts, proposal
+from swoosh.chart import Chart
 from swoosh.entry import Item, ProposalItem
+from swoosh.hashing import GENESIS_STATE_HASH
 from swoosh.machine import Machine
 from swoosh.outcome import Accepted, Answer, Code, Refused
 from swoosh.proposal import NormalizedProposal
@@ -36,6 +38,18 @@ PLACE_RETENTION_SECONDS = 10.0
 
 LeaderSubmitter = Callable[[Sequence[Item], float], Awaitable[list[Answer]]]
 """Submits items to the leader's queue with a deadline (monotonic seconds), and returns their answers."""
+
+
+def may_need_turn(item: Item, chart: Chart) -> bool:
+    """Return whether `Prefer: turn` can make ``item`` wait.
+
+    A proposal that names no state overtakes nobody. If its transition allows that, it is never stale either.
+    """
+    if not isinstance(item, ProposalItem):
+        return False
+    sent = proposal.parse_proposal(item.sent, item.trusted)
+    transition = chart.get_statechart(sent.project).find_transition(sent.transition)
+    return not (sent.head == GENESIS_STATE_HASH and transition is not None and transition.unseen)
 
 
 @dataclass(slots=True, eq=False)

@@ -18,6 +18,7 @@ from cluster.node.forwarder import (
     FORMER_LEADER_WAIT_SECONDS,
     LATE_ANSWER_SECONDS,
     MESSAGE_BYTES_MAX,
+    MESSAGE_FILL_SECONDS_MAX,
     MESSAGE_ITEMS_MAX,
     MESSAGES_IN_FLIGHT_MAX,
     SUBMIT_CALL,
@@ -209,6 +210,26 @@ async def test_items_wait_for_the_next_message_while_all_lanes_are_busy(
     await asyncio.gather(early[0], *late)
     for call in early[1:]:
         call.cancel()
+
+
+@pytest.mark.parametrize(("ending", "calls"), [("as many wait", 3), ("answered", 2), ("time is up", 2)])
+async def test_the_calls_of_a_busy_caller_collect_while_more_are_in_flight(line, forwarder, clock, ending, calls):
+    pending = [submit(forwarder, by("pool", number)) for number in range(4)]
+    busy = await line.taken(2)
+    assert len(busy.groups) == 3
+    for number in range(2):
+        pending.append(submit(forwarder, by("pool", number)))
+        await wake(clock)
+    assert len(line.posts) == 2
+    if ending == "as many wait":
+        pending.append(submit(forwarder, by("pool", 0)))
+    elif ending == "answered":
+        busy.answer()
+    else:
+        clock.advance(MESSAGE_FILL_SECONDS_MAX)
+    assert len((await line.taken(3)).groups) == calls
+    forwarder.stop()
+    await asyncio.gather(*pending)
 
 
 async def test_a_message_is_bounded(line: Line, forwarder: LeaderForwarder, clock: ManualClock) -> None:

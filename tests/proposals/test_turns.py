@@ -6,7 +6,8 @@ import asyncio
 from collections.abc import Sequence
 
 from chaos.workload.solo import Solo, the_chart
-from cluster.proposals.turns import TURN_TIMEOUT_SECONDS, TurnScheduler
+from cluster.node.forwarder import SUBMIT_CALL, LeaderChannel
+from cluster.proposals.turns import TURN_TIMEOUT_SECONDS, TurnScheduler, may_need_turn
 from cluster.runtime.clock import ManualClock
 from swoosh.entry import Item
 from swoosh.outcome import Accepted, Answer, Refused
@@ -45,6 +46,35 @@ def test_callers_of_one_project_are_accepted_equally_often_through_all_nodes(gro
             asked[agent] = ask(agent)
     assert max(accepted) - min(accepted) <= 1, accepted
     assert late <= sum(accepted) + AGENTS, "each step may cost one late attempt"
+
+
+def test_steps_that_name_no_state_share_ordinary_messages_which_any_release_reads(group, leader, monkeypatch):
+    messages, start = [], LeaderChannel._start_message
+
+    def record(channel, queue, calls, peer_call):
+        messages.append((peer_call, len(calls)))
+        start(channel, queue, calls, peer_call)
+
+    monkeypatch.setattr(LeaderChannel, "_start_message", record)
+    follower = next(group.host(name) for name in group.names if group.host(name) is not leader)
+    inputs, until = {"policy_version": "1", "policy": "x", "quarantines": []}, follower.node.clock.monotonic() + 4
+    sent = [group.people.document("POLICY_UPDATED", inputs, head="genesis", key=f"k{each}") for each in range(AGENTS)]
+    items = [group.people.item(group._now(each)) for each in sent]
+    asked = [group.call(follower, follower.node.submitter.submit([item], until, in_turn=True)) for item in items]
+    group.run_until(lambda: all(each.done() for each in asked))
+    assert all(isinstance(each.result()[0], Accepted) for each in asked)
+    assert messages == [
+        (SUBMIT_CALL, 1),
+        (SUBMIT_CALL, AGENTS - 1),
+    ]  # the first comes from a caller that is not busy yet
+
+
+def test_a_step_that_can_be_stale_keeps_its_claim_to_a_turn():
+    solo = Solo(chart := the_chart())
+    needs_state = next(each.name for each in chart.project.transitions.values() if not each.unseen)
+    steps = [("POLICY_UPDATED", "genesis"), ("POLICY_UPDATED", solo.head()), (needs_state, "genesis")]
+    items = [solo.item(solo.document(name, {}, head=head)) for name, head in steps]
+    assert [may_need_turn(item, chart) for item in items] == [False, True, True]
 
 
 class Desk:
