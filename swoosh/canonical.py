@@ -25,7 +25,9 @@ from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
 _JsonPath = tuple[Any, ...]
 """Locates a value in a document. It holds either the name of the root, or the parent's path and a key or index."""
 _encoder = msgspec.json.Encoder(order="sorted")
-_decode = msgspec.json.Decoder().decode
+_SHAPE_OF_BYTE = bytes.maketrans(b"123456789,[-", b"000000000:::")
+_LONG_INTEGER_SHAPE = b":" + b"0" * len(str(limits.INTEGER_MAX))
+"""Is how an integer that may be out of range begins, after its text is translated with `_SHAPE_OF_BYTE`."""
 
 
 def encode(value: Any) -> bytes:
@@ -90,10 +92,24 @@ def _try_parse_compact_json(data: bytes) -> Any:
         value = _decode(data)
         if len(_encoder.encode(value)) != len(data):
             return None
-        check(value)
+        if not _is_plainly_allowed(data):
+            check(value)
     except (*DECODE_OR_DEPTH_ERRORS, Malformed, ValueError):
         return None
     return value
+
+
+def _is_plainly_allowed(data: bytes) -> bool:
+    """Return whether compact JSON without floats shows by its bytes alone that ``check`` would accept its value."""
+    containers = data.count(b"{") + data.count(b"[")
+    return (
+        data.startswith(b"{")
+        and data.isascii()
+        and containers <= limits.DEPTH_MAX
+        and containers + data.count(b",") <= limits.MEMBERS_MAX
+        and not (b"\\" in data or b"\x7f" in data or b'"":' in data)
+        and _LONG_INTEGER_SHAPE not in data.translate(_SHAPE_OF_BYTE)
+    )
 
 
 def check(value: Any, what: str = "body") -> None:
@@ -167,6 +183,9 @@ def _reject_float(text: str) -> Any:
     raise Malformed(
         f"{text[:32]} is not an integer; only integers are allowed, because floats have no single byte form"
     )
+
+
+_decode = msgspec.json.Decoder(float_hook=_reject_float).decode
 
 
 def _parse_bounded_integer(text: str) -> int:

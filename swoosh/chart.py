@@ -123,7 +123,7 @@ class Statechart(NamedTuple):
 
     def find_transition(self, text: str) -> Transition | None:
         """Find a transition by its canonical name or an alias, ignoring case, ``-`` and ``_``."""
-        name = self.spellings.get(normalize_name(text))
+        name = text if text in self.transitions else self.spellings.get(normalize_name(text))
         return None if name is None else self.transitions[name]
 
 
@@ -179,7 +179,9 @@ class Chart(NamedTuple):
 
     def find_by_hash(self, chart_hash: str) -> Chart | None:
         """Return the chart with this hash, or None if this build does not have it."""
-        return next((chart for chart in self.list_all_charts() if chart.hash == chart_hash), None)
+        if self.hash == chart_hash:
+            return self
+        return next((chart for chart in self.others if chart.hash == chart_hash), None)
 
     def get_statechart(self, project_id: str) -> Statechart:
         """Return the cluster's statechart for the cluster's id, and the project statechart for any other id."""

@@ -70,7 +70,12 @@ def compute_next_hlc(now_ms: int, *seen: HLC) -> HLC:
 @lru_cache(maxsize=4_096)
 def format_timestamp(ms: int) -> str:
     """Format milliseconds since 1970 as ``YYYY-MM-DDThh:mm:ss.mmm+00:00``."""
-    return (_UNIX_EPOCH + timedelta(milliseconds=ms)).isoformat(timespec="milliseconds")
+    return f"{_format_second(ms // 1000)}.{ms % 1000:03}+00:00"
+
+
+@lru_cache(maxsize=64)
+def _format_second(second: int) -> str:
+    return (_UNIX_EPOCH + timedelta(seconds=second)).isoformat().removesuffix("+00:00")
 
 
 def duration_text(ms: int) -> str:

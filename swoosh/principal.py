@@ -31,6 +31,7 @@ def format_principal(public_key: bytes) -> str:
     return CANONICAL_PREFIX + public_key.hex()
 
 
+@lru_cache(maxsize=4_096)
 def normalise(signer: str) -> str:
     """Return the canonical principal if ``signer`` is a key in any accepted form, and otherwise return ``signer``
     unchanged.

@@ -14,8 +14,9 @@ from chaos.live import LiveCluster, usage
 from chaos.live.host import Host
 from chaos.live.outside import Haproxy
 from cluster import config
-from cluster.chaos.programs import LOOPBACK, PACKAGE_ROOT
+from cluster.chaos.programs import LOOPBACK
 from cluster.cli.queries import iter_project_rows
+from cluster.runtime.children import PACKAGE_ROOT
 from cluster.storage.snapshots import MANIFEST_FILE_NAME
 from swoosh.client import Accepted, Key
 from swoosh.proposal import CLUSTER

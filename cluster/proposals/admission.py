@@ -251,6 +251,8 @@ class AdmissionChecker:
         transition = self._machine.chart.get_statechart(form.project).find_transition(form.transition)
         name = "" if transition is None else transition.name
         votes = extract_votes(name, form.inputs, self._cluster_id, form.project)
+        if not votes:
+            return ProposalItem(sent, trusted)
         voters = {
             principal.normalise(voter) for voter, preimage, text in votes if _is_valid_signature(voter, preimage, text)
         }

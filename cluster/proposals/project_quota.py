@@ -50,6 +50,11 @@ class ProjectQuota:
         created = (record for record in records if record.seq == 1 and record.transition_name in self._creating)
         return [record.on_behalf_of or record.signer for record in created]
 
+    def list_creators_in_trial(self, trial: StateOverlay) -> list[str]:
+        """Return the creator of each project that was created in the ``trial`` state."""
+        first_records = [step.record for step in trial.steps if step.record.seq == 1]
+        return self.list_project_creators(first_records) if first_records else []
+
     def explain_exceeded_quota(self, trial: StateOverlay, in_flight: Counter[str]) -> str | None:
         """Return a message if the projects created in the ``trial`` state would exceed a signer's limit of projects.
 
@@ -57,7 +62,7 @@ class ProjectQuota:
 
         The signer's committed projects count towards the limit, and so do its projects in ``in_flight``.
         """
-        created = self.list_project_creators(step.record for step in trial.steps)
+        created = self.list_creators_in_trial(trial)
         for signer, more in Counter(created).items() if created else ():
             existing = self._created[signer] + in_flight[signer]
             identity = trial.registry.get_active_identity(signer)

@@ -14,8 +14,8 @@ If a deadline passes while the item is still queued, the item is removed first a
 certain. If its entry is in flight, the answer is "unknown"; the same goes for an item that repeats one in flight.
 
 A busy node reads requests in short time slices, so only a few reach this queue during one round trip, however many
-callers wait. Each entry costs a sync and messages on every node. So an entry is put off while more requests are unread
-than queued: it then holds about half of them, and the other half is read while it is in flight.
+callers wait. Each entry costs a sync and messages on every node. So an entry is put off while many requests are
+unread: it then holds about four fifths of them, and the rest is read while it is in flight.
 
 Each tick judges a limited number of items, refused ones included, so that a flood of requests cannot delay heartbeats.
 
@@ -31,7 +31,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import count
+from itertools import count, islice
 from typing import Any
 
 from cluster.proposals.chart_support import LeaderObjection, replace_acceptances_with_refusals
@@ -73,6 +73,8 @@ EVALUATED_PER_TICK_MAX = 128
 
 A batch is one item and is evaluated as a whole.
 """
+QUEUED_PER_UNREAD_REQUEST = 4
+"""The next log entry waits until this many proposals are queued for each request that is still unread."""
 ENTRY_FILL_SECONDS_MAX = 0.05
 """The next log entry waits for unread requests only until its first item has waited this many seconds, because
 those requests may bring no items.
@@ -102,6 +104,8 @@ class QueuedItem:
 
     item: Item
     caller: str
+    size: int
+    """Is the number of answers that the item needs, which is one per proposal or fact."""
     weight: int
     deadline: float
     dry_run: bool
@@ -112,11 +116,6 @@ class QueuedItem:
     timer: TimerHandle | None = None
     in_flight: bool = False
     is_answered: bool = False
-
-    @property
-    def size(self) -> int:
-        """Return the number of answers that the item needs, which is one per proposal or fact."""
-        return count_proposals_and_facts(self.item)
 
     def set_answers(self, answers: Sequence[Answer]) -> None:
         """Pass the answers to the callback, unless it was called already."""
@@ -191,7 +190,10 @@ class ProposalQueue:
         )
         if refusal is not None:
             return [refusal] * sum(map(count_proposals_and_facts, items))
-        return [answer for each in answers for answer in await each]
+        flattened: list[Answer] = []
+        for each in answers:
+            flattened += await each
+        return flattened
 
     def enqueue_items(
         self,
@@ -227,9 +229,8 @@ class ProposalQueue:
             self._advanced_at = now
         for item, weight, callback in zip(items, weights, callbacks, strict=True):
             is_long = self._queued_proposals >= SHORT_ENTRY_PROPOSALS_MAX
-            ticket = QueuedItem(
-                item, signer, weight, deadline, dry_run, now, self._estimate_items_ahead(signer), callback
-            )
+            size, ahead = count_proposals_and_facts(item), self._estimate_items_ahead(signer)
+            ticket = QueuedItem(item, signer, size, weight, deadline, dry_run, now, ahead, callback)
             ticket.timer = self._clock.call_later(max(deadline - now, 0.0), ticket.answer_as_timed_out)
             if self._push_item_and_get_rank(ticket) < self._ranks.current_round and is_long:
                 self._overtaken_at = now
@@ -385,7 +386,7 @@ class ProposalQueue:
         proposals.
         """
         if len(self._queue) <= 1 or self._queued_proposals >= min(
-            self._unread_requests, self._get_entry_limit_for_busy_callers()
+            QUEUED_PER_UNREAD_REQUEST * self._unread_requests, self._get_entry_limit_for_busy_callers()
         ):
             return False
         rank, _, first = self._queue[0]
@@ -444,10 +445,11 @@ class ProposalQueue:
                 verdicts.append((ticket, replace_acceptances_with_refusals(judged, objection)))
             elif ticket.dry_run:
                 verdicts.append((ticket, trial.attach_field_changes(judged)))
-            elif any(_changes_state(outcome) for outcome in judged):
+            elif any(map(_changes_state, judged)):
                 ticket.in_flight = True
                 layer.merge_overlay(trial)
-                in_flight.update(self._quota.list_project_creators(step.record for step in trial.steps))
+                if creators := self._quota.list_creators_in_trial(trial):
+                    in_flight.update(creators)
                 included.append(ticket)
                 outcomes.extend(judged)
             elif all(_is_recorded_duplicate(self._machine, outcome) for outcome in judged):
@@ -511,7 +513,7 @@ def _answer_callers_of_entry(
     if fate is CommitResult.COMMITTED and isinstance(applied, Applied):
         outcomes = iter(applied.outcomes)
         for ticket in included:
-            ticket.set_answers([next(outcomes) for _ in range(ticket.size)])
+            ticket.set_answers(list(islice(outcomes, ticket.size)))
     else:
         lost = build_not_admitted_response(Code.NO_LEADER, "leadership was lost and the entry was discarded")
         for ticket in included:

@@ -66,7 +66,8 @@ class RequestSecretChecker:
     def scan_request(self, document: Any) -> tuple[SecretFinding, ...]:
         """Return the secrets in a request that the policy redacts or quarantines, and count them."""
         findings = self.scanner.scan(document)
-        self.counts.update(finding.verdict for finding in findings)
+        for finding in findings:
+            self.counts[finding.verdict] += 1
         return findings
 
     def redact_refusal(self, refused: Refused) -> Refused:

@@ -68,15 +68,12 @@ class Scanner:
         Return one finding for each pair of location and rule, sorted by location and then by rule. ``at`` is the
         location of ``value`` itself, with which the findings' locations begin.
         """
-        leaves = _collect_json_strings(value, at)
-        suspects = self._select_candidate_patterns(
-            LINE_FEED.join(dict.fromkeys([text for _, _, text in leaves]))
-        )  # many are the same
+        suspects = self._select_candidate_patterns(_join_json_strings(value))
         if not suspects:
             return ()
         return _deduplicate_and_sort_findings(
             self._build_finding(_format_location(path, name), rule, text[start:end])
-            for path, name, text in leaves
+            for path, name, text in _collect_json_strings(value, at)
             for start, end, rule in _find_matches(text, suspects)
         )
 
@@ -163,6 +160,24 @@ def _group_by_prefix_stem(armed: Iterable[_RulePattern]) -> dict[str, list[_Rule
         letters = probe.prefix[:_PREFIX_STEM_CHARS]
         found.setdefault(next((stem for stem in found if stem in letters), letters), []).append((rule, probe))
     return found
+
+
+def _join_json_strings(value: Any) -> str:
+    """Join the distinct texts that `_collect_json_strings` collects, without working out their locations."""
+    texts: dict[str, None] = {}
+    waiting = [value]
+    for node in waiting:
+        if isinstance(node, str):
+            texts[node] = None
+        elif isinstance(node, dict):
+            for name, child in node.items():
+                if not isinstance(child, str):
+                    waiting += (f"{name}", child)
+                elif name != "signature" or not _is_signature_field(name, child):
+                    texts[f"{name}={child}"] = None
+        elif isinstance(node, list | tuple):
+            waiting += node
+    return LINE_FEED.join(texts)
 
 
 def _collect_json_strings(value: Any, at: str) -> list[_TextLeaf]:

@@ -20,6 +20,7 @@ from itertools import islice
 from queue import SimpleQueue
 from typing import Any, TextIO, cast
 
+import msgspec
 import structlog
 
 from cluster.runtime import system
@@ -204,7 +205,13 @@ def log_transitions(applied: Applied) -> None:
     chosen = [f"{name}={line[name]}" for line in lines for name in _CALLER_SUPPLIED_FIELDS]
     if redact("\n".join(chosen))[1]:
         lines, _ = redact(lines)
-    output.write("".join([f"{json.dumps(line)}\n" for line in lines]))
+    output.write("\n".join(map(_encode_transition_line, lines)) + "\n")
+
+
+def _encode_transition_line(line: Mapping[str, Any]) -> str:
+    """Encode a line as `json.dumps` would. msgspec is faster, but does not escape what is outside printable ASCII."""
+    data = msgspec.json.format(msgspec.json.encode(line), indent=0)
+    return data.decode() if data.isascii() and b"\x7f" not in data else json.dumps(line)
 
 
 def _build_transition_line(record: WalRecord) -> dict[str, Any]:

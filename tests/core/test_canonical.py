@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import unicodedata
 from typing import Any
 
@@ -108,3 +109,23 @@ def test_the_quick_parser_leaves_duplicate_fields_to_the_strict_one() -> None:
 def test_values_that_are_not_json_are_refused(value: Any) -> None:
     with pytest.raises(Malformed):
         canonical.check({"a": value})
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        *(sign * (limits.INTEGER_MAX + more) for sign in (1, -1) for more in (0, 1)),
+        *([limits.INTEGER_MAX + 1], [0, limits.INTEGER_MAX + 1], 1.5, "e\u0301", {"": 1}, {"\x7f": 1}, {"\n": 1}),
+        *([0] * (limits.MEMBERS_MAX - less) for less in (0, 1)),
+        *(json.loads("[" * depth + "]" * depth) for depth in (limits.DEPTH_MAX - 1, limits.DEPTH_MAX)),
+    ],
+)
+def test_compact_and_spaced_json_get_the_same_verdict_at_each_limit(value):
+    def judge(data):
+        try:
+            return canonical.parse(data)
+        except Malformed as error:
+            return error.reason
+
+    compact = canonical.encode({"a": value})
+    assert judge(compact) == judge(compact + b" ")

@@ -399,13 +399,14 @@ async def filling(leader):
     leader.raft.kicks = 0
 
 
-async def test_an_entry_is_put_off_until_it_has_half_of_the_requests(leader):
+async def test_an_entry_is_put_off_until_it_has_four_fifths_of_the_requests(leader):
     await filling(leader)
-    leader.proposals.set_unread_request_count(3)
-    assert not leader.raft.kicks
+    leader.proposals.set_unread_request_count(1)
     _ = await leader.ask(leader.created("pam-2"))
+    assert not leader.raft.kicks
+    _ = await leader.ask(leader.created("pam-3"))
     assert leader.raft.kicks
-    assert await projects(leader) == ["pam-0", "pam-1", "pam-2"]
+    assert await projects(leader) == ["pam-0", "pam-1", "pam-2", "pam-3"]
 
 
 async def test_an_entry_is_made_once_the_expected_requests_were_refused(leader):
