@@ -312,6 +312,10 @@ bench-steady: $(STAMP) ## Run ten minutes at 70 % of the peak load and show what
 bench-retention: $(STAMP) ## Measure whether a store levels off with a retention period, and what removal costs the callers
 	@$(BIN)/python -m chaos retention
 
+.PHONY: bench-memory
+bench-memory: $(STAMP) ## Measure a leader's memory with 3,000 closed or idle projects, compared with 300 (PROJECTS=)
+	@$(BIN)/python -m chaos memory $(if $(PROJECTS),--projects $(PROJECTS))
+
 .PHONY: bench-floods
 bench-floods: $(STAMP) ## Measure what a flood from one caller, project or address costs the others, with and without a limit; needs HAProxy (FLOOD= ROUNDS=)
 	@$(BIN)/python -m chaos floods $(if $(FLOOD),--flood $(FLOOD)) $(if $(ROUNDS),--rounds $(ROUNDS))

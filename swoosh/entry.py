@@ -16,6 +16,7 @@ batch under one signature is one item and is never split, since half of it could
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 import msgpack
@@ -167,6 +168,7 @@ def encode(entry: LogEntry) -> bytes:
     return msgpack.packb(body, use_bin_type=True)
 
 
+@lru_cache(maxsize=1)  # a follower looks for the projects of an entry just before it applies it
 def decode_entry(data: bytes) -> LogEntry:
     """Decode a log entry.
 

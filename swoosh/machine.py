@@ -46,10 +46,11 @@ from swoosh.idempotency import LedgerEntry
 from swoosh.merkle import MerkleMap
 from swoosh.outcome import Accepted, Code, FactAccepted, ItemOutcome, Refused
 from swoosh.principal import normalise
+from swoosh.project_cache import UNLIMITED_BYTES, ProjectCache
 from swoosh.proposal import CLUSTER, PREVIOUS_STATE_REF, NormalizedProposal
 from swoosh.reducer import AppliedTransition, Place, reduce
 from swoosh.retention import RecordRemoval
-from swoosh.state import Project, Row
+from swoosh.state import Project, Row, RowSource
 from swoosh.submission import SlurpSubmissionRecord
 from swoosh.wal import WalRecord
 
@@ -63,6 +64,7 @@ UNHASHED_PROJECTS_MAX = 256
 
 The limit ensures that computing the cluster hash never takes long.
 """
+CACHED_OUTLINES_MAX = 256
 
 
 class Position(msgspec.Struct, frozen=True):
@@ -430,12 +432,15 @@ class Machine:
         chart: is the chart of this build, with the ``others`` that the log may name.
         cluster_id: is the id to which signatures are bound.
         source: reads projects, ledger and facts on demand.
+        cache_bytes: limits the memory for projects. Those beyond it are read from ``source`` again when needed.
 
     Raises:
         ChartError: a chart names something that the code lacks.
     """
 
-    def __init__(self, chart: Chart, cluster_id: str, source: StateSource) -> None:
+    def __init__(
+        self, chart: Chart, cluster_id: str, source: StateSource, *, cache_bytes: int = UNLIMITED_BYTES
+    ) -> None:
         for each in chart.list_all_charts():
             check_chart_names_registered(each)
         self.build = chart
@@ -443,9 +448,13 @@ class Machine:
         self.position = source.position()
         self.pending = PendingEntries(self)
         self._source = source
-        self._projects: dict[str, Project] = {}
+        self._rows = source if isinstance(source, RowSource) else None
+        self.cache = ProjectCache(cache_bytes, lambda: source.position().index)
+        self.cache.on_evicted.append(self._update_hashes_of_evicted_project)
+        self._outlines: dict[str, Project] = {}
         self._heads: MerkleMap[ProjectHeadHashes] = MerkleMap(dict(source.projects()))
-        self._moved: set[str] = set()
+        self._moved: dict[str, Project] = {}
+        """The cached projects whose hashes in ``_heads`` are outdated."""
         self._ids = sorted(self._heads)
         self._facts = NewestFacts(MerkleMap({f"{f.kind}/{f.subject}": f for f in source.facts()}))
         self._registry = self._build_registry(self._require_project(CLUSTER))
@@ -485,13 +494,51 @@ class Machine:
         return digest("cluster", {"projects": self._heads.root, "facts": self._facts.entries.root})
 
     def project(self, project_id: str) -> Project | None:
-        """Return a project's committed state, or None if the project does not exist."""
-        held = self._projects.get(project_id)
-        if held is None:
-            held = self._source.project(project_id)
-            if held is not None:
-                self._projects[project_id] = held
-        return held
+        """Return a project's committed state, or None if the project does not exist. Load it if necessary."""
+        project = self.cache.get(project_id)
+        if project is None and (project := self._source.project(project_id)) is not None:
+            self.cache.add_loaded(project)
+        return project
+
+    def has_project(self, project_id: str) -> bool:
+        """Return whether a project exists, without loading it."""
+        return project_id in self.cache or project_id in self._heads
+
+    def get_state_hash(self, project_id: str) -> str | None:
+        """Return a project's state hash without loading it, or None if the project does not exist."""
+        head = self.cache.peek(project_id) or self._heads.get(project_id)
+        return None if head is None else head.state_hash
+
+    def needs_loading(self, project_id: str) -> bool:
+        """Return whether a project is only in the store. A source that is no ``RowSource`` counts as memory."""
+        return project_id not in self.cache and self._rows is not None and project_id in self._heads
+
+    def read_outline(self, project_id: str) -> Project | None:
+        """Return a project if it is in memory, and otherwise its outline (state/outline.py). Return None if it does not
+        exist.
+
+        This neither loads the project nor keeps it in memory longer.
+        """
+        outline = self.cache.peek(project_id) or self._outlines.get(project_id)
+        if outline is not None:
+            return outline
+        if self._rows is None or project_id not in self._heads:
+            return self.project(project_id)
+        if len(self._outlines) >= CACHED_OUTLINES_MAX:
+            del self._outlines[next(iter(self._outlines))]
+        outline = self._outlines[project_id] = state.read_outline(self._rows, project_id)
+        return outline
+
+    def load_project_in_steps(self, project_id: str) -> Iterator[None]:
+        """Load a project into the cache, and yield after each row. Entries may be applied in between."""
+        if self._rows is not None and self.needs_loading(project_id):
+            self.add_loaded_project((yield from self._rows.load_project_in_steps(project_id)))
+
+    def add_loaded_project(self, project: Project | None) -> None:
+        """Cache a project that was loaded a while ago, unless it has changed since."""
+        if project and project.id not in self.cache and self._heads[project.id] == _get_head_hashes(project):
+            self.cache.add_loaded(project)
+            self.cache.trim()
 
     def project_ids(self) -> list[str]:
         """Return the sorted ids of all projects, including ``@cluster``."""
@@ -522,9 +569,10 @@ class Machine:
             applied = self._evaluate_log_entry(layer, index, term, data)
         else:
             layer, applied = speculation.layer, speculation.applied
-        self._commit_overlay(layer)
+        self._commit_overlay(layer, index, len(data))
         self.position = applied.position
         self.pending.rebase_after_commit()
+        self.cache.trim()
         return applied
 
     def _evaluate_log_entry(self, layer: StateOverlay, index: int, term: int, data: bytes) -> Applied:
@@ -560,11 +608,12 @@ class Machine:
             )
         return None
 
-    def _commit_overlay(self, layer: StateOverlay) -> None:
+    def _commit_overlay(self, layer: StateOverlay, index: int, entry_bytes: int) -> None:
         for project_id in layer.projects:
-            if project_id not in self._projects and project_id not in self._heads:
+            self._outlines.pop(project_id, None)
+            if not self.has_project(project_id):
                 insort(self._ids, project_id)
-        self._projects.update(layer.projects)
+        self.cache.put_changed(layer.projects, index, entry_bytes)
         self._moved.update(layer.projects)
         self._facts = layer.registry.facts
         self._registry = layer.registry
@@ -572,12 +621,12 @@ class Machine:
             self._update_hashes_of_changed_projects()
 
     def _update_hashes_of_changed_projects(self) -> None:
-        moved, self._moved = self._moved, set()
-        self._heads = self._heads.update((pid, self._get_head_hashes(pid)) for pid in sorted(moved))
+        moved, self._moved = self._moved, {}
+        self._heads = self._heads.update((pid, _get_head_hashes(moved[pid])) for pid in sorted(moved))
 
-    def _get_head_hashes(self, project_id: str) -> ProjectHeadHashes:
-        project = self._require_project(project_id)
-        return ProjectHeadHashes(project.state_hash, project.wal_head, project.ledger_digest)
+    def _update_hashes_of_evicted_project(self, project: Project) -> None:
+        if self._moved.pop(project.id, None) is not None:
+            self._heads = self._heads.set(project.id, _get_head_hashes(project))
 
     def _require_project(self, project_id: str) -> Project:
         project = self.project(project_id)
@@ -635,7 +684,7 @@ class MemorySource:
         for project_id in sorted(self._rows):
             project = self.project(project_id)
             if project is not None:
-                yield project_id, ProjectHeadHashes(project.state_hash, project.wal_head, project.ledger_digest)
+                yield project_id, _get_head_hashes(project)
 
     def project(self, project_id: str) -> Project | None:
         rows = self._rows.get(project_id)
@@ -654,6 +703,10 @@ class MemorySource:
                 held.pop(path, None)
             else:
                 held[path] = data
+
+
+def _get_head_hashes(project: Project) -> ProjectHeadHashes:
+    return ProjectHeadHashes(project.state_hash, project.wal_head, project.ledger_digest)
 
 
 def _derive_submissions(steps: Iterable[AppliedTransition]) -> Iterator[tuple[int, SlurpSubmissionRecord]]:

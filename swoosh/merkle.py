@@ -16,13 +16,14 @@ Small collections (claims, members) stay plain: below some dozens of entries a t
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from swoosh import canonical
 from swoosh.hashing import compute_hex_digest, compute_merkle_path
 
 LEAF_ENTRIES_MAX = 16
+_ENTRIES_PER_BUILD_STEP = 2 * LEAF_ENTRIES_MAX
 _HEX_DIGITS = "0123456789abcdef"
 V = TypeVar("V")
 
@@ -31,6 +32,7 @@ class _HashedEntry(NamedTuple):
     path: str
     value: Any
     hash: str
+    decoded_bytes: int
 
 
 class _MerkleLeaf:
@@ -54,6 +56,10 @@ class _MerkleLeaf:
     def size(self) -> int:
         return len(self.entries)
 
+    @property
+    def decoded_bytes(self) -> int:
+        return sum(entry.decoded_bytes for entry in self.entries.values())
+
     def count(self, test: Callable[[Any], bool]) -> int:
         if self._counted_by is not test:
             self._count, self._counted_by = sum(test(entry.value) for entry in self.entries.values()), test
@@ -61,13 +67,20 @@ class _MerkleLeaf:
 
 
 class _MerkleBranch:
-    __slots__ = ("_counts", "_hash", "children", "size")
+    __slots__ = ("_counts", "_decoded_bytes", "_hash", "children", "size")
 
     def __init__(self, children: tuple[_Node, ...], size: int) -> None:
         self.children = children
         self.size = size
         self._hash: str | None = None
         self._counts: dict[Callable[[Any], bool], int] | None = None
+        self._decoded_bytes: int | None = None
+
+    @property
+    def decoded_bytes(self) -> int:
+        if self._decoded_bytes is None:
+            self._decoded_bytes = sum(child.decoded_bytes for child in self.children)
+        return self._decoded_bytes
 
     def count(self, test: Callable[[Any], bool]) -> int:
         if self._counts is None:
@@ -108,6 +121,11 @@ class MerkleMap(Mapping[str, V], Generic[V]):
     def root(self) -> str:
         """Return the root hash, as 64 hex digits. Two maps have the same root exactly when their entries are equal."""
         return self._node.hash
+
+    @property
+    def decoded_bytes(self) -> int:
+        """Estimate the memory for the data of all entries. Like ``count``, this looks only at changed paths."""
+        return self._node.decoded_bytes
 
     def set(self, key: str, value: V) -> MerkleMap[V]:
         """Return a new map in which ``key`` has ``value``."""
@@ -196,8 +214,50 @@ class MerkleMap(Mapping[str, V], Generic[V]):
         return f"MerkleMap({len(self)} entries, {self.root[:12]})"
 
 
+class MerkleMapBuilder(Generic[V]):
+    """Builds a large map in small steps, at the cost of building it at once."""
+
+    def __init__(self) -> None:
+        self._entries: dict[str, _HashedEntry] = {}
+
+    def add(self, key: str, value: V) -> None:
+        """Add an entry."""
+        self._entries[key] = _build_entry(key, value)
+
+    def build_in_steps(self) -> Generator[None, None, MerkleMap[V]]:
+        """Return the map, with all its hashes computed. Yield after each small step."""
+        return MerkleMap._from_node((yield from _build_subtree_in_steps(self._entries, 0)))
+
+
+def _build_subtree_in_steps(entries: dict[str, _HashedEntry], depth: int) -> Generator[None, None, _Node]:
+    if len(entries) <= _ENTRIES_PER_BUILD_STEP:
+        node = _build_subtree(entries, depth)
+    else:
+        buckets: list[dict[str, _HashedEntry]] = [{} for _ in _HEX_DIGITS]
+        for number, (key, entry) in enumerate(entries.items()):
+            buckets[int(entry.path[depth], 16)][key] = entry
+            if number % _ENTRIES_PER_BUILD_STEP == 0:
+                yield
+        children = []
+        for bucket in buckets:
+            child = yield from _build_subtree_in_steps(bucket, depth + 1)
+            children.append(child)
+        node = _MerkleBranch(tuple(children), len(entries))
+    _ = node.hash, node.decoded_bytes  # or their first reader would compute them for the whole tree
+    yield
+    return node
+
+
+def estimate_decoded_bytes(encoded: bytes) -> int:
+    """Estimate the memory for the data in a JSON text. One emoji makes each character of a string take four bytes."""
+    return len(encoded) if encoded.isascii() else 4 * len(encoded)
+
+
 def _build_entry(key: str, value: Any) -> _HashedEntry:
-    return _HashedEntry(compute_merkle_path(key), value, compute_hex_digest("entry", canonical.encode([key, value])))
+    encoded = canonical.encode([key, value])
+    return _HashedEntry(
+        compute_merkle_path(key), value, compute_hex_digest("entry", encoded), estimate_decoded_bytes(encoded)
+    )
 
 
 def _build_subtree(entries: dict[str, _HashedEntry], depth: int) -> _Node:

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
+import msgspec
+
 from swoosh import state, windows
 from swoosh.catalog import INPUTS, Context, SharedRegistry, run_guard
 from swoosh.chart import Chart, Transition
@@ -98,6 +100,26 @@ def holds(transition: Transition, project: Project) -> Iterator[str]:
     misplaced = explain_wrong_phase(transition, project)
     if misplaced:
         yield misplaced
+
+
+def would_guards_pass(
+    chart: Chart,
+    project: Project,
+    registry: SharedRegistry,
+    transition: Transition,
+    now_us: int,
+    *,
+    inputs: dict[str, Any],
+    signer: str,
+    principal: str,
+) -> bool:
+    """Return whether the holds, phases and guards allow a proposal without evidence. ``project`` may be an outline."""
+    if any(holds(transition, project)):
+        return False
+    context = Context(*_build_preview_context(chart, project, registry, transition, now_us))._replace(
+        inputs=msgspec.convert(inputs, INPUTS[transition.inputs]), signer=signer, principal=principal
+    )
+    return all(run_guard(name, context).ok for name in transition.judged_by)
 
 
 def _preview_guard(name: str, context: Context) -> GuardPreview:

@@ -84,6 +84,13 @@ def compute_project_status(
     return ProjectStatus(condition, tuple(map(waits.replace_wait_if_window_never_opens, waits.iter_wait_reasons())))
 
 
+def does_task_affect_status(regions: ProjectRegions, task: Task | BoardTask) -> bool:
+    """Return whether ``compute_project_status`` must meet this task when it iterates over the project's tasks."""
+    if isinstance(task, Task) or task.counts_against_limit or _needs_human_decision(task):
+        return True
+    return any(test(task) for test, *_ in _BOARD_WAITS) or (bool(regions.council.board) and not task.is_finished)
+
+
 class _ProjectWaitReasonFinder:
     """Finds everything that one open project waits for."""
 

@@ -90,5 +90,8 @@ def check(manifest: SnapshotManifest, machine: Machine) -> None:
 
 
 def _find_greatest_hlc(machine: Machine) -> HLC:
-    held = (machine.project(project_id) for project_id in machine.project_ids())
-    return max((HLC.parse(project.regions.hlc_last.hlc) for project in held if project is not None), default=ZERO_HLC)
+    greatest = ZERO_HLC
+    for project in filter(None, map(machine.project, machine.project_ids())):
+        greatest = max(greatest, HLC.parse(project.regions.hlc_last.hlc))
+        machine.cache.trim()
+    return greatest

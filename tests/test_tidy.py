@@ -243,6 +243,7 @@ PLACES = (
         thing="locks",
         names=r"(?:threading|asyncio|multiprocessing)\.(?:Lock|RLock|Semaphore|BoundedSemaphore|Condition|Barrier)",
         homes=(
+            "cluster/storage/project_loader.py",
             "cluster/storage/snapshots.py",
             "cluster/storage/syncer.py",
             "cluster/from_whoosh/names.py",

@@ -121,12 +121,12 @@ def _generator(cluster: LiveCluster, projects: int) -> Add:
         )
         cluster.start(node)
         await cluster.wait_until_ready(timeout=SETTLED_SECONDS)
-        await _booted(cluster, name_of(projects - 1))
+        await wait_until_booted(cluster, name_of(projects - 1))
 
     return add
 
 
-async def _booted(cluster: LiveCluster, last: str) -> None:
+async def wait_until_booted(cluster: LiveCluster, last: str) -> None:
     """Wait until the leader has booted every new project, which would count as well. It takes them by name."""
     async with cluster.open_client() as client:
 

@@ -29,6 +29,8 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from chaos import output
 from chaos.simulation import hours, report
 from chaos.simulation import plan as plans
@@ -51,6 +53,7 @@ def main(arguments: list[str]) -> int:
     for each in (AGENTS, COUNCILS, MEMBERS, OPERATIONS):
         subjects.add_argument(each.flag, action="store_true")
     subject = next((each for each in (AGENTS, COUNCILS, MEMBERS, OPERATIONS) if each.flag in arguments), NODES)
+    parser.add_argument("--cache-one-project", action="store_true", help="in every seed, not only in the odd ones")
     commands = parser.add_subparsers(dest="command", required=True)
     many = commands.add_parser("seeds")
     many.add_argument("--from", dest="first", type=int, default=0)
@@ -67,6 +70,12 @@ def main(arguments: list[str]) -> int:
     planted.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
     commands.add_parser("hours").add_argument("--hours", type=float, default=10.0)
     asked = parser.parse_args(arguments)
+    if asked.cache_one_project:
+        make = subject.make
+        subject = subject._replace(
+            make=lambda seed, nodes: replace(make(seed, nodes), caches_one_project=True),
+            flag=f"{subject.flag} --cache-one-project".strip(),
+        )
     match asked.command:
         case "seeds":
             return _seeds(subject, range(asked.first, asked.first + asked.seeds), asked.nodes, asked.jobs)

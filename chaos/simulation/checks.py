@@ -18,7 +18,7 @@ from chaos.simulation.network import Message
 from chaos.simulation.node import NodeHost, NodeObserver, NodeProcess
 from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.process import Process, Stop
-from chaos.simulation.retention.checks import RetentionChecks
+from chaos.simulation.retention.checks import RetentionChecks, decode_log_rows
 from chaos.simulation.virtual_time import EPOCH_US
 from cluster.chaos.checker.agreement import NodeDump, check_consistency
 from cluster.chaos.checker.history import HistoryEvent
@@ -242,6 +242,18 @@ class Checks(NodeObserver):
         self._check_boards(nodes[first].machine)
         for host in hosts.values():
             self._verify(host)
+        if context.plan.caches_one_project:
+            self._replay_with_unlimited_cache(hosts[first], applied, hashes[first])
+
+    def _replay_with_unlimited_cache(self, host: NodeHost, applied: Mapping[int, Applied], cluster_hash: str) -> None:
+        """A machine that never reads a project back must get the same outcomes, records and hashes from the log."""
+        replay = stored.open_store_for_check(host.kv, self._context.chart).create_replay(None)
+        for index, term, data in decode_log_rows(self._entries):
+            again, first = replay.apply(index, term, data)._replace(rows=()), applied[index]._replace(rows=())
+            if again != first:
+                self.broken("cache", f"entry {index} differs with an unlimited cache: {_difference(first, again)}")
+        if replay.machine.cluster_hash != cluster_hash:
+            self.broken("cache", f"an unlimited cache gives {replay.machine.cluster_hash}, not {cluster_hash}")
 
     def _chains(self, store: Store) -> dict[str, bytes]:
         """The records of every project: those that have left, and those that a node holds."""

@@ -27,7 +27,7 @@ def are_ready(hosts: Iterable[NodeHost]) -> bool:
 
 def are_licensed(hosts: Iterable[NodeHost]) -> bool:
     """Whether no project is on hold for its license. A closed one needs none."""
-    projects = [machine.project(name) for machine in _machines(hosts) for name in machine.project_ids()]
+    projects = [machine.read_outline(name) for machine in _machines(hosts) for name in machine.project_ids()]
     regions = [project.regions for project in projects if project is not None]
     in_use = [each for each in regions if isinstance(each, ProjectRegions) and each.lifecycle.phase != "TERMINATED"]
     return all(each.license.phase == "ACTIVE" for each in in_use)

@@ -207,7 +207,7 @@ def _float_in_a_hash() -> None:
 
 
 def _order_of_a_dictionary() -> None:
-    Machine.cluster_hash = property(lambda self: digest("cluster", {"projects": list(self._projects)}))  # type: ignore[method-assign,assignment]
+    Machine.cluster_hash = property(lambda self: digest("cluster", {"projects": list(self.cache._cached)}))  # type: ignore[method-assign,assignment]
 
 
 def _wall_clock_in_the_reducer() -> None:

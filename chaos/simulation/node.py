@@ -136,6 +136,7 @@ class NodeHost(Host["NodeProcess"]):
             context.cluster_id,
             keys={
                 "scrub_seconds": SCRUB_SECONDS * context.plan.rarer,
+                "project_cache_mib": 0 if context.plan.caches_one_project else 128,
                 "http": HttpSection(listen=f"{self.name}:0", rate_per_signer=0, rate_per_ip=0),
             },
             timing=RaftTiming(heartbeat=context.plan.heartbeat),
@@ -241,6 +242,7 @@ class NodeProcess(Process):
             first_snapshot_seconds=SNAPSHOT_SECONDS,
             snapshots_apart_seconds=SNAPSHOT_SECONDS / 10,
             log_entries_in_memory=64,
+            loaded_rows_per_slice=8,
         )
         self.node = Node(host.config(), context.genesis, host.build, parts, pace=pace)
         self.raft = self.node.raft

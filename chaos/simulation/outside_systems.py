@@ -147,7 +147,7 @@ class OutsideSystems:
 
     def has_everything(self, machine: Machine) -> bool:
         """Whether the last record of every project has arrived."""
-        projects = (machine.project(name) for name in machine.project_ids())
+        projects = (machine.read_outline(name) for name in machine.project_ids())
         return all(each is None or max(self.library.ids.get(each.id, ()), default=0) == each.seq for each in projects)
 
     # --- out of order -------------------------------------------------------------------------------------------------
@@ -215,7 +215,7 @@ class OutsideSystems:
 def assets(machine: Machine) -> Iterator[tuple[str, str, Asset]]:
     """Every asset a machine has on record: (project, name, asset)."""
     for project_id in machine.project_ids():
-        project = machine.project(project_id)
+        project = machine.read_outline(project_id)
         if project is not None and isinstance(project.regions, ProjectRegions):
             for name, asset in project.regions.environment.assets.items():
                 yield project_id, name, asset

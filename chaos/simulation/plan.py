@@ -72,6 +72,8 @@ class Plan(msgspec.Struct, frozen=True, omit_defaults=True):
     snapshot_every: int = 40
     """Entries, as `checkpoint_every`."""
     checkpoint_every: int = 10
+    caches_one_project: bool = False
+    """Whether nodes keep only a single project in memory."""
     keep_entries: int = 10_000
     """Of the log, behind the newest snapshot."""
     rarer: int = 1
@@ -359,6 +361,7 @@ def make(seed: int, nodes: int = 3) -> Plan:
         http=Http(*shares),
         snapshot_every=chance.choice([5, 20, 100]),
         checkpoint_every=chance.choice([3, 10, 50]),
+        caches_one_project=seed % 2 == 1,
         keep_entries=chance.choice([2, 5, 20, 10_000]),
         wall_offsets_us=tuple(chance.randint(-150_000, 150_000) for _ in range(nodes)) if skewed else (),
         heartbeat=chance.choice([0.05, 0.1, 0.15]),

@@ -12,7 +12,7 @@ import msgspec
 
 from cluster.from_whoosh.legacy import STATE_BY_WHOOSH_STATUS
 from cluster.from_whoosh.parts import WhooshPartName
-from cluster.node.indexes import STATUS
+from cluster.node.task_index import STATUS
 from swoosh.hashing import digest
 from swoosh.state import BoardTask, ProjectRegions
 

@@ -88,7 +88,7 @@ class TaskIdTranslator:
         Return None if the path names no task that both systems have.
         """
         named = _TASK_PATH_PATTERN.fullmatch(path)
-        found = None if named is None else tasks.find_task_by_id(self._node, unquote(named[1]))
+        found = None if named is None else await tasks.find_task_by_id(self._node, unquote(named[1]))
         if named is None or found is None or found.name not in found.regions.tasks.entries:
             return None
         ours = f"{found.project}.{found.name}"

@@ -78,7 +78,7 @@ class WhooshProxy:
         self._node, self._http, self._offer = node, http, offer
         self._url = node.config.whoosh.legacy_url
         self.calls = WhooshCallStats(start=f"{node.config.node_id} {node.clock.wall_us()}" if self._url else "")
-        self._names = ProjectIdTranslator(lambda name: node.machine.project(name) is not None, read, node.clock)
+        self._names = ProjectIdTranslator(node.machine.has_project, read, node.clock)
         self._tasks = TaskIdTranslator(node, read)
 
     def add_middleware(self, app: web.Application) -> None:

@@ -32,9 +32,10 @@ from cluster.http import (
     whoosh,
     windows,
 )
-from cluster.http.board_metrics import collect_board_gauges
+from cluster.http.board_metrics import STORED_TASK_COUNTS, collect_board_gauges, count_stored_tasks
 from cluster.http.fast_path import HAS_PLUGIN_MIDDLEWARE
 from cluster.http.listener import get_time_limited_connection
+from cluster.http.project_status import STATUS_READER
 from cluster.http.rate import RATE_LIMITS, RateLimits, RefusalDelayCalculator, TokenBuckets
 from cluster.http.read_throttle import ReadThrottle
 from cluster.http.request import (
@@ -48,9 +49,11 @@ from cluster.http.request import (
 )
 from cluster.http.short_waits import SHORT_WAIT_LIMITER, ShortWaitLimiter
 from cluster.node.node import Node
+from cluster.storage.project_summaries import TaskSelector, TaskSummaries
 from cluster.telemetry import logs
 from cluster.telemetry.metrics import METRICS_CONTENT_TYPE, Metrics
 from swoosh.machine import Applied
+from swoosh.project_status import does_task_affect_status
 
 if TYPE_CHECKING:
     from cluster.telemetry.traces import TransitionTracer
@@ -111,6 +114,8 @@ def build_public_app(
     ]
     node.on_applied.append(partial(_clear_response_caches_after_erasure, app))
     board.set_up_board_caches(app, node)
+    app[STATUS_READER] = TaskSelector(node.machine, node.clock, does_task_affect_status)
+    app[STORED_TASK_COUNTS] = TaskSummaries(count_stored_tasks)
     whoosh.set_up_indexes_and_locks(app, node)
     app[SHORT_WAIT_LIMITER] = ShortWaitLimiter(limits.answer)
     key_readers.enable_key_token_reads(app, node)

@@ -38,7 +38,7 @@ PROJECTS_WITH_BOARDS = web.AppKey("projects_with_boards", BoardProjectTracker)
 
 def set_up_board_caches(app: web.Application, node: Node) -> None:
     """Add the caches for the versions and indexes of task boards to ``app``, and register a callback that updates
-    the caches whenever ``node`` applies a log entry.
+    the caches whenever ``node`` applies a log entry or evicts a project.
     """
     versions = app[BOARD_VERSIONS] = BoardVersionCache()
     with_boards = app[PROJECTS_WITH_BOARDS] = BoardProjectTracker()
@@ -55,7 +55,12 @@ def set_up_board_caches(app: web.Application, node: Node) -> None:
                 for cache in (versions, indexed, with_boards):
                     cache.forget(removal.project)
 
+    def forget(project: state.Project) -> None:
+        versions.forget(project.id)
+        indexed.forget(project.id)
+
     node.on_applied.append(note)
+    node.machine.cache.on_evicted.append(forget)
 
 
 @routes.get("/board")
@@ -123,7 +128,10 @@ async def load_board_snapshot(
     building = app[INDEXED_BOARDS].build_snapshot_in_steps(
         project, describe_board_council(app[NODE_APP_KEY], project, at_ms), keep=at_ms is None
     )
-    return await run_with_event_loop_pauses(building, app[NODE_APP_KEY].clock.sleep)
+    snapshot = await run_with_event_loop_pauses(building, app[NODE_APP_KEY].clock.sleep)
+    if project.id not in app[NODE_APP_KEY].machine.cache:  # it was evicted meanwhile
+        app[INDEXED_BOARDS].forget(project.id)
+    return snapshot
 
 
 async def scan_projects_with_boards(app: web.Application) -> BoardProjectTracker:

@@ -13,11 +13,10 @@ from typing import Any, Literal, NamedTuple
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.project_status import build_project_status_fields
+from cluster.http.project_status import STATUS_READER, build_project_status_fields
 from cluster.http.request import (
     NODE_APP_KEY,
     READ_THROTTLE,
-    get_committed_project,
     parse_int_parameter,
     parse_project_parameter,
 )
@@ -61,6 +60,8 @@ async def get_health(request: web.Request) -> web.Response:
     """
     await request.app[READ_THROTTLE].wait()
     node = request.app[NODE_APP_KEY]
+    project_id = parse_project_parameter(request)
+    project = await request.app[STATUS_READER].read(project_id) if node.health.has_caught_up else None
     raft = node.raft
     quorum, snapshot = compute_quorum_status(node), node.snapshots.newest_manifest
     return responses.build_ok_response(
@@ -91,7 +92,7 @@ async def get_health(request: web.Request) -> web.Response:
             "installs": describe_snapshot_transfers(node),
             "lastSnapshotHLC": None if snapshot is None else snapshot.last_applied_hlc,
             "walLag": raft.commit_index - raft.applied_index,
-            **_build_project_health_fields(node, get_committed_project(node, parse_project_parameter(request))),
+            **_build_project_health_fields(node, project),
             "cluster_hash": node.machine.cluster_hash if node.health.has_caught_up else None,
             **node.checkpoints.build_status(),
             "scrub": node.scrubber.build_status(),
@@ -199,6 +200,9 @@ def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
         recovery_s=node.health.recovery_s,
         checkpoint_index=0 if node.store.checkpoint is None else node.store.checkpoint.at,
         halted=node.checkpoints.halted is not None,
+        cached_projects=len(node.machine.cache),
+        project_cache_bytes=node.machine.cache.measure_bytes(),
+        project_loads=node.machine.cache.loads,
         scrub_passes=node.scrubber.passes,
         scrub_steps=node.scrubber.steps,
         peers_reachable={peer.id: peer.reachable for peer in peers},

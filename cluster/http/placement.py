@@ -31,7 +31,7 @@ def find_wrong_cluster_refusal(machine: Machine, headers: Mapping[str, str], doc
         if (
             row is not None
             and row.creates
-            and machine.project(project) is None
+            and not machine.has_project(project)
             and not _belongs_to_this_cluster(project, rules)
         ):
             reason = (

@@ -7,9 +7,15 @@ from __future__ import annotations
 
 from typing import Any
 
+from aiohttp import web
+
 from cluster.node.node import Node
+from cluster.storage.project_summaries import TaskSelector
 from swoosh.project_status import compute_project_status
 from swoosh.state import ProjectRegions, Regions
+
+STATUS_READER = web.AppKey("status_reader", TaskSelector)
+"""Reads as much of a project as its status needs, without loading it."""
 
 
 def build_project_status_fields(node: Node, project_id: str, regions: Regions) -> dict[str, Any]:

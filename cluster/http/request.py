@@ -318,7 +318,7 @@ async def read_requested_project(request: web.Request) -> state.Project:
     """
     wanted = parse_project_parameter(request)
     await wait_for_requested_consistency(request)
-    return require_existing_project(request.app[NODE_APP_KEY].machine.project(wanted), wanted)
+    return require_existing_project(await request.app[NODE_APP_KEY].projects.load(wanted), wanted)
 
 
 def require_existing_project(project: state.Project | None, name: str) -> state.Project:
@@ -329,11 +329,11 @@ def require_existing_project(project: state.Project | None, name: str) -> state.
 
 
 def get_committed_project(node: Node, project_id: str) -> state.Project | None:
-    """Return the project's committed state.
+    """Return the project's committed state, which is only an outline if the project is not in memory.
 
     Return None if the project does not exist or this node has not caught up with the log.
     """
-    return node.machine.project(project_id) if node.health.has_caught_up else None
+    return node.machine.read_outline(project_id) if node.health.has_caught_up else None
 
 
 def build_read_origin_fields(request: web.Request) -> dict[str, Any]:

@@ -16,7 +16,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import earlier, responses
-from cluster.http.project_status import build_project_status_fields
+from cluster.http.project_status import STATUS_READER, build_project_status_fields
 from cluster.http.request import (
     LINEARIZABLE,
     NODE_APP_KEY,
@@ -76,7 +76,8 @@ async def get_state(request: web.Request) -> web.Response:
         )
         index, found = past_state.index, past_state.project
     else:
-        index, found = node.machine.position.index, node.machine.project(wanted_id)
+        found = await node.projects.load(wanted_id)
+        index = node.machine.position.index
     project = require_existing_project(found, wanted_id)
     response_headers = build_state_headers(project)
     if (tags := request.headers.get("If-None-Match")) and _matches_etag(tags, project.state_hash):
@@ -231,7 +232,7 @@ async def get_projects(request: web.Request) -> web.Response:
     rows, seen = [], build_read_origin_fields(request)  # read first, so that a reader misses nothing after this index
     for name in ids[:limit]:
         await node.clock.sleep(0)
-        project = node.machine.project(name)
+        project = await request.app[STATUS_READER].read(name)
         if project is not None:
             rows.append(_build_project_row(project) | build_project_status_fields(node, project.id, project.regions))
     total = len(matching) - (search in CLUSTER)

@@ -289,7 +289,7 @@ async def _send_missed_events(
 
     Return the sequence number up to which stored events were replayed, or 0 if there was no replay.
     """
-    found = node.machine.project(project) if project != ALL_PROJECTS_WILDCARD else None
+    found = node.machine.read_outline(project) if project != ALL_PROJECTS_WILDCARD else None
     if project != ALL_PROJECTS_WILDCARD and found is None:
         await stream.write(b": there is no project %b yet\n\n" % project.encode())
     if after is not None and project == ALL_PROJECTS_WILDCARD:

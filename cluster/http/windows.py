@@ -92,7 +92,9 @@ def add_window_wait_to_refusal(node: Node, answer: Answer) -> Answer:
     if answer.failing_guard == "new_window":
         wait_ms = retry_hints.compute_ms_until_next_window(board, now_ms)
     elif (
-        transition.window and answer.failing_guard != "authorised" and (project := node.machine.project(answer.project))
+        transition.window
+        and answer.failing_guard != "authorised"
+        and (project := node.machine.read_outline(answer.project))
     ):
         active = state.as_project(project.regions).execution.active_window_id
         wait_ms = retry_hints.compute_ms_until_window_opens(transition.window, active, board, now_ms)

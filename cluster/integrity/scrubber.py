@@ -144,7 +144,7 @@ class StoreScrubber:
             yield from self._verify_column_family(family)
         for project_id in self._machine.project_ids():
             self.reading = project_id
-            yield from self._store.verify_project_in_steps(project_id)
+            yield from self._store.load_project_in_steps(project_id)
             yield from verify_project_hash_chains(self._store, project_id, self._initial_hashes)
 
     def _verify_column_family(self, family: ColumnFamily) -> Iterator[None]:

@@ -45,7 +45,7 @@ class StoreUnderCheck(NamedTuple):
 
     def create_machine(self) -> Machine:
         """Create a state machine that reads from this store."""
-        return Machine(self.chart, self.cluster_id, self.store)
+        return Machine(self.chart, self.cluster_id, self.store, cache_bytes=0)
 
     def create_replay(self, base: StateSource | None = None) -> LogReplay:
         """Create a replay that starts from the state ``base``, or from the genesis."""

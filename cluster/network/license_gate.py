@@ -18,6 +18,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from cluster.runtime.clock import Clock
+from cluster.storage.project_summaries import RegionSummaries
 from swoosh import log_time
 from swoosh.facts import LicenseFact, StoredFact
 from swoosh.guards import said
@@ -38,6 +39,7 @@ class LicenseGate:
 
     def __init__(self, machine: Machine, clock: Clock, earlier: Sequence[str] = ()) -> None:
         self._machine, self._clock, self._earlier = machine, clock, earlier
+        self._phases = RegionSummaries(lambda regions: (regions.lifecycle.phase == "TERMINATED", regions.license.phase))
         self._was_licensed: bool | None = None
         """Whether some project was ever licensed; a project never leaves LICENSED again. None until first asked."""
 
@@ -127,17 +129,16 @@ class LicenseGate:
         return log_time.compute_entry_time_us(self._machine, self._clock.wall_us()) // 1000
 
     def _get_project_block_reason(self, project_id: str) -> str | None:
-        project = self._machine.project(project_id)
-        if project is None or not isinstance(project.regions, ProjectRegions):
+        if (phases := self._phases.read(self._machine, project_id)) is None:
             return f"{project_id} is not a project of this cluster"
-        phase = project.regions.license.phase
-        if project.regions.lifecycle.phase == "TERMINATED" or phase not in _UNLICENSED_PHASES:
+        is_closed, phase = phases
+        if is_closed or phase not in _UNLICENSED_PHASES:
             return None
         return f"the license of {project_id} is in phase {phase}"
 
     def _was_any_project_licensed(self) -> bool:
         if self._was_licensed is None:
-            projects = map(self._machine.project, self._machine.project_ids())
+            projects = map(self._machine.read_outline, self._machine.project_ids())
             self._was_licensed = any(
                 isinstance(project.regions, ProjectRegions) and project.regions.boot.licensed
                 for project in projects

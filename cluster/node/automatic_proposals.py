@@ -10,6 +10,9 @@ until a person signs another change. The guards enforce that rule, so it holds f
 The idempotency key is ``steward:<transition>:<epoch of the region>``, so two nodes that see the same state propose the
 same operation, and it is applied once. At most one batch is in flight, and only proposals that change something are
 sent.
+
+A project that is not in memory is checked by its outline and its claimed tasks, and loaded only for a step. Sweeps skip
+idle projects, in which nothing can become due until they, their health or the license change.
 """
 
 from __future__ import annotations
@@ -23,11 +26,12 @@ from cluster.providers.environment import is_from_effect_receiver
 from cluster.providers.provider import LeaderTermContext
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from cluster.runtime.clock import WakeupSignal
+from cluster.storage.project_summaries import TaskSelector
 from swoosh import log_time
 from swoosh.entry import Item
-from swoosh.machine import Applied, Machine, StateOverlay
+from swoosh.machine import FATAL_ERRORS, Applied, Machine, StateOverlay
 from swoosh.outcome import Accepted
-from swoosh.outlook import holds
+from swoosh.outlook import holds, would_guards_pass
 from swoosh.proposal import DEFAULT_PROJECT, STEWARD_KEY
 from swoosh.reducer import Place
 from swoosh.regions.license import is_license_active
@@ -70,6 +74,14 @@ class AutomaticTransition(NamedTuple):
     transition: str
     may_be_due: Callable[[ProjectConditionSummary], bool]
     inputs: Callable[[ProjectRegions, Machine], dict[str, Any]]
+
+
+class _CandidateStep(NamedTuple):
+    """Describes a step that may be due. ``behalf`` is the agent for which the node would take it, if any."""
+
+    transition: str
+    inputs: dict[str, Any]
+    behalf: str | None = None
 
 
 def _build_empty_inputs(_: ProjectRegions, __: Machine) -> dict[str, Any]:
@@ -169,6 +181,9 @@ class AutomaticProposer:
         self._changed_projects: dict[str, None] = {}
         self._bell = WakeupSignal()
         self._unswept: list[str] = []
+        self._claims = TaskSelector(self._machine, self._clock, lambda _, task: _is_claimed(task))
+        self._idle_projects: set[str] = set()
+        self._was_licensed = False
         self._began_ms = leadership.now_ms
         self._hold_ended_ms: dict[str, float] = {}
         """For each project that was on hold in this term, the time when the hold ended, or infinity while it lasts."""
@@ -179,6 +194,8 @@ class AutomaticProposer:
     def on_applied(self, applied: Applied) -> None:
         """Mark the projects that a log entry has changed, so that they are checked before all others."""
         self._changed_projects.update(dict.fromkeys(record.project for record, _ in applied.records))
+        if applied.facts:
+            self._idle_projects.difference_update(fact.subject for fact in applied.facts if fact.kind == "health")
         if self._changed_projects:
             self._bell.wake()
 
@@ -207,67 +224,105 @@ class AutomaticProposer:
         items: list[Item] = []
         registry = self._machine.registry
         licensed = is_license_active(registry.get_newest_fact("license", registry.cluster_id), self._leadership.now_ms)
+        if licensed != self._was_licensed:
+            self._was_licensed, self._idle_projects = licensed, set()
         for number, project_id in enumerate(projects, 1):
             if len(items) >= BATCH_PROPOSALS_MAX:
                 self._changed_projects[project_id] = None
-            elif item := next(self._find_due_proposals(project_id, licensed), None):
+            elif item := await self._find_due_proposal(project_id, licensed):
                 items.append(item)
             if number % PROJECTS_BETWEEN_PAUSES == 0:
                 await self._clock.sleep(0)  # let callers go first
         return items
 
     def _take_next_sweep_batch(self) -> list[str]:
-        """Return the ids of the next batch of projects to check, in a sweep that visits every project in turn.
+        """Return the ids of the next batch of projects to check, in a sweep that visits all but the idle ones.
 
         All projects are listed only once per sweep, because listing takes long if there are many projects.
         """
-        waiting = self._unswept or self._machine.project_ids()
+        waiting = self._unswept or [each for each in self._machine.project_ids() if each not in self._idle_projects]
         self._unswept = waiting[PROJECTS_PER_SWEEP:]
         return waiting[:PROJECTS_PER_SWEEP]
 
-    def _find_due_proposals(self, project_id: str, licensed: bool) -> Iterator[Item]:
-        """Yield the signed automatic proposals for a project that the committed state would accept now.
+    async def _find_due_proposal(self, project_id: str, licensed: bool) -> Item | None:
+        """Return the first automatic proposal for a project that the committed state would accept now.
 
-        The caller submits only the first proposal, because it changes the state for which the other proposals were
-        signed.
+        Any others must wait, because it changes the state for which they would be signed.
         """
-        project = self._machine.project(project_id)
+        project = await self._claims.read(project_id)
         if project is None:
-            return
-        if not isinstance(project.regions, ProjectRegions):
-            if (change := project.regions.members.change) and change.sealed_at:
-                yield from self._sign_proposal_if_acceptable(project, FINISHED, {"begun_at": change.begun_at})
-            for node, incarnation in sorted(self._rejoining_stores().items()):
-                yield from self._sign_proposal_if_acceptable(
-                    project, "MEMBER_REJOINED", {"node": node, "incarnation": incarnation}
-                )
-            return
-        if project.regions.lifecycle.phase == "TERMINATED":
-            return
+            return None
         self._track_whether_project_on_hold(project)
-        summary = ProjectConditionSummary(
-            project.regions, licensed, self._get_health_status(project_id, project.regions)
+        if self._is_idle(project, licensed):
+            self._idle_projects.add(project_id)
+            return None
+        self._idle_projects.discard(project_id)
+        if project is not self._machine.cache.peek(project_id):
+            if not any(self._may_be_accepted(project_id, step) for step in self._iter_candidates(project, licensed)):
+                return None
+            project = await self._leadership.projects.load(project_id)
+            assert project is not None, "no project is ever deleted"
+        signed = (self._sign_proposal_if_acceptable(project, step) for step in self._iter_candidates(project, licensed))
+        return next((item for item in signed if item is not None), None)
+
+    def _is_idle(self, project: Project, licensed: bool) -> bool:
+        """Return whether ``_iter_candidates`` yields nothing until the project, its health or the license changes."""
+        regions = project.regions
+        if not isinstance(regions, ProjectRegions):
+            return False
+        summary = ProjectConditionSummary(regions, licensed, None)
+        return regions.lifecycle.phase == "TERMINATED" or not (
+            regions.council.phase == "ELECT"
+            or regions.execution.phase == "WORK"
+            or any(regions.tasks.entries.iter_matching(_is_claimed))
+            or self._machine.registry.facts.get("health", project.id)
+            or any(automatic.may_be_due(summary) for automatic in AUTOMATIC_TRANSITIONS)
         )
+
+    def _iter_candidates(self, project: Project, licensed: bool) -> Iterator[_CandidateStep]:
+        """Yield the steps that may be due in a project. ``_is_idle`` must know of every kind."""
+        regions = project.regions
+        if not isinstance(regions, ProjectRegions):
+            if (change := regions.members.change) and change.sealed_at:
+                yield _CandidateStep(FINISHED, {"begun_at": change.begun_at})
+            for node, incarnation in sorted(self._rejoining_stores().items()):
+                yield _CandidateStep("MEMBER_REJOINED", {"node": node, "incarnation": incarnation})
+            return
+        summary = ProjectConditionSummary(regions, licensed, self._get_health_status(project.id, regions))
         for automatic in AUTOMATIC_TRANSITIONS:
             if automatic.may_be_due(summary) and (
-                self._boots_default or not self._is_boot_of_default_project(project_id, automatic)
+                self._boots_default or not self._is_boot_of_default_project(project.id, automatic)
             ):
-                inputs = automatic.inputs(summary.regions, self._machine)
-                yield from self._sign_proposal_if_acceptable(project, automatic.transition, inputs)
-        for name, behalf in self._find_expired_plan_tasks(project_id, summary.regions):
-            yield from self._sign_proposal_if_acceptable(
-                project, "EXECUTION_TASK_RELEASED", {"task": name}, behalf=behalf
-            )
-        for name, task in self._find_expired_board_claims(project_id, summary.regions):
+                yield _CandidateStep(automatic.transition, automatic.inputs(regions, self._machine))
+        for name, behalf in self._find_expired_plan_tasks(project.id, regions):
+            yield _CandidateStep("EXECUTION_TASK_RELEASED", {"task": name}, behalf)
+        for name, task in self._find_expired_board_claims(project.id, regions):
             behalf = task.owner if task.owner.startswith(WHOOSH_PRINCIPAL_PREFIX) else None
             inputs = {"task": name, "reason": f"{task.agent} missed its heartbeats", **self._build_lost_lease_inputs()}
-            yield from self._sign_proposal_if_acceptable(project, "TASK_RETURNED", inputs, behalf=behalf)
-        for inputs in self._yield_election_restart_inputs(summary.regions):
-            yield from self._sign_proposal_if_acceptable(project, "COUNCIL_PROFILES_LOADED", inputs)
-        for role, claimant in self._find_abandoned_role_claims(summary.regions):
-            yield from self._sign_proposal_if_acceptable(
-                project, "COUNCIL_ROLE_RELEASED", {"role": role}, behalf=claimant
+            yield _CandidateStep("TASK_RETURNED", inputs, behalf)
+        for inputs in self._yield_election_restart_inputs(regions):
+            yield _CandidateStep("COUNCIL_PROFILES_LOADED", inputs)
+        for role, claimant in self._find_abandoned_role_claims(regions):
+            yield _CandidateStep("COUNCIL_ROLE_RELEASED", {"role": role}, claimant)
+
+    def _may_be_accepted(self, project_id: str, step: _CandidateStep) -> bool:
+        """Return whether a step is worth loading its project."""
+        machine, signer = self._machine, self._leadership.principal
+        shape = machine.chart.get_statechart(project_id).transitions.get(step.transition)
+        outline = machine.read_outline(project_id)
+        if shape is None or outline is None:
+            return False
+        try:
+            return would_guards_pass(
+                *(machine.chart, outline, machine.registry, shape, self._predict_next_place().stamp_us),
+                inputs=step.inputs,
+                signer=signer,
+                principal=step.behalf or signer,
             )
+        except FATAL_ERRORS:
+            raise
+        except Exception:
+            return True  # the reducer turns a guard's bug into a refusal, whereas here it would end the node
 
     def _get_health_status(self, project_id: str, regions: ProjectRegions) -> str | None:
         """Return the status in the project's newest health fact, or None if there is no such fact.
@@ -288,21 +343,22 @@ class AutomaticProposer:
         """
         return project_id == DEFAULT_PROJECT and automatic.transition.startswith("BOOT_")
 
-    def _sign_proposal_if_acceptable(
-        self, project: Project, transition: str, inputs: dict[str, Any], *, behalf: str | None = None
-    ) -> Iterator[Item]:
-        shape = self._machine.chart.get_statechart(project.id).transitions.get(transition)
+    def _sign_proposal_if_acceptable(self, project: Project, step: _CandidateStep) -> Item | None:
+        shape = self._machine.chart.get_statechart(project.id).transitions.get(step.transition)
         if shape is None:  # this build knows the transition, but the active statechart does not
-            return
+            return None
         epoch = project.regions.epoch.get(SERVED_REGION_NAMES[type(project.regions)][shape.region], 0)
-        key = f"{STEWARD_KEY}{transition}:{epoch}"
-        item = self._leadership.sign_proposal(project, transition, inputs, key=key, behalf=behalf)
+        key = f"{STEWARD_KEY}{step.transition}:{epoch}"
+        item = self._leadership.sign_proposal(project, step.transition, step.inputs, key=key, behalf=step.behalf)
+        trial = StateOverlay(self._machine, self._machine.chart)
+        trial.projects[project.id] = project  # asking the machine would count as a use, and keep it in memory
+        (outcome,) = trial.evaluate_item(self._predict_next_place(), item)
+        return item if isinstance(outcome, Accepted) and not outcome.duplicate else None
+
+    def _predict_next_place(self) -> Place:
         position = self._machine.position
         now_us = log_time.compute_entry_time_us(self._machine, self._clock.wall_us())
-        place = Place(position.index + 1, position.term, max(position.stamp_us + 1, now_us))
-        (outcome,) = StateOverlay(self._machine, self._machine.chart).evaluate_item(place, item)
-        if isinstance(outcome, Accepted) and not outcome.duplicate:
-            yield item
+        return Place(position.index + 1, position.term, max(position.stamp_us + 1, now_us))
 
     def _find_expired_plan_tasks(self, project_id: str, regions: ProjectRegions) -> Iterator[tuple[str, str | None]]:
         """Yield the names of the council's tasks whose claims may have to be released.
@@ -410,7 +466,7 @@ class AutomaticProposer:
         return last_ms >= since_ms or self._leadership.now_ms >= since_ms + CLAIM_RENEWAL_GRACE_MS
 
 
-def _is_claimed(task: BoardTask) -> bool:
+def _is_claimed(task: Task | BoardTask) -> bool:
     return task.state == "CLAIMED"
 
 

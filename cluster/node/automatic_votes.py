@@ -121,7 +121,7 @@ class AutomaticCouncilVoter:
             _log.info("vote not counted", project=project_id, election=motion_poll.election, reasons=tally.reasons)
 
     def _get_forming_council(self, project_id: str) -> Council | None:
-        project = self._machine.project(project_id)
+        project = self._machine.read_outline(project_id)
         if project is None or not isinstance(project.regions, ProjectRegions):
             return None
         council = project.regions.council

@@ -39,7 +39,7 @@ def get_board_version(project: Project) -> str:
 
 
 def _has_board(project: Project) -> bool:
-    return get_board_version(project) != UNUSED_BOARD_VERSION and get_last_erasure(project.regions) is None
+    return "Tasks" in project.regions.epoch and get_last_erasure(project.regions) is None
 
 
 class BoardVersionCache:
@@ -68,7 +68,8 @@ class BoardVersionCache:
 
     def forget(self, project_id: str) -> None:
         """Drop all versions of a project's board."""
-        self._current.pop(project_id, None)
+        if self._current.pop(project_id, None) is None:
+            return
         for key in [key for key in self._earlier if key[0] == project_id]:
             del self._earlier[key]
 
@@ -145,8 +146,7 @@ def _build_task_index(entries: MerkleMap[BoardTask]) -> Generator[None, None, In
 class BoardProjectTracker:
     """Tracks which projects have a task board.
 
-    A node loads a project only when it is needed, so the existing boards are found by scanning a few projects at a
-    time.
+    The existing boards are found by reading the outlines of a few projects at a time.
     """
 
     def __init__(self) -> None:
@@ -185,7 +185,7 @@ class BoardProjectTracker:
         for _ in range(PROJECTS_PER_SCAN_MAX):
             if not self._unexamined:
                 return
-            project = machine.project(self._unexamined.pop())
+            project = machine.read_outline(self._unexamined.pop())
             if project and _has_board(project) and project.id not in self._names:
                 self._names[project.id] = None
                 self._names.move_to_end(project.id, last=False)

@@ -7,6 +7,7 @@ listeners. The node itself holds no state that a restart would lose.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
@@ -65,6 +66,7 @@ from cluster.runtime.clock import Clock, TimerHandle
 from cluster.runtime.file_watch import FileWatch
 from cluster.security.node_key import NodeKey
 from cluster.shhh.scanner import Scanner
+from cluster.storage.project_loader import ProjectLoader
 from cluster.storage.snapshot_install import SnapshotInbox
 from cluster.storage.snapshot_server import SnapshotServer
 from cluster.storage.snapshot_turns import SnapshotSchedule as SnapshotTurns
@@ -79,6 +81,8 @@ from swoosh.machine import Applied, Machine
 from swoosh.outcome import Code
 
 LOG_COMPACTION_INTERVAL_SECONDS = 1.0
+UNUSED_PROJECT_SECONDS = 600.0
+"""A project leaves memory after one to two such periods without a step or a read, even if there is room for it."""
 
 ProviderFactory = Callable[[OutboundRules, Store], Iterable[Provider]]
 
@@ -128,7 +132,13 @@ class Node:
         store = self.store = Store(parts.kv)
         exit_if_diverged(store)
         self.insecure, self.first_index = genesis.insecure, restore.compute_first_index(genesis)
-        machine = self.machine = Machine(chart, genesis_document.cluster_id(genesis), store)
+        machine = self.machine = Machine(
+            chart,
+            genesis_document.cluster_id(genesis),
+            store,
+            cache_bytes=config.file.project_cache_mib * BYTES_PER_MIB,
+        )
+        self.projects = ProjectLoader(machine, clock, self.spawn, pace.loaded_rows_per_slice)
         earlier = genesis_document.list_earlier_cluster_ids(genesis)
         self.admission = AdmissionChecker(machine, insecure=self.insecure, earlier=earlier)
         self.time_observer = TimeObserver(machine, store, clock)
@@ -138,7 +148,7 @@ class Node:
         self._make_providers = make_providers
         self.plugins: Sequence[NodePlugin] = ()
         scanner = Scanner(config.policy)
-        self.signer = NodeSigner(machine, clock, parts.key, scanner=scanner)
+        self.signer = NodeSigner(machine, clock, parts.key, scanner=scanner, projects=self.projects)
 
         quota = self._quota = ProjectQuota(chart, store.iterate_first_records(), config.file.projects_per_signer)
         self._genesis, self._members = genesis, machine.registry.cluster.members
@@ -282,6 +292,7 @@ class Node:
         return ProposalSubmitter(
             raft=self.raft,
             proposals=self._proposals,
+            projects=self.projects,
             turns=TurnScheduler(self.machine, self.clock, partial(self._proposals.submit, dry_run=False)),
             forwarder=self._forwarder,
             admission=self.admission,
@@ -334,6 +345,7 @@ class Node:
             self.health.wait_until_caught_up(started_at),
             self.snapshots.run(self.machine),
             self._compact_log_regularly(),
+            self._evict_unused_projects_regularly(),
             self.greetings.run(),
             self.peer_checks.run(self.raft.get_peer_hello_messages),
             self.catch_up.run(),
@@ -363,6 +375,7 @@ class Node:
         self.secret_check.scanner.use(config.policy)
         self.peer_checks.set_config(config)
         self._joining_settings.set_config(config)
+        self.machine.cache.set_limit(config.file.project_cache_mib * BYTES_PER_MIB)
         self._quota.limit = config.file.projects_per_signer
         self._providers = self._create_providers(config)
         self._start_leader_work()
@@ -445,6 +458,11 @@ class Node:
                 self.snapshots.request_snapshot()
             self.raft.compact_log(self.snapshots.verified)
 
+    async def _evict_unused_projects_regularly(self) -> None:
+        while True:
+            await self.clock.sleep(UNUSED_PROJECT_SECONDS)
+            self.machine.cache.evict_unused()
+
     def _run_checks_and_reschedule(self) -> None:
         try:
             self._run_periodic_checks()
@@ -462,12 +480,17 @@ class Node:
         if successor := self._unfit.choose_successor(self.raft.role is Role.LEADER, self.raft.list_possible_successors):
             _ = self.spawn(self._transfer_leadership_to(successor))
         self.health.check()
+        self.machine.cache.trim()
         self.refusals.write_buffered_refusals()
 
     async def _transfer_leadership_to(self, successor: str) -> None:
         await self.raft.transfer_leadership(successor)
 
     # --- the replicated state machine, called by consensus ------------------------------------------------------------
+
+    def prepare(self, payload: bytes) -> asyncio.Future[None] | None:
+        """Start to load the projects of a committed entry, or return None if they are in memory."""
+        return self.projects.start_loading_for_entry(payload)
 
     def apply(self, index: int, term: int, payload: bytes | None) -> Applied:
         """Apply one committed entry to the machine, the store and the listeners. An exception here ends the process."""
@@ -540,6 +563,7 @@ class Node:
             enqueue_note=self._proposals.enqueue_note,
             scanner=self.secret_check.scanner,
             time_observer=self.time_observer,
+            projects=self.projects,
         )
         self._work.start(leadership, self.providers)
 

@@ -23,6 +23,7 @@ from cluster.storage.archive import ArchiveFolderOpener, DiskArchiveFolder
 from cluster.storage.disk_usage import DiskUsage
 from cluster.storage.history import History
 from cluster.storage.kv import KeyValue
+from cluster.storage.project_loader import ROWS_PER_SLICE
 from cluster.storage.purge import Purger
 from cluster.storage.snapshot_install import SnapshotInbox
 from cluster.storage.snapshot_turns import LOG_SECTION_ENTRIES
@@ -93,6 +94,7 @@ class NodeIntervals:
     first_snapshot_seconds: float = FIRST_SNAPSHOT_DELAY_SECONDS
     snapshots_apart_seconds: float = 10.0
     log_entries_in_memory: int = CACHED_ENTRIES_MAX
+    loaded_rows_per_slice: int = ROWS_PER_SLICE
 
 
 DEFAULT_INTERVALS = NodeIntervals()

@@ -23,6 +23,7 @@ from cluster.proposals.turns import TurnScheduler, may_need_turn
 from cluster.providers.hmmm_votes import TallyResult, VoteCollector
 from cluster.raft.driver import Raft, Role
 from cluster.runtime.clock import Clock, wait_for_future_or_deadline
+from cluster.storage.project_loader import ProjectLoader
 from swoosh.chart import Chart
 from swoosh.entry import Item, ProposalItem, count_proposals_and_facts
 from swoosh.errors import Malformed
@@ -55,6 +56,7 @@ class ProposalSubmitter:
         *,
         raft: Raft,
         proposals: ProposalQueue,
+        projects: ProjectLoader,
         turns: TurnScheduler,
         forwarder: LeaderForwarder,
         admission: AdmissionChecker,
@@ -71,7 +73,7 @@ class ProposalSubmitter:
         self._raft, self._proposals, self._turns, self._forwarder = raft, proposals, turns, forwarder
         self._admission, self._votes, self._refusals, self._reader = admission, votes, refusals, reader
         self._health, self._checkpoints, self._disk, self._chart = health, checkpoints, disk, chart
-        self._clock, self._forward_wait = clock, forward_wait
+        self._projects, self._clock, self._forward_wait = projects, clock, forward_wait
         self._may_wait_for_leader = True
         self._leader_changed: asyncio.Future[None] | None = None
 
@@ -145,6 +147,8 @@ class ProposalSubmitter:
     ) -> list[Answer]:
         """Submit items if this node is the leader, and otherwise refuse them. They are never forwarded."""
         refusal = self._find_refusal_to_queue(items)
+        if refusal is None and (unloaded := self._projects.find_unloaded(items)):
+            refusal = await self._load_projects(unloaded, deadline) or self._find_refusal_to_queue(items)
         if refusal is not None and refusal.code is Code.DISK_LOW and len(items) > 1:  # some of them may be repairs
             singly = [self.submit_as_leader([item], deadline, dry_run=dry_run) for item in items]
             return [answer for answers in await asyncio.gather(*singly) for answer in answers]
@@ -153,6 +157,12 @@ class ProposalSubmitter:
         if in_turn and isinstance(items[0], ProposalItem):
             return [await self._turns.submit(items[0], deadline)]
         return await self._proposals.submit(items, deadline, dry_run=dry_run)
+
+    async def _load_projects(self, project_ids: Sequence[str], deadline: float) -> Unavailable | None:
+        """Load projects before their proposals are queued. Return a refusal if the deadline comes first."""
+        if await self._projects.load_until(project_ids, deadline):
+            return None
+        return build_not_admitted_response(Code.OVERLOADED, f"{project_ids[0]} is still being read from the store")
 
     def _find_refusal_to_queue(self, items: Sequence[Item]) -> Unavailable | None:
         """Return a refusal if this node may not queue proposals as the leader now, and otherwise None."""

@@ -153,11 +153,11 @@ class RequestSecretChecker:
         self, project_id: str, inputs: dict[str, Any], key: str, deadline: float
     ) -> Unavailable | None:
         """Quarantine a project, if it exists and is not quarantined yet. Return why that failed, or None."""
-        machine, clock = self._signer.machine, self._signer.clock
+        clock = self._signer.clock
         retry = ProposalRetryPolicy()
         while True:
             unavailable = await self._read("linearizable", deadline)
-            project = machine.project(project_id)
+            project = await self._signer.projects.load(project_id)
             if unavailable is not None or project is None or project.quarantined:
                 return unavailable
             item = self._signer.sign_proposal(

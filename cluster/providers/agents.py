@@ -342,7 +342,7 @@ def find_forming_council(leadership: LeaderTermContext, project_id: str) -> Form
     Return None if there is no such council, if the council takes its work from the task board, or if its roles cannot
     be claimed now.
     """
-    project = leadership.machine.project(project_id)
+    project = leadership.machine.read_outline(project_id)
     regions = None if project is None else project.regions
     if project is None or not isinstance(regions, ProjectRegions):
         return None

@@ -46,12 +46,13 @@ from cluster.providers.system import OutsideSystemSettings, ProviderContext
 from cluster.runtime.clock import wait_for_future_or_deadline
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.section import NamedFile, SealedFile
+from cluster.storage.project_summaries import RegionSummaries
 from swoosh import facts, state
 from swoosh.errors import Malformed
 from swoosh.facts import StoredFact
 from swoosh.outcome import FactAccepted
 from swoosh.regions.license import explain_lapsed_license
-from swoosh.state import Project, ProjectRegions
+from swoosh.state import ProjectRegions
 from swoosh.windows import BEAT_FACT_SUBJECT
 
 POLL_SECONDS = 0.1
@@ -170,6 +171,7 @@ class BackbeatProvider:
     ) -> None:
         self._settings, self._broker, self._outside, self._entropy = settings, broker, outside, entropy
         self.problem: str | None = None
+        self._activities = RegionSummaries(_derive_project_activity)
         self.counts: Counter[str] = Counter()
 
     async def run(self, leadership: LeaderTermContext) -> None:
@@ -260,7 +262,7 @@ class BackbeatProvider:
                 continue
             if frame.beat_index != claimed:
                 claimed = frame.beat_index
-                tally = await _count_projects_by_activity(leadership)
+                tally = await _count_projects_by_activity(leadership, self._activities)
                 self._require_traffic_allowed(leadership, url, CLOSE_AHEAD_SECONDS)
                 await self._publish_status(
                     leadership,
@@ -431,21 +433,20 @@ def build_backbeat_status(
     )
 
 
-async def _count_projects_by_activity(leadership: LeaderTermContext) -> Counter[str]:
+async def _count_projects_by_activity(leadership: LeaderTermContext, activities: RegionSummaries[str]) -> Counter[str]:
     """Count the projects by activity, such as `planning` or `idle`, as a status claim names them."""
     tally: Counter[str] = Counter()
     for number, project_id in enumerate(leadership.machine.project_ids(), 1):
-        project = leadership.machine.project(project_id)
-        if project is not None and isinstance(project.regions, ProjectRegions):
-            tally[_derive_project_activity(project, project.regions)] += 1
+        if (activity := activities.read(leadership.machine, project_id)) is not None:
+            tally[activity] += 1
         if number % PROJECTS_BETWEEN_PAUSES == 0:
             await leadership.clock.sleep(0)  # let callers go first
     return tally
 
 
-def _derive_project_activity(project: Project, regions: ProjectRegions) -> str:
+def _derive_project_activity(regions: ProjectRegions) -> str:
     if regions.lifecycle.phase != "EXECUTION":
         return "idle"
     control = state.derive_control_flags(regions)
-    is_blocked = project.quarantined or control["Paused"] or control["Recovering"]
+    is_blocked = regions.policy.phase == "QUARANTINED" or control["Paused"] or control["Recovering"]
     return "blocked" if is_blocked else _ACTIVITY_OF_PHASE[regions.execution.phase]

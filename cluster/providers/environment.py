@@ -30,6 +30,7 @@ from cluster.providers.task_pool import ProviderTaskError, ProviderTaskPool
 from cluster.runtime import exits
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.section import PositiveInt, SealedFile
+from cluster.storage.project_summaries import RegionSummaries
 from swoosh import canonical
 from swoosh.catalog import SharedRegistry
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
@@ -128,6 +129,7 @@ class EnvironmentProvisioner:
         self._settings, self._outside, self._entropy = settings, outside, entropy
         self._unpolled_projects: list[str] = []
         self._changed_health_counts: dict[str, int] = {}
+        self._has_assets = RegionSummaries(_is_open_with_assets)
         self.problem: str | None = None
 
     async def run(self, leadership: LeaderTermContext) -> None:
@@ -150,7 +152,9 @@ class EnvironmentProvisioner:
         ids = self._unpolled_projects or leadership.machine.project_ids()
         self._unpolled_projects = ids[PROJECTS_PER_POLL:]
         for project_id in ids[:PROJECTS_PER_POLL]:
-            regions = _get_regions_unless_terminated(leadership, project_id)
+            has_assets = self._has_assets.read(leadership.machine, project_id)
+            may_be_due = has_assets or leadership.registry.facts.get("health", project_id)
+            regions = _get_regions_unless_terminated(leadership, project_id) if may_be_due else None
             due = {
                 f"effect of {project_id}": self._run_pending_effect
                 if regions and find_pending_asset(regions.environment)
@@ -217,7 +221,7 @@ class EnvironmentProvisioner:
         Return True if the proposal was accepted or the asset is no longer pending. Return False if the request to the
         receiver and the proposal must be repeated.
         """
-        project = leadership.machine.project(project_id)
+        project = await leadership.projects.load(project_id)
         if project is None or _find_pending_asset(leadership, project_id) != (name, asset):
             return True
         transition, epoch = _RECEIPT_TRANSITIONS[asset.state], project.regions.epoch.get("Environment", 0)
@@ -322,9 +326,13 @@ def is_from_effect_receiver(registry: SharedRegistry, health: StoredFact) -> boo
     return provider is not None and "node" in provider.roles
 
 
+def _is_open_with_assets(regions: ProjectRegions) -> bool:
+    return regions.lifecycle.phase != "TERMINATED" and bool(regions.environment.assets)
+
+
 def _get_regions_unless_terminated(leadership: LeaderTermContext, project_id: str) -> ProjectRegions | None:
     """Return a project's regions, or None if the project does not exist or is terminated."""
-    project = leadership.machine.project(project_id)
+    project = leadership.machine.read_outline(project_id)
     if project is None or not isinstance(project.regions, ProjectRegions):
         return None
     return None if project.regions.lifecycle.phase == "TERMINATED" else project.regions

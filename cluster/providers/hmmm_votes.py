@@ -198,7 +198,7 @@ class VoteCollector:
 
     async def _propose_certificate_if_quorum(self, leadership: LeaderTermContext, project_id: str) -> None:
         project, council, box = (
-            self._machine.project(project_id),
+            self._machine.read_outline(project_id),
             self._get_council(project_id),
             self._boxes[project_id],
         )
@@ -213,8 +213,11 @@ class VoteCollector:
         if isinstance(motion_poll, Refused) or motion_poll.lacking or len(approvals) < motion_poll.threshold:
             return
         if box.proposed_at_hash != project.state_hash:
+            loaded = await leadership.projects.load(project_id)
+            if loaded is None or loaded.state_hash != project.state_hash:
+                return  # the next pass counts again
             box.proposed_at_hash = project.state_hash
-            answer = await self._propose_certificate(leadership, project, motion_poll, approvals)
+            answer = await self._propose_certificate(leadership, loaded, motion_poll, approvals)
             box.problem = (
                 None
                 if isinstance(answer, Accepted)
@@ -242,7 +245,7 @@ class VoteCollector:
         return build_council_poll(project_id, council, motion, self._machine.registry.cluster.identities.entries.get)
 
     def _get_council(self, project_id: str) -> Council | None:
-        project = self._machine.project(project_id)
+        project = self._machine.read_outline(project_id)
         return project.regions.council if project and isinstance(project.regions, ProjectRegions) else None
 
 

@@ -25,6 +25,7 @@ from cluster.runtime.clock import Clock
 from cluster.security.node_key import NodeKey
 from cluster.shhh.policy import BUILT_IN
 from cluster.shhh.scanner import Scanner
+from cluster.storage.project_loader import ProjectLoader
 from swoosh import canonical, hlc, log_time, parts, signing
 from swoosh.catalog import SharedRegistry
 from swoosh.entry import FactItem, Item, Note, ProposalItem
@@ -80,8 +81,18 @@ class NodeSigner:
     extra_fact_fields: Mapping[str, Any] = MappingProxyType({})
     """These fields, such as the leader's term, are added to every fact and signed with it."""
 
-    def __init__(self, machine: Machine, clock: Clock, key: NodeKey, *, scanner: Scanner = _DEFAULT_SCANNER) -> None:
+    def __init__(
+        self,
+        machine: Machine,
+        clock: Clock,
+        key: NodeKey,
+        *,
+        scanner: Scanner = _DEFAULT_SCANNER,
+        projects: ProjectLoader | None = None,
+    ) -> None:
         self.machine, self.clock, self._key, self._scanner = machine, clock, key, scanner
+        self.projects = projects or ProjectLoader(machine, clock)
+        """Loads a project to sign a step on. To only look at one, use ``machine.read_outline``."""
 
     @property
     def principal(self) -> str:
@@ -238,8 +249,9 @@ class LeaderTermContext(NodeSigner):
         enqueue_note: NoteEnqueuer = lambda note, done: done(False),
         scanner: Scanner = _DEFAULT_SCANNER,
         time_observer: TimeObserver | None = None,
+        projects: ProjectLoader | None = None,
     ) -> None:
-        super().__init__(machine, clock, key, scanner=scanner)
+        super().__init__(machine, clock, key, scanner=scanner, projects=projects)
         self.time_observer = time_observer
         """The node's observer, which also knows the time before this term. None if there is no node, as in tests."""
         self.term, self._submit, self._enqueue_note = term, submit, enqueue_note

@@ -14,9 +14,11 @@ the retention period.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Generator, Iterable, Sequence
 from functools import partial
+from heapq import nsmallest
 from itertools import islice, takewhile
+from math import inf
 from typing import Any, NamedTuple, TypeVar
 
 from msgspec.structs import asdict
@@ -28,6 +30,7 @@ from cluster.providers.time_observer import TimeObserver
 from cluster.runtime import exits
 from cluster.storage import archive
 from cluster.storage.oldest_records import iterate_oldest_steps
+from cluster.storage.project_summaries import TaskSummaries
 from cluster.storage.store import Store
 from swoosh import limits, observed_time, retention, state, wal
 from swoosh.entry import ProposalItem, TimeGap
@@ -35,7 +38,7 @@ from swoosh.hlc import HLC, format_timestamp
 from swoosh.machine import Applied, Machine
 from swoosh.outcome import Accepted, Answer, Refused
 from swoosh.proposal import CLUSTER, STEWARD_KEY, encode_for_log
-from swoosh.regions.board.removal import iter_removable_tasks
+from swoosh.regions.board.removal import is_task_removable, iter_removable_tasks
 from swoosh.settings import DAY_MS
 from swoosh.state import BoardTask, FinishedTask, Project, ProjectRegions, RetentionPolicy
 
@@ -49,6 +52,7 @@ TASKS_PER_REMOVAL_MAX = min(32, limits.REMOVED_TASKS_MAX)
 FILE_RECORDS, FILE_TASKS = 4_096, 1_024
 SLICE_RECORDS, SLICE_TASKS, PAUSE_SECONDS = 32, 512, 0.005
 SWEEP_PROJECTS, SWEEP_SECONDS = 200, 0.5
+PROJECTS_BETWEEN_PAUSES = 8
 CHECK_INTERVAL_MS_MAX = 3_600_000
 """At most this many milliseconds pass between two checks of one project for expired records and tasks."""
 OBSERVATIONS_PER_RETENTION_PERIOD = 100
@@ -75,6 +79,21 @@ class _NextExpiryCheck(NamedTuple):
 
     policy: RetentionPolicy
     at_ms: int
+
+
+class _RemovableTaskTimes(NamedTuple):
+    """Holds when a project's oldest removable task has ended, and when enough had ended to fill a removal step."""
+
+    oldest_ms: float
+    full_step_ms: float
+
+    @classmethod
+    def from_end_times(cls, times_ms: Iterable[int]) -> _RemovableTaskTimes:
+        oldest = nsmallest(TASKS_PER_REMOVAL_MAX, times_ms)
+        return cls(oldest[0] if oldest else inf, oldest[-1] if len(oldest) == TASKS_PER_REMOVAL_MAX else inf)
+
+    def is_removal_due(self, before_ms: int, overdue_ms: int) -> bool:
+        return self.full_step_ms <= before_ms or self.oldest_ms <= overdue_ms
 
 
 class ExpiredDataRemover:
@@ -107,6 +126,7 @@ class ExpiredDataRemover:
         self._next_checks: dict[str, _NextExpiryCheck] = {}
         self._archived: dict[str, int] = {}
         """The last record of each project that this leader has archived and not removed yet."""
+        self._task_times = {kind: TaskSummaries(partial(_scan_task_times, kind)) for kind in archive.ArchivedTaskKind}
 
     @property
     def problem(self) -> str | None:
@@ -150,6 +170,8 @@ class ExpiredDataRemover:
                 for number, project_id in enumerate(sorted(self._watched - {CLUSTER}), 1):
                     if leadership.has_caught_up:
                         await self._remove_expired_data(leadership, project_id)
+                    if number % PROJECTS_BETWEEN_PAUSES == 0:
+                        await leadership.clock.sleep(0)  # let callers go first
                     if number % SWEEP_PROJECTS == 0:
                         await leadership.clock.sleep(SWEEP_SECONDS)
                 if leadership.has_caught_up and leadership.time_observer and leadership.time_observer.is_overdue:
@@ -169,10 +191,7 @@ class ExpiredDataRemover:
                 self._watched.add(record.project)
 
     def _read_retention_policy(self, leadership: LeaderTermContext, project_id: str) -> RetentionPolicy:
-        """Read the retention policy that applies to a project.
-
-        This reads only one row of the store, because `_get_project` would keep the whole project in memory.
-        """
+        """Read the retention policy that applies to a project, from one row of the store."""
         regions = ProjectRegions(retention=self._store.read_retention_region(project_id))
         if retention.get_last_erasure(regions):
             return retention.KEEP_EVERYTHING
@@ -281,7 +300,7 @@ class ExpiredDataRemover:
             _, ends = steps[-1]
             inputs = {**asdict(ends), "archived": policy.archive}
             await _propose_removal(
-                leadership, _get_project(leadership, project_id), RECORDS_REMOVED, inputs, str(ends.seq)
+                leadership, await _load_project(leadership, project_id), RECORDS_REMOVED, inputs, str(ends.seq)
             )
             self.counts["records_removed"] += len(steps)
 
@@ -315,12 +334,18 @@ class ExpiredDataRemover:
         Each removal step names the hash of its tasks as they were archived, so the step is refused if a task has
         changed since it was archived.
         """
-        project = _get_project(leadership, project_id)
+        machine = leadership.machine
+        if machine.needs_loading(project_id):
+            times = await self._task_times[kind].read(machine, leadership.clock, project_id)
+            if not times.is_removal_due(before_ms, overdue_ms):
+                return
+        project = machine.cache.peek(project_id) or await _load_project(leadership, project_id)
         finished = _iterate_with_pauses(
             leadership, _list_finished_tasks(state.as_project(project.regions), kind), SLICE_TASKS
         )
         expired = [(name, task) async for name, task in finished if task.since_ms <= before_ms]
-        if len(expired) < TASKS_PER_REMOVAL_MAX and all(task.since_ms > overdue_ms for _, task in expired):
+        times = _RemovableTaskTimes.from_end_times(task.since_ms for _, task in expired)
+        if not times.is_removal_due(before_ms, overdue_ms):
             return
         for start in range(0, len(expired), FILE_TASKS):
             tasks = expired[start : start + FILE_TASKS]
@@ -361,10 +386,22 @@ def _format_project_names(projects: Collection[str]) -> str:
     return f"{len(projects)} projects (such as {first})" if len(projects) > 1 else first
 
 
-def _get_project(leadership: LeaderTermContext, project_id: str) -> Project:
-    project = leadership.machine.project(project_id)
+async def _load_project(leadership: LeaderTermContext, project_id: str) -> Project:
+    project = await leadership.projects.load(project_id)
     assert project is not None, "no project is ever deleted"
     return project
+
+
+def _scan_task_times(
+    kind: archive.ArchivedTaskKind, regions: ProjectRegions
+) -> Generator[None, None, _RemovableTaskTimes]:
+    location = state.TaskLocation.BOARD if kind is archive.ArchivedTaskKind.BOARD else state.TaskLocation.RESULTS
+    times_ms = []
+    for name, task in location.get_tasks(regions).entries():
+        if isinstance(task, FinishedTask) or is_task_removable(name, task, regions.tasks):
+            times_ms.append(task.since_ms)
+        yield
+    return _RemovableTaskTimes.from_end_times(times_ms)
 
 
 def _list_finished_tasks(
@@ -400,7 +437,7 @@ async def _propose_removal(
     key, retry = f"{STEWARD_KEY}{transition}:{leadership.term}:{key_suffix}", ProposalRetryPolicy()
 
     async def send() -> Answer:
-        latest = HLC.parse(_get_project(leadership, project.id).regions.hlc_last.hlc)
+        latest = HLC.parse((await _load_project(leadership, project.id)).regions.hlc_last.hlc)
         sent = leadership.sign_proposal_document(
             project, transition, inputs, key=key, after=latest, in_log_time=retry.in_log_time
         )

@@ -156,6 +156,7 @@ class Raft:
         self._ids = itertools.count(1)
         self._timer: TimerHandle | None = None
         self._timer_at, self._is_tick_requested, self._is_running = 0.0, False, False
+        self._prepared_index, self._is_preparing = 0, False
         self._probed_at = self._witnessed_at = clock.monotonic()
 
     def _build_raft_group(self) -> None:
@@ -166,7 +167,7 @@ class Raft:
         self._core = Replica(
             me=me, peers=self.peer_ids, journal=journal, transport=cast(Transport, transport), clock=clock,
             entropy=entropy, timing=timing, apply=self._apply_entry, on_elected=self._notify_role_change,
-            on_behind=self._notify_lagging_peer,
+            on_behind=self._notify_lagging_peer, is_ready_for=self._prepare_entry,
         )  # fmt: skip
         self._skew = ClockSkewMonitor(
             peers=self.peer_ids, send_raw=transport.send_unfiltered, clock=clock, limit_us=timing.skew_max_us
@@ -276,6 +277,24 @@ class Raft:
             self._apply_entry(applied, term, extract_entry_payload(command))
         return applied
 
+    def _prepare_entry(self, index: int, payload: bytes) -> bool:
+        """Let the state machine prepare for a committed entry, and return whether it is ready.
+
+        Nothing waits while an entry of this node is in flight, because the core would lose its callback.
+        """
+        if self._proposals:
+            return True
+        if index > self._prepared_index and not self._is_preparing:
+            self._prepared_index = index
+            if (preparation := self._machine.prepare(payload)) is not None:
+                self._is_preparing = True
+                preparation.add_done_callback(self._on_entry_prepared)
+        return not self._is_preparing
+
+    def _on_entry_prepared(self, _: object) -> None:
+        self._is_preparing = False
+        self.request_tick()
+
     def _apply_entry(self, index: int, term: int, payload: bytes | None) -> object:
         try:
             return self._machine.apply(index, term, payload)
@@ -383,7 +402,7 @@ class Raft:
         self.reads.advance_pending_reads()
         if not self._journal.begin_syncing_changes():
             return
-        behind = self.applied_index < self._core.raftCommitIndex and self.suspended is None
+        behind = self.applied_index < self._core.raftCommitIndex and self.suspended is None and not self._is_preparing
         if behind or (self._core.is_only_member() and self.commit_index < self.last_index and self.role is Role.LEADER):
             self.request_tick()
 

@@ -4,6 +4,7 @@ it reports.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -51,6 +52,13 @@ class EntryQueue(Protocol):
 
 class StateMachine(Protocol):
     """Applies the committed log entries for Raft. An exception in the state machine ends the process."""
+
+    def prepare(self, payload: bytes) -> asyncio.Future[None] | None:
+        """Start any slow work that applying a committed entry needs, or return None if there is none.
+
+        Raft goes on storing entries and voting until the work is done. It may also apply an entry unprepared.
+        """
+        ...
 
     def apply(self, index: int, term: int, payload: bytes | None) -> object:
         """Apply a committed entry. Raft passes each index exactly once and in order.

@@ -102,7 +102,7 @@ class InFlightAppend:
 
 
 class ApplySuspended(Exception):
-    """Ends PySyncObj's loop over committed entries, once this node may apply no more entries."""
+    """Ends PySyncObj's loop over committed entries, if this node may not apply the next one now."""
 
 
 class Replica(SyncObj):
@@ -123,6 +123,7 @@ class Replica(SyncObj):
         entropy: Entropy,
         timing: RaftTiming,
         apply: Callable[[int, int, bytes | None], object],
+        is_ready_for: Callable[[int, bytes], bool],
         on_elected: Callable[[], None],
         on_behind: Callable[[str], None],
     ) -> None:
@@ -130,10 +131,10 @@ class Replica(SyncObj):
 
         `apply(index, term, payload)` gets every committed entry; the payload of a no-op is None. `on_elected` is called
         for a new leadership before anything is applied under it, and `on_behind` for a peer that needs entries which
-        the log no longer holds.
+        the log no longer holds. An entry waits while `is_ready_for(index, payload)` returns False.
         """
         self._journal, self._clock, self._entropy, self._timing = journal, clock, entropy, timing
-        self._apply, self._on_behind = apply, on_behind
+        self._apply, self._is_ready_for, self._on_behind = apply, is_ready_for, on_behind
         self._flights: dict[str, InFlightAppend] = {}
         self._sent_commit: dict[str, int] = {}
         """The commit index that was last sent to each peer."""
@@ -162,7 +163,10 @@ class Replica(SyncObj):
             exits.exit_fatally(
                 ExitCode.BUG, "an entry would be applied out of order", index=index, applied=self._applied
             )
-        result = self._apply(index, cast(int, self._journal.get_term_at_index(index)), extract_entry_payload(command))
+        payload = extract_entry_payload(command)
+        if payload is not None and not self._is_ready_for(index, payload):
+            raise ApplySuspended
+        result = self._apply(index, cast(int, self._journal.get_term_at_index(index)), payload)
         self._applied = index
         return result
 

@@ -111,9 +111,10 @@ def split_key_parts(key: bytes) -> tuple[str, ...]:
     return tuple(part.decode() for part in key.split(_NUL))
 
 
-def build_prefix_range(name: str) -> tuple[bytes, bytes]:
-    """Return the range [start, end) of all keys whose first NUL-separated part is ``name``."""
-    return name.encode() + _NUL, name.encode() + _AFTER_NUL
+def build_prefix_range(*names: str) -> tuple[bytes, bytes]:
+    """Return the range [start, end) of all keys whose first NUL-separated parts are ``names``."""
+    prefix = join_key_parts(*names)
+    return prefix + _NUL, prefix + _AFTER_NUL
 
 
 def build_record_key(project: str, seq: int) -> bytes:

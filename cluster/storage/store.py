@@ -15,8 +15,7 @@ from __future__ import annotations
 
 import struct
 import zlib
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Generator, Iterable, Iterator, Mapping
 from itertools import chain, islice
 from typing import Any, TypeVar
 
@@ -110,7 +109,7 @@ class FirstRecordSummary(msgspec.Struct, frozen=True):
 class Store:
     """Reads and writes the replicated state and its records in a key-value store.
 
-    It implements ``swoosh.machine.StateSource``, and is the only writer of the families that hold the state.
+    It implements ``StateSource`` and ``RowSource``, and is the only writer of the families that hold the state.
 
     Raises:
         CorruptDataError: the store holds no state, or its position fails its checksum.
@@ -369,7 +368,7 @@ class Store:
         rows = self.read_project_rows(project_id)
         if not rows:
             return None
-        with _convert_decode_errors_to_corruption(project_id):
+        with state.convert_decode_errors(project_id):
             return _verify_state_hash(state.load_project_from_rows(project_id, rows), rows[0][1])
 
     def read_project_rows(self, project_id: str) -> list[tuple[tuple[str, ...], bytes]]:
@@ -389,8 +388,17 @@ class Store:
             return []
         return [((project_id,), head), *rows]
 
-    def verify_project_in_steps(self, project_id: str) -> Iterator[None]:
-        """Read a project from the store and verify its state hash.
+    def read_state_row(self, path: tuple[str, ...]) -> bytes | None:
+        """Return one row of a project, or None if there is no such row."""
+        return self._read_row(*layout.build_row_key(path))
+
+    def iterate_collection_rows(self, path: tuple[str, str, str]) -> Iterator[tuple[str, bytes]]:
+        """Yield the key and the row of each entry of a project's collection, in the order of the keys."""
+        start, end = layout.build_prefix_range(*path)
+        return ((key[len(start) :].decode(), row) for key, row in self._iterate_rows(ColumnFamily.PROJECT, start, end))
+
+    def load_project_in_steps(self, project_id: str) -> Generator[None, None, Project | None]:
+        """Load a project and verify its state hash. Return None if the project does not exist.
 
         Yield after each small step, so that the caller can do other work in between.
 
@@ -403,11 +411,11 @@ class Store:
         first = next(remaining, None)  # start the iteration now, so that it and the head read next show the same moment
         head = self._read_row(ColumnFamily.HEAD, layout.join_key_parts(project_id))
         if head is None:
-            return
+            return None
         rows = ((layout.decode_row_path(key), data) for key, data in chain([] if first is None else [first], remaining))
-        with _convert_decode_errors_to_corruption(project_id):
+        with state.convert_decode_errors(project_id):
             project = yield from state.load_project_in_steps(project_id, chain([((project_id,), head)], rows))
-            _verify_state_hash(project, head)
+            return _verify_state_hash(project, head)
 
     def read_project_head(self, project_id: str) -> ProjectHeadRow | None:
         """Return a project's state hash and the latest hashes of its hash chains, or None if the project does not
@@ -448,7 +456,7 @@ class Store:
         """Return a project's retention region, which holds its own retention period and says which of its records
         have been removed. Only one row is read.
         """
-        data = self._read_row(*layout.build_row_key((project_id, "retention")))
+        data = self.read_state_row((project_id, "retention"))
         return RetentionRegion() if data is None else _decode_json("retention", data, RetentionRegion)
 
     def read_first_stored_seq(self, project_id: str) -> int:
@@ -633,14 +641,6 @@ def _pack_applied_position(position: Position, last_hlc: HLC) -> bytes:
     return _APPLIED_POSITION_STRUCT.pack(
         position.index, position.term, position.stamp_us, last_hlc.ms, last_hlc.counter
     )
-
-
-@contextmanager
-def _convert_decode_errors_to_corruption(project_id: str) -> Iterator[None]:
-    try:
-        yield
-    except (KeyError, TypeError, *DECODE_ERRORS) as error:
-        raise CorruptDataError(f"project {project_id} does not decode: {error!r}") from None
 
 
 def _verify_state_hash(project: Project, head_row: bytes) -> Project:

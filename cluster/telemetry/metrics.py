@@ -76,6 +76,9 @@ class Gauges(NamedTuple):
     disk_seconds_left: float | None = None
     checkpoint_index: int = 0
     halted: bool = False
+    cached_projects: int = 0
+    project_cache_bytes: int = 0
+    project_loads: int = 0
     scrub_passes: int = 0
     scrub_steps: int = 0
     findings: Mapping[str, int] = {}
@@ -310,6 +313,9 @@ def _build_node_metrics(now: Gauges) -> Iterator[Metric]:
     yield gauge("swoosh_ready", "1 while this node is ready to serve requests", now.ready)
     yield gauge("swoosh_checkpoint_index", "Newest entry at which a majority agreed on the state", now.checkpoint_index)
     yield gauge("swoosh_halted", "1 while no majority agrees on the state", now.halted)
+    yield gauge("swoosh_cached_projects", "Projects in memory", now.cached_projects)
+    yield gauge("swoosh_project_cache_bytes", "Estimated memory of the projects in memory", now.project_cache_bytes)
+    yield CounterMetricFamily("swoosh_project_loads", "Projects loaded from the store", now.project_loads)
     yield gauge("swoosh_scrub_passes", "Complete checks of all stored data since the start", now.scrub_passes)
     yield gauge("swoosh_scrub_steps", "Rows and records read in the current check of stored data", now.scrub_steps)
     yield gauge("swoosh_disk_stalled_seconds", "How long the current disk sync has taken, or 0", now.disk_stalled_s)

@@ -82,6 +82,7 @@ from swoosh.state.ingestion import ContentVersion, IngestionRegion
 from swoosh.state.license import LicenseRegion
 from swoosh.state.lifecycle import LifecycleRegion, MetaRegion
 from swoosh.state.members import ClusterMember, MemberChange, MembersRegion, NewMember
+from swoosh.state.outline import RowSource, TaskLocation, read_outline, select_stored_tasks
 from swoosh.state.pause import PauseRegion, RecoveryRegion
 from swoosh.state.policy import Policy, PolicyFinding
 from swoosh.state.project import (
@@ -109,9 +110,9 @@ from swoosh.state.registry import (
 from swoosh.state.results import CouncilResultsRegion, CycleOutcome, CycleResult, FinishedTask
 from swoosh.state.retention import Erasure, RemovedRecords, RetentionPolicy, RetentionRegion
 from swoosh.state.rows import (
-    ENTRIES_PER_HASH_STEP,
     ProjectHeadRow,
     Row,
+    convert_decode_errors,
     decode_head_row,
     iter_changed_rows,
     load_project_from_rows,
@@ -134,7 +135,6 @@ __all__ = [
     "DEFAULT_PHASE_DURATION_MS",
     "EMPTY_PROJECT_STATE_HASH",
     "ENTRIES_PER_CHUNK",
-    "ENTRIES_PER_HASH_STEP",
     "PRIORITY_LOWEST",
     "PRIORITY_NORMAL",
     "REGION_TYPES",
@@ -230,6 +230,7 @@ __all__ = [
     "RetentionRegion",
     "RolloutRegion",
     "Row",
+    "RowSource",
     "RunKind",
     "RunOutcome",
     "RunningCheck",
@@ -240,6 +241,7 @@ __all__ = [
     "SteeringAction",
     "TakenWork",
     "Task",
+    "TaskLocation",
     "TaskMessage",
     "TaskRules",
     "TaskState",
@@ -259,6 +261,7 @@ __all__ = [
     "combine_region_hashes",
     "compute_region_hash",
     "compute_state_hash",
+    "convert_decode_errors",
     "decode_head_row",
     "derive_control_flags",
     "get_http_field_names",
@@ -269,4 +272,6 @@ __all__ = [
     "list_collection_paths",
     "load_project_from_rows",
     "load_project_in_steps",
+    "read_outline",
+    "select_stored_tasks",
 ]

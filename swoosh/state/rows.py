@@ -7,20 +7,22 @@ text without NUL: (project,), (project, region) and (project, region, collection
 from __future__ import annotations
 
 import typing
+from collections import defaultdict
 from collections.abc import Generator, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any
 
 import msgspec
 
 from swoosh import canonical
-from swoosh.merkle import MerkleMap
+from swoosh.errors import DECODE_ERRORS, CorruptDataError
+from swoosh.merkle import MerkleMap, MerkleMapBuilder
 from swoosh.state.board.region import Tasks
 from swoosh.state.hashes import build_new_project
 from swoosh.state.project import Project, ProjectRegions, get_regions_type
 from swoosh.state.structure import COLLECTION_VALUE_TYPES, REGION_TYPES, get_regions_in_use
 
 Row = tuple[tuple[str, ...], bytes | None]
-ENTRIES_PER_HASH_STEP = 32
 _REGION_KEY_LENGTH = 2
 
 
@@ -64,7 +66,7 @@ def load_project_from_rows(project_id: str, rows: Iterable[tuple[tuple[str, ...]
     entries: dict[tuple[str, str], dict[str, Any]] = {}
     for path, data in rows:
         if len(path) > _REGION_KEY_LENGTH:
-            entries.setdefault((path[1], path[2]), {})[path[3]] = _decode_collection_entry(project_id, path, data)
+            entries.setdefault((path[1], path[2]), {})[path[3]] = decode_collection_entry(path, data)
         else:
             rest.append((path, data))
     return _assemble_project(project_id, rest, {place: MerkleMap(values) for place, values in entries.items()})
@@ -78,22 +80,39 @@ def load_project_in_steps(
     So the caller can do other work while a large project is loaded.
     """
     rest = []
-    entries: dict[tuple[str, str], MerkleMap[Any]] = {}
-    for number, (path, data) in enumerate(rows):
+    builders: dict[tuple[str, str], MerkleMapBuilder[Any]] = defaultdict(MerkleMapBuilder)
+    for path, data in rows:
         if len(path) > _REGION_KEY_LENGTH:
-            place = (path[1], path[2])
-            held = entries.get(place, MerkleMap())
-            entries[place] = held.set(path[3], _decode_collection_entry(project_id, path, data))
-            if number % ENTRIES_PER_HASH_STEP == 0:
-                _ = entries[place].root  # else all its hashes are computed in one step at the end
+            builders[path[1], path[2]].add(path[3], decode_collection_entry(path, data))
         else:
             rest.append((path, data))
         yield
-    return _assemble_project(project_id, rest, entries)
+    collections = {}
+    for place, builder in builders.items():
+        collections[place] = yield from builder.build_in_steps()
+    return _assemble_project(project_id, rest, collections)
 
 
-def _decode_collection_entry(project_id: str, path: tuple[str, ...], data: bytes) -> Any:
-    return msgspec.json.decode(data, type=COLLECTION_VALUE_TYPES[get_regions_type(project_id)][path[1]][path[2]])
+def decode_collection_entry(path: tuple[str, ...], data: bytes) -> Any:
+    """Decode an entry of the collection with which ``path`` begins. Raise CorruptDataError if it is none."""
+    try:
+        return msgspec.json.decode(data, type=COLLECTION_VALUE_TYPES[get_regions_type(path[0])][path[1]][path[2]])
+    except DECODE_ERRORS as error:
+        raise CorruptDataError(f"project {path[0]} does not decode: {error!r}") from None
+
+
+def decode_region(path: tuple[str, ...], data: bytes) -> Any:
+    """Decode the row of a region. Its collections are empty, because their entries have rows of their own."""
+    return msgspec.json.decode(data, type=REGION_TYPES[get_regions_type(path[0])][path[1]], dec_hook=_decode_merkle_map)
+
+
+@contextmanager
+def convert_decode_errors(project_id: str) -> Iterator[None]:
+    """Raise CorruptDataError if the block fails to decode the rows of a project."""
+    try:
+        yield
+    except (KeyError, TypeError, *DECODE_ERRORS) as error:
+        raise CorruptDataError(f"project {project_id} does not decode: {error!r}") from None
 
 
 def _assemble_project(
@@ -105,7 +124,7 @@ def _assemble_project(
         if len(path) == 1:
             head = msgspec.json.decode(data, type=ProjectHeadRow)
         else:
-            regions[path[1]] = msgspec.json.decode(data, type=REGION_TYPES[kind][path[1]], dec_hook=_decode_merkle_map)
+            regions[path[1]] = decode_region(path, data)
     for (region, attribute), entries in maps.items():
         regions[region] = msgspec.structs.replace(regions[region], **{attribute: entries})
     fresh = build_new_project(project_id, kind(**regions))

@@ -138,6 +138,7 @@ class Desk:
         self.providers: tuple[Any, ...] = (self.votes,)
         self.admission = AdmissionChecker(self.machine, insecure=self.insecure)
         self.signer = NodeSigner(self.machine, self.clock, NodeKey(KEYS["node"].private, KEYS["node"].principal))
+        self.projects = self.signer.projects
         self.secret_check = RequestSecretChecker(Scanner(self.policy), self.signer, self.read, self.submit)
         self.on_applied: list[Callable[[Applied], None]] = []
         self.on_leader: list[Callable[[], None]] = []

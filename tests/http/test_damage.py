@@ -37,7 +37,7 @@ async def test_a_damaged_row_stops_the_node_even_if_only_a_header_needs_it(
     def project(project_id: str) -> None:
         raise CorruptDataError("a row of project fails its checksum")
 
-    monkeypatch.setattr(desk.machine, "project", project)
+    monkeypatch.setattr(desk.machine, "read_outline", project)
     with pytest.raises(aiohttp.ClientError):
         await ask.get("/health/live")
     assert set(codes) == {ExitCode.DAMAGED}

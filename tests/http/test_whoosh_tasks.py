@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from cluster.node.indexes import TaskStatusIndex
+from cluster.node.task_index import ANY_STATUS, TaskStatusIndex
 from swoosh import limits
 from swoosh.hashing import digest
 from tests.helpers.desk import Desk
@@ -243,10 +243,9 @@ async def test_a_reader_that_hangs_up_leaves_the_index_whole(desk):
     reader = asyncio.ensure_future(index.reindex_changed_projects())
     await asyncio.sleep(0)
     reader.cancel()
-    assert 0 < len(index.all) < 200
+    assert not reader.done()
     desk.does("atlas", "TASK_DROPPED", {"task": "t-0", "reason": "so"})
-    await index.reindex_changed_projects()
-    assert (len(index.all), len(index.by_status["open"])) == (200, 199)
+    assert [(await index.read_page(status, 0, 1)).total for status in (ANY_STATUS, "open")] == [200, 199]
 
 
 # --- a node that lags behind ------------------------------------------------------------------------------------------

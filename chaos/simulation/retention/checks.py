@@ -189,7 +189,7 @@ class RetentionChecks:
                 for place in planted.places(host, project):
                     self._broken("not erased", f"{host.name} has the text of {project} in {place}")
         if self._removed:
-            entries = _entries(rows)
+            entries = decode_log_rows(rows)
             self._check_bytes(entries, applied)
             self._check_replay(found, entries)
             self._check_archive(found)
@@ -249,7 +249,8 @@ class RetentionChecks:
             self._broken("verify archive", f"it shows {check.records} of {removed} records: {check.unchecked}")
 
 
-def _entries(rows: Mapping[int, bytes]) -> list[HistoryEntry]:
+def decode_log_rows(rows: Mapping[int, bytes]) -> list[HistoryEntry]:
+    """Return the entries that these rows of the log hold."""
     log, batch = MemoryKeyValue(), KeyValueBatch()
     for index, row in rows.items():
         batch.put(ColumnFamily.LOG, layout.encode_number_key(index), row)

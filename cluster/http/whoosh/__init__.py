@@ -15,8 +15,9 @@ from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.http import health
 from cluster.http.access import authorise_caller
 from cluster.http.whoosh import agents, councils, ingest, projects, reading, tasks, teams, unserved, webhooks
-from cluster.node.indexes import ProjectIndex, TaskStatusIndex
+from cluster.node.indexes import ProjectIndex
 from cluster.node.node import Node
+from cluster.node.task_index import TaskStatusIndex
 
 
 def set_up_indexes_and_locks(app: web.Application, node: Node) -> None:

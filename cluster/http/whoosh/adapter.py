@@ -204,7 +204,7 @@ async def propose_and_respond(
             and (missing := await node.reader.read("linearizable", get_request_deadline(request))) is not None
         ):
             return responses.build_outcome_response(missing)
-        intent = intent_for(node.machine.project(project_id) or state.build_uncreated_project_state(project_id))
+        intent = intent_for(await node.projects.load(project_id) or state.build_uncreated_project_state(project_id))
         if not isinstance(intent, TransitionIntent):
             if may_be_stale:
                 continue
@@ -253,7 +253,7 @@ async def _wait_for_project_boot(request: web.Request, project_id: str) -> bool:
     while is_license_active(
         node.machine.registry.get_newest_fact("license", node.machine.cluster_id), node.clock.wall_us() // 1000
     ):
-        project = node.machine.project(project_id)
+        project = node.machine.read_outline(project_id)
         if project is not None and state.as_project(project.regions).lifecycle.phase != "BOOT":
             return True
         if node.clock.monotonic() >= until:
@@ -272,10 +272,8 @@ def build_already_done_response(
     """
     if (first := find_recorded_response(request, call, project_id, done)) is not None:
         return first
-    project = request.app[NODE_APP_KEY].machine.project(project_id) or state.build_uncreated_project_state(project_id)
-    return responses.build_ok_response(
-        {"success": True, "duplicate": True, "state_hash": project.state_hash, **done.says}
-    )
+    state_hash = request.app[NODE_APP_KEY].machine.get_state_hash(project_id) or state.EMPTY_PROJECT_STATE_HASH
+    return responses.build_ok_response({"success": True, "duplicate": True, "state_hash": state_hash, **done.says})
 
 
 def find_recorded_response(

@@ -202,9 +202,7 @@ async def get_topology(request: web.Request) -> web.Response:
     rows = [
         {
             "council_id": name,
-            "members": [
-                reading.format_agent_name(each.principal) for each in index.get_indexed_regions(name).council.members
-            ],
+            "members": [reading.format_agent_name(each.principal) for each in index.get_entry(name).members],
         }
         for name in index.with_council
     ]
@@ -222,12 +220,12 @@ async def get_agent_assignment(request: web.Request) -> web.Response:
     if known is None:
         return responses.build_refusal_response(Code.NOT_FOUND, f"there is no agent {agent[:120]}")
     index = await reading.refresh_project_index(request)
-    seats = [
-        _build_assignment_row(node, agent, name, member.role)
-        for name in index.find_by_council_member(known.subject)
-        for member in index.get_indexed_regions(name).council.members
-        if member.principal == known.subject
-    ]
+    seats = []
+    for name in list(index.find_by_council_member(known.subject)):
+        roles = [member.role for member in index.get_entry(name).members if member.principal == known.subject]
+        seats += [_build_assignment_row(node, agent, name, role) for role in roles]
+        if node.machine.needs_loading(name):
+            await node.clock.sleep(0)
     return responses.build_ok_response(
         {
             "agent_id": agent,
@@ -240,7 +238,7 @@ async def get_agent_assignment(request: web.Request) -> web.Response:
 
 def _build_assignment_row(node: Node, agent: str, project_id: str, role: str) -> dict[str, Any]:
     regions = state.as_project(
-        (node.machine.project(project_id) or state.build_uncreated_project_state(project_id)).regions
+        (node.machine.read_outline(project_id) or state.build_uncreated_project_state(project_id)).regions
     )
     return {
         "project_id": project_id,

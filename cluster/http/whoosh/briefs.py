@@ -71,7 +71,7 @@ def _find_legacy_project_id(node: Node, event: IssueEvent) -> str | None:
 
     Earlier releases never appended a hash to a project's id.
     """
-    project = node.machine.project(
+    project = node.machine.read_outline(
         lenient.derive_project_id(f"{_get_repository_full_name(event).replace('/', '.')}-{event.number}")
     )
     if project is None or not isinstance(project.regions, ProjectRegions):

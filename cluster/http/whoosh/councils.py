@@ -259,7 +259,7 @@ async def _wait_for_council_roles(request: web.Request, project_id: str, role: s
     until = min(get_request_deadline(request), node.clock.monotonic() + LOAD_SECONDS)
     if await node.reader.read("linearizable", until) is None:
         while node.clock.monotonic() < until and _is_role_planned_but_not_loaded(
-            node.machine.project(project_id), role
+            node.machine.read_outline(project_id), role
         ):
             await node.clock.sleep(LOOK_SECONDS)
 

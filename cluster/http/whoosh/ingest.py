@@ -62,7 +62,7 @@ async def post_ingest(request: web.Request) -> web.Response:
         raise Malformed("sources: name what to ingest, or give an issue with a title, an issue_url or a repository")
     named = lenient.get_first_text_field(fields, "project_id", "council_id", "project")
     project_id = lenient.derive_project_id(named) if named else await find_project_by_repository(request, where)
-    if project_id is None or node.machine.project(project_id) is None:
+    if project_id is None or not node.machine.has_project(project_id):
         reason = f"no project {named[:80] or 'with this repository'} exists"
         return responses.build_refusal_response(Code.NOT_FOUND, reason, help="create it first: POST /api/v1/projects")
     if issue is None:
@@ -116,8 +116,8 @@ async def find_project_by_repository(request: web.Request, spelled: tuple[str, .
     index = await reading.refresh_project_index(request)
 
     def rank(name: str) -> tuple[bool, bool, str]:
-        regions = index.get_indexed_regions(name)
-        return regions.lifecycle.phase == "TERMINATED", regions.meta.repository not in spelled, name
+        project = index.get_entry(name)
+        return project.is_closed, project.repository not in spelled, name
 
     return min({name for address in spelled for name in index.find_by_repository(address)}, key=rank, default=None)
 
@@ -159,7 +159,7 @@ async def try_add_repository_source(
     A refusal is ignored and does not keep the issue from becoming a task, since the next issue names the repository
     again. The caller must have just done a linearizable read.
     """
-    project = request.app[NODE_APP_KEY].machine.project(project_id)
+    project = await request.app[NODE_APP_KEY].projects.load(project_id)
     if project is None or _should_add_repository_source(project, where):
         await add_repository_source(request, call, project_id, where)
 

@@ -9,6 +9,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import responses
+from cluster.http.project_status import STATUS_READER
 from cluster.http.request import NODE_APP_KEY
 from cluster.http.state import build_whole_or_streamed_body
 from cluster.http.whoosh import adapter, councils, reading
@@ -18,7 +19,7 @@ from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import get_project_name
 from swoosh.hlc import HLC, format_timestamp
-from swoosh.state import Project, ProjectRegions
+from swoosh.state import Project, ProjectRegions, as_project
 
 
 async def post_project(request: web.Request) -> web.Response:
@@ -53,21 +54,23 @@ async def get_projects(request: web.Request) -> web.Response:
     """Respond with one page of the list of projects."""
     node, index = request.app[NODE_APP_KEY], await reading.refresh_project_index(request)
     names, counts = reading.paginate_rows(request, index.ids)
-    shown = [(name, index.get_indexed_regions(name)) for name in names]
+    shown = []
+    for name in names:
+        if node.machine.needs_loading(name):
+            await node.clock.sleep(0)
+        if (project := await request.app[STATUS_READER].read(name)) is not None:
+            regions = as_project(project.regions)
+            shown.append(build_project_view(node, name, regions) | reading.build_project_status(node, name, regions))
     return responses.build_encoded_json_response(
-        build_whole_or_streamed_body(node.clock, _encode_project_list(node, shown, counts))
+        build_whole_or_streamed_body(node.clock, _encode_project_list(shown, counts))
     )
 
 
-def _encode_project_list(
-    node: Node, shown: Iterable[tuple[str, ProjectRegions]], counts: Mapping[str, int]
-) -> Iterator[bytes]:
+def _encode_project_list(shown: Iterable[Mapping[str, Any]], counts: Mapping[str, int]) -> Iterator[bytes]:
     """Encode the list of projects in chunks, since briefs may be long."""
     yield msgspec.json.encode(counts)[:-1] + b',"projects":['
-    for position, (name, regions) in enumerate(shown):
-        yield b"," * (position > 0) + msgspec.json.encode(
-            build_project_view(node, name, regions) | reading.build_project_status(node, name, regions)
-        )
+    for position, view in enumerate(shown):
+        yield b"," * (position > 0) + msgspec.json.encode(view)
     yield b"]}"
 
 

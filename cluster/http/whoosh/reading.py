@@ -55,7 +55,7 @@ async def serve_project_view(request: web.Request, view: ProjectViewBuilder, wha
     `what` is the noun, such as "council", that a 404 response uses for the missing object.
     """
     node, named = request.app[NODE_APP_KEY], request.match_info["id"]
-    project = find_visible_project(node, named)
+    project = await find_visible_project(node, named)
     if project is None:
         return responses.build_refusal_response(Code.NOT_FOUND, f"there is no {what} {named[:80]}")
     get_request_context(request).project = project.id
@@ -77,12 +77,12 @@ def build_project_status(node: Node, project_id: str, regions: ProjectRegions) -
     return fields
 
 
-def find_visible_project(node: Node, named: str) -> Project | None:
+async def find_visible_project(node: Node, named: str) -> Project | None:
     """Return the project with the id ``named``, or None if that project does not exist or is not visible to
     WHOOSH's callers.
     """
     try:
-        project = node.machine.project(lenient.derive_project_id(named))
+        project = await node.projects.load(lenient.derive_project_id(named))
     except Malformed:
         return None
     return project if project is not None and isinstance(project.regions, ProjectRegions) else None
@@ -100,11 +100,13 @@ def paginate_rows(request: web.Request, rows: Sequence[Row]) -> tuple[Sequence[R
     Raises:
         Malformed: `limit` or `offset` is not a number.
     """
-    limit, offset = (
-        max(1, parse_int_parameter(request, "limit", PAGE, PAGE_MAX)),
-        parse_int_parameter(request, "offset", 0),
-    )
+    limit, offset = parse_limit_and_offset(request)
     return rows[offset : offset + limit], {"total": len(rows), "limit": limit, "offset": offset}
+
+
+def parse_limit_and_offset(request: web.Request) -> tuple[int, int]:
+    """Return the query parameters `limit` and `offset`. Raise Malformed if one is not a number."""
+    return max(1, parse_int_parameter(request, "limit", PAGE, PAGE_MAX)), parse_int_parameter(request, "offset", 0)
 
 
 def format_agent_name(principal: str) -> str:

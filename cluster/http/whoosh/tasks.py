@@ -24,8 +24,8 @@ from cluster.http.whoosh.adapter import (
     WhooshRequest,
 )
 from cluster.http.whoosh.results import ReportedTaskOutcome, ReportedTaskResult
-from cluster.node.indexes import STATUS, AnyTask, TaskStatusIndex
 from cluster.node.node import Node
+from cluster.node.task_index import ANY_STATUS, STATUS, AnyTask, TaskStatusIndex
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import format_council_address
 from swoosh import limits, removed_tasks
@@ -71,22 +71,19 @@ async def get_tasks(request: web.Request) -> web.Response:
     if wanted and wanted not in STATUS.values():
         words = ", ".join(dict.fromkeys(STATUS.values()))
         raise Malformed(f"status: expected {words}, got {wanted[:40]!r}")
-    index = request.app[TASK_STATUS_INDEX]
-    await index.reindex_changed_projects()
-    keys, counts = reading.paginate_rows(request, index.by_status[wanted] if wanted else index.all)
-    shown = [
-        build_task_view(key.project, index.get_indexed_regions(key.project), key.name, index.get_task(key))
-        for key in keys
-    ]
+    limit, offset = reading.parse_limit_and_offset(request)
+    page = await request.app[TASK_STATUS_INDEX].read_page(wanted or ANY_STATUS, offset, limit)
+    shown = [build_task_view(*each) for each in page.tasks]
+    counts = {"total": page.total, "limit": limit, "offset": offset}
     return responses.build_ok_response(
-        {"tasks": shown, **counts, **({"removed": index.removed} if index.removed else {})}
+        {"tasks": shown, **counts, **({"removed": page.removed} if page.removed else {})}
     )
 
 
 @reading.require_token_and_consistency
 async def get_task(request: web.Request) -> web.Response:
     """Respond with one task."""
-    found = find_task_by_id(request.app[NODE_APP_KEY], request.match_info["id"])
+    found = await find_task_by_id(request.app[NODE_APP_KEY], request.match_info["id"])
     if found is None:
         return build_unknown_task_response(request.match_info["id"])
     get_request_context(request).project = found.project
@@ -151,7 +148,7 @@ def _get_last_reopen_reason(reasons: Sequence[str], state: str) -> str | None:
     return reasons[-1] if reasons and STATUS[state] != "completed" else None
 
 
-def find_task_by_id(node: Node, named: str) -> LocatedTask | None:
+async def find_task_by_id(node: Node, named: str) -> LocatedTask | None:
     """Find the task with the id ``named``, which has the form `<project>.<task>`. Return None if there is no such task.
 
     Project and task names may both contain dots, so each dot is tried as the separator until a task is found. Each try
@@ -160,7 +157,7 @@ def find_task_by_id(node: Node, named: str) -> LocatedTask | None:
     if len(named) > limits.PROJECT_ID_CHARS_MAX + 1 + limits.NAME_CHARS_MAX:
         return None
     for position, letter in enumerate(named):
-        if letter == "." and (project := reading.find_visible_project(node, named[:position])) is not None:
+        if letter == "." and (project := await reading.find_visible_project(node, named[:position])) is not None:
             assert isinstance(project.regions, ProjectRegions)
             if _get_task_by_name(project.regions, named[position + 1 :]) is not None:
                 return LocatedTask(project.id, named[position + 1 :], project.regions)
@@ -220,7 +217,7 @@ async def _propose_task_step(request: web.Request, intent: TaskIntentResolver, *
     """
     call = await adapter.read_agent_request(request)
     node, named = request.app[NODE_APP_KEY], request.match_info["id"]
-    found = find_task_by_id(node, named)
+    found = await find_task_by_id(node, named)
     local_task = found and _get_task_by_name(found.regions, found.name)
     is_usual = (
         isinstance(local_task, BoardTask)
@@ -230,7 +227,7 @@ async def _propose_task_step(request: web.Request, intent: TaskIntentResolver, *
     if not is_usual:
         if (failed := await agents.record_agent_activity(request, call)) is not None:
             return failed
-        found = find_task_by_id(node, named)
+        found = await find_task_by_id(node, named)
     if found is None:
         return build_unknown_task_response(named)
 

@@ -133,7 +133,7 @@ async def stream_team_activity(request: web.Request) -> web.StreamResponse:
     status again.
     """
     node, watchers = request.app[NODE_APP_KEY], request.app[watch.WATCHER_REGISTRY]
-    project = reading.find_visible_project(node, request.match_info["id"])
+    project = await reading.find_visible_project(node, request.match_info["id"])
     if project is None:
         return responses.build_refusal_response(Code.NOT_FOUND, f"there is no team {request.match_info['id'][:80]}")
     socket = web.WebSocketResponse(heartbeat=PING_INTERVAL_SECONDS, max_msg_size=4_096)

@@ -163,7 +163,7 @@ async def _sync_board_with_issue(request: web.Request, call: WhooshRequest, even
         return responses.build_outcome_response(missing)
     where, named = issues.list_repository_urls(_build_ingest_request_body(event)), request.query.get("project", "")
     project_id = lenient.derive_project_id(named) if named else await ingest.find_project_by_repository(request, where)
-    if project_id is None or node.machine.project(project_id) is None:
+    if project_id is None or not node.machine.has_project(project_id):
         reason = f"no project {named[:80] or 'with this repository'} exists"
         if forge == "gitea" and (meaning.releases or is_source):  # a 404 lets WHOOSH answer, which may have the project
             return responses.build_refusal_response(Code.NOT_FOUND, reason, help=NO_PROJECT_ADVICE)

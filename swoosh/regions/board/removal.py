@@ -50,6 +50,12 @@ def iter_removable_tasks(board: Tasks) -> Iterator[tuple[str, BoardTask]]:
     )
 
 
+def is_task_removable(name: str, task: BoardTask, board: Tasks) -> bool:
+    """Return whether ``iter_removable_tasks`` yields this task."""
+    answered = _list_tasks_with_rebuild_answers(board)
+    return _is_ended_and_not_removed(task) and not _describe_reason_to_keep_task(name, task, board, answered)
+
+
 def _is_ended_and_not_removed(task: BoardTask) -> bool:
     """Return whether ``task`` has ended and has not been removed yet.
 

@@ -1,0 +1,131 @@
+"""Reads a stored project without loading its tasks.
+
+An *outline* is a ``Project`` whose collections of tasks stay in the store, and read their rows on demand. It serves
+sweeps and lists, which need a few phases or tasks of many projects. Its tasks are valid only until the project changes.
+It has no hashes of regions, so no step may be signed on it or applied to it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Iterator, Mapping
+from enum import IntEnum
+from typing import Any, Protocol, TypeVar, runtime_checkable
+
+from msgspec.structs import replace
+
+from swoosh.errors import CorruptDataError
+from swoosh.merkle import MerkleMap
+from swoosh.state.project import ADDED_REGIONS, Project, ProjectRegions
+from swoosh.state.rows import convert_decode_errors, decode_collection_entry, decode_head_row, decode_region
+from swoosh.state.structure import COLLECTION_VALUE_TYPES, REGION_TYPES
+
+V = TypeVar("V")
+
+
+@runtime_checkable
+class RowSource(Protocol):
+    """Reads stored projects row by row. The paths are those of rows.py."""
+
+    def read_state_row(self, path: tuple[str, ...]) -> bytes | None: ...
+
+    def iterate_collection_rows(self, path: tuple[str, str, str]) -> Iterator[tuple[str, bytes]]: ...
+
+    def load_project_in_steps(self, project_id: str) -> Generator[None, None, Project | None]: ...
+
+
+class TaskLocation(IntEnum):
+    """Names the part of a project's state that holds a task: the council's plan, the board, or the finished tasks."""
+
+    PLAN = 0
+    BOARD = 1
+    RESULTS = 2
+
+    def get_tasks(self, regions: ProjectRegions) -> MerkleMap[Any]:
+        """Return the tasks that a project holds in this location."""
+        return (regions.execution.tasks, regions.tasks.entries, regions.results.entries)[self]
+
+
+_TASK_COLLECTIONS = (("execution", "tasks"), ("tasks", "entries"), ("results", "entries"))
+"""Holds the region and the attribute of each ``TaskLocation``."""
+
+
+class StoredCollection(MerkleMap[V]):
+    """Reads the entries of a collection from the store, in the order of their keys. It has no hash, and cannot change.
+
+    With ``selected``, iteration and counts cover only these entries. Lookups still find all.
+    """
+
+    __slots__ = ("_path", "_selected", "_source")
+
+    def __init__(self, source: RowSource, path: tuple[str, str, str], selected: Mapping[str, V] | None = None) -> None:
+        self._source, self._path, self._selected = source, path, selected
+
+    def select(self, entries: Mapping[str, V]) -> StoredCollection[V]:
+        """Return this collection with ``entries`` as its selection."""
+        return StoredCollection(self._source, self._path, entries)
+
+    def entries(self) -> Iterator[tuple[str, V]]:
+        if self._selected is not None:
+            return iter(self._selected.items())
+        return ((key, self._decode(data)) for key, data in self._source.iterate_collection_rows(self._path))
+
+    def count(self, test: Callable[[V], bool]) -> int:
+        return sum(test(value) for _, value in self.entries())
+
+    def iter_matching(self, test: Callable[[V], bool]) -> Iterator[tuple[str, V]]:
+        return (each for each in self.entries() if test(each[1]))
+
+    def __getitem__(self, key: str) -> V:
+        if self._selected and key in self._selected:
+            return self._selected[key]
+        data = self._source.read_state_row((*self._path, key))
+        if data is None:
+            raise KeyError(key)
+        return self._decode(data)
+
+    def __iter__(self) -> Iterator[str]:
+        return (key for key, _ in self.entries())
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self.entries())
+
+    def __bool__(self) -> bool:
+        return any(self._source.iterate_collection_rows(self._path))
+
+    def __repr__(self) -> str:
+        return f"StoredCollection{self._path}"
+
+    def _decode(self, data: bytes) -> V:
+        value: V = decode_collection_entry(self._path, data)
+        return value
+
+
+def read_outline(source: RowSource, project_id: str) -> Project:
+    """Read the outline of an existing project. Raise CorruptDataError if a row is missing or damaged."""
+    regions: dict[str, Any] = {}
+    with convert_decode_errors(project_id):
+        head = decode_head_row(source.read_state_row((project_id,)) or b"")
+        for name in REGION_TYPES[ProjectRegions]:
+            if (data := source.read_state_row((project_id, name))) is not None:
+                regions[name] = decode_region((project_id, name), data)
+            elif name not in ADDED_REGIONS:
+                raise CorruptDataError(f"project {project_id} has lost the row of its region {name}")
+    for name, collections in COLLECTION_VALUE_TYPES[ProjectRegions].items():
+        for attribute in collections if name in regions else ():
+            entries: MerkleMap[Any] = StoredCollection(source, (project_id, name, attribute))
+            if (name, attribute) not in _TASK_COLLECTIONS:
+                entries = MerkleMap(dict(entries.entries()))
+            regions[name] = replace(regions[name], **{attribute: entries})
+    chains = (head.seq, head.wal_head, head.dr_head, head.ledger_digest)
+    return Project(project_id, ProjectRegions(**regions), {}, head.state_hash, *chains)
+
+
+def select_stored_tasks(outline: Project, selected: Mapping[TaskLocation, Mapping[str, Any]]) -> Project:
+    """Return an outline in which iteration over the stored tasks yields only the ``selected`` ones."""
+    regions = {}
+    for location, tasks in selected.items():
+        name, attribute = _TASK_COLLECTIONS[location]
+        region = getattr(outline.regions, name)
+        if isinstance(stored := getattr(region, attribute), StoredCollection):
+            regions[name] = replace(region, **{attribute: stored.select(tasks)})
+    return replace(outline, regions=replace(outline.regions, **regions))

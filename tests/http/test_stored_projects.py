@@ -1,0 +1,82 @@
+"""Lists answer the same for projects that are not in memory, and do not load them."""
+
+import asyncio
+import sys
+
+import pytest
+
+from cluster.node import task_index
+from tests.helpers.eviction import evict_all
+from tests.http.whoosh_callers import FLEET, bearer, working
+from tests.http.whoosh_tasks import desk, step
+
+__all__ = ["desk"]
+
+LISTS = [
+    *(f"/api/v1/tasks?status={status}" for status in ("", "open", "claimed", "completed", "cancelled")),
+    *(f"/api/v1/tasks?offset={offset}&limit=5" for offset in (3, 4, 9, 21, 99)),
+    *("/api/v1/projects", "/api/v1/topology", "/api/v1/assignments/chorus-7", "/projects", "/view/session"),
+]
+
+
+@pytest.fixture
+async def boards(desk, ask, monkeypatch):
+    monkeypatch.setattr(task_index, "KEYS_PER_BLOCK", 4)
+    await working(desk, ask)
+    for name in ("closed", "idle"):
+        desk.begins(name)
+        tasks = [{"id": f"t{n}", "title": "T", "after": [f"t{n - 5}"] if n > 5 else []} for n in range(11)]
+        desk.does(name, "TASKS_ADDED", {"tasks": tasks})
+        desk.does(name, "TASK_DROPPED", {"task": "t1", "reason": "so"})
+        for what, task in (("claim", "t2"), ("claim", "t3"), ("complete", "t3")):
+            assert (await step(ask, what, task=f"{name}.{task}")).status == 200
+    desk.does("closed", "PROJECT_CLOSED", {"reason": "done"})
+
+
+async def read_lists(ask):
+    replies = [await ask.get(path, **bearer(FLEET)) for path in LISTS]
+    assert {reply.status for reply in replies} == {200}
+    gauges = sorted(line for line in (await ask.get("/metrics")).text.splitlines() if 'project="' in line)
+    assert gauges
+    return [*(reply.body for reply in replies), gauges, (await ask.get("/health?project=idle")).body["waiting_for"]]
+
+
+async def test_lists_are_the_same_after_an_eviction_and_after_a_start(desk, ask, serve, boards):
+    expected = await read_lists(ask)
+    loads = evict_all(desk.machine)
+    assert await read_lists(ask) == expected
+    assert await read_lists(await serve(desk)) == expected
+    assert desk.machine.cache.loads == loads
+
+
+async def test_lists_show_a_change_to_a_project_that_has_left_memory_again(desk, ask, serve, boards):
+    evict_all(desk.machine)
+    before = await read_lists(ask)
+    desk.does("idle", "TASK_DROPPED", {"task": "t4", "reason": "so"})
+    expected = await read_lists(await serve(desk))
+    evict_all(desk.machine)
+    assert await read_lists(ask) == expected != before
+
+
+async def test_a_page_is_read_again_if_its_stored_tasks_change_meanwhile(desk, boards, monkeypatch):
+    index = task_index.TaskStatusIndex(desk.machine, desk.clock)
+    desk.on_applied.append(index.on_applied)
+    evict_all(desk.machine)
+    total = (await index.read_page("open", 0, 50)).total
+    monkeypatch.setattr(task_index, "PROJECTS_BETWEEN_PAUSES", 1)
+    reading = asyncio.ensure_future(index.read_page("open", 0, 50))
+    await asyncio.sleep(0)
+    desk.does("idle", "TASK_DROPPED", {"task": "t0", "reason": "so"})
+    assert [each.task.state for each in (await reading).tasks] == ["OPEN"] * (total - 1)
+
+
+async def test_nothing_holds_on_to_the_tasks_of_an_evicted_project(desk, ask, boards):
+    for name in ("t4", "t5"):
+        desk.does("idle", "TASK_DROPPED", {"task": name, "reason": "so"})
+        await read_lists(ask)
+        for path in ("/state", "/board", "/board/excerpt", "/view/board"):
+            assert (await ask.get(f"{path}?project=idle")).status == 200
+    task, unshared = desk.machine.project("idle").regions.tasks.entries["t0"], object()
+    evict_all(desk.machine)
+    counts = sys.getrefcount(task), sys.getrefcount(unshared)
+    assert counts[0] == counts[1]
