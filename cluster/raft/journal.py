@@ -52,6 +52,8 @@ The first byte of the command is its type: 0 for a regular entry, and 1 for a no
 SLICE_BYTES_MAX = 256 << 10
 SLICE_ENTRIES_MAX = 1024
 CACHED_ENTRY_BYTES_MAX = 64 << 20
+CACHED_ENTRY_BYTES_AT_START_MAX = 4 << 20
+"""A node that starts keeps less of its log in memory, because it has applied nearly all of it."""
 CACHED_ENTRIES_MAX = 1 << 14
 TERMS_SKIPPED_AT_MEMBER_CHANGE = 1_000
 """This many Raft terms are skipped when a new membership configuration begins.
@@ -295,7 +297,7 @@ class Journal(pysyncobj.journal.Journal):
             if self._tail and entry[1] != self.last_index + 1:
                 exits.exit_fatally(ExitCode.DAMAGED, "the log has a gap", after=self.last_index, next=entry[1])
             self._append_to_cache(entry)
-            self._trim_cache()
+            self._trim_cache(CACHED_ENTRY_BYTES_AT_START_MAX + len(value))
 
     # --- durability ---------------------------------------------------------------------------------------------------
 
@@ -359,7 +361,7 @@ class Journal(pysyncobj.journal.Journal):
         self._meta = msgspec.structs.replace(self._meta, sequence=write.sequence)
         self._durable = write.last_index
         if not self._dirty:
-            self._trim_cache()
+            self._trim_cache(CACHED_ENTRY_BYTES_MAX)
         exits.failpoint("journal.barrier.after")
 
     def force_sync(self) -> None:
@@ -646,12 +648,12 @@ class Journal(pysyncobj.journal.Journal):
         self._bytes -= sum(self._sizes[positions])
         del self._sizes[positions]
 
-    def _trim_cache(self) -> None:
+    def _trim_cache(self, bytes_max: int) -> None:
         """Drop the oldest log entries from memory, a quarter at a time, until the cache is within its limits.
 
         Those entries must already be on disk.
         """
-        while len(self._tail) > self._memory_entries or self._tail_bytes > CACHED_ENTRY_BYTES_MAX:
+        while len(self._tail) > self._memory_entries or self._tail_bytes > bytes_max:
             dropped = max(1, len(self._tail) // 4)
             self._tail_bytes -= sum(len(command) for command, _, _ in self._tail[:dropped])
             del self._tail[:dropped]

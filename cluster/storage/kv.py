@@ -33,6 +33,7 @@ from rocksdict import (
     BlockBasedIndexType,
     BlockBasedOptions,
     BottommostLevelCompaction,
+    Cache,
     Checkpoint,
     CompactOptions,
     DbClosedError,
@@ -51,6 +52,8 @@ from cluster.security import owners
 from cluster.storage import endless_records
 
 _MIB = 1 << 20
+_BLOCK_CACHE_BYTES = 16 * _MIB
+"""All families share this cache. By default each has 32 MiB, which a pass over all projects or records fills."""
 _MANIFEST_BYTES_MAX = 4 * _MIB
 """RocksDB begins a new list of its files when the list is longer than this, which is enough for a terabyte."""
 MANIFEST_REPLACEMENT_BYTES = 4 * _MANIFEST_BYTES_MAX
@@ -157,8 +160,9 @@ class RocksKeyValue:
         """Checkpoints are made here first, because hard links work inside the store's directory, whatever the operator
         has mounted elsewhere."""
         families: dict[str, Options] = {family.value: _build_options(create) for family in ColumnFamily}
+        cache = Cache(_BLOCK_CACHE_BYTES)
         for family in ColumnFamily:
-            families[family].set_block_based_table_factory(_build_table_options(family))
+            families[family].set_block_based_table_factory(_build_table_options(family, cache))
         for family in _RETENTION_PRUNED_FAMILIES:
             # Otherwise a quiet node would keep removed rows until enough new ones have come to start a compaction.
             families[family].add_compact_on_deletion_collector_factory(0, 0, _COMPACTION_DELETED_SHARE)
@@ -443,12 +447,13 @@ def _build_options(create: bool) -> Options:
     return options
 
 
-def _build_table_options(family: ColumnFamily) -> BlockBasedOptions:
+def _build_table_options(family: ColumnFamily, cache: Cache) -> BlockBasedOptions:
     """Build RocksDB's options for the table files of a column family.
 
     Each table file records the options that it was written with, so every release can read the file.
     """
     tables = BlockBasedOptions()
+    tables.set_block_cache(cache)
     # An index of one level stays in memory as a whole, and grows with the history. Of this one only the top does.
     tables.set_index_type(BlockBasedIndexType.two_level_index_search())
     tables.set_block_size(16 << 10)  # WAL records repeat much of each other, and take a third less than with 4 KiB

@@ -112,7 +112,7 @@ def test_nothing_is_removed_unless_a_period_is_set(site):
 def test_a_project_without_a_period_is_read_neither_whole_nor_again(site, monkeypatch):
     accepted(site.group.propose(site.leader.name, site.group.create("atlas")))
     site.group.run(PERIOD)
-    monkeypatch.setattr(remover, "_get_project", whole := Mock())
+    monkeypatch.setattr(remover, "_load_project", whole := Mock())
     monkeypatch.setattr(Store, "read_retention_region", row := Mock(return_value=RetentionRegion()))
     site.group.run(2 * PERIOD)
     assert not (whole.called or row.called)
