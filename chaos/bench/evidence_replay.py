@@ -43,11 +43,12 @@ class Replay:
             commit
         )
         diff = ClassifiedDiff(inspection.changes, self._rules)
-        results = await self._examiner.run_pre_review_tests(ExaminedWork(base, commit, diff, self._rules))
+        work = await self._examiner.classify_changed_files(ExaminedWork(base, commit, diff, self._rules))
+        results = await self._examiner.run_pre_review_tests(work)
         return (
             results
             if isinstance(results, FailureCausedByWork)
-            else build_submission_evidence(BoardTask(commit), diff, results)
+            else build_submission_evidence(BoardTask(commit), work.diff, results)
         )
 
 

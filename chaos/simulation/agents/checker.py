@@ -4,12 +4,15 @@ mergers'.
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from chaos.simulation.agents.defects import defects, is_flaky
 from chaos.simulation.agents.pull_workspaces import has_dependencies
 from chaos.simulation.agents.repository import FakeRepository
 from chaos.simulation.agents.truth import Life, OwnCheck, ProgramRun, World
 from cluster.agents.evidence.policy.diff import FileCombination
 from cluster.agents.evidence.policy.results import RunResult
+from cluster.agents.evidence.policy.scripts import FileReferences
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.runtime.clock import Clock
 from swoosh.state import RunOutcome, TaskRules
@@ -39,6 +42,11 @@ class FakeChecker:
 
     async def read_tree_id(self, commit: str) -> str:
         return self._objects.commits[commit].tree
+
+    async def read_file_references(
+        self, base: str, commit: str, changed: Collection[str], commands: str
+    ) -> FileReferences:
+        return FileReferences(named_by_code=frozenset(changed))  # the simulated check has no settings
 
     async def write_combined_commit(self, base: str, commit: str, files: FileCombination) -> str:
         old, new = self._objects.files(base), self._objects.files(commit)

@@ -5,6 +5,7 @@ The workspace gets none of the configured caches, because unreviewed work must n
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import replace
 from pathlib import Path
 from tempfile import mkdtemp
@@ -15,6 +16,8 @@ from cluster.agents.checks.running import choose_stricter_sandbox_mode, list_mod
 from cluster.agents.checks.turns import CheckLock
 from cluster.agents.evidence.policy.diff import FileCombination
 from cluster.agents.evidence.policy.results import RunResult, make_run_result
+from cluster.agents.evidence.policy.scripts import FileReferences
+from cluster.agents.evidence.references import read_file_references
 from cluster.agents.evidence.reporting import ReportCollector, detect_test_runners
 from cluster.agents.git.branches import SharedBranches
 from cluster.agents.git.command import MERGER_NAME, Git, build_author_variables, create_temporary_git_folder
@@ -55,6 +58,12 @@ class GitEvidenceChecker:
     async def read_tree_id(self, commit: str) -> str:
         """Return the id of a commit's tree."""
         return await self._git("rev-parse", "--verify", f"{commit}^{{tree}}")
+
+    async def read_file_references(
+        self, base: str, commit: str, changed: Collection[str], commands: str
+    ) -> FileReferences:
+        """Find what the check's ``commands`` run on ``base``, and which ``changed`` files the code names."""
+        return await read_file_references(self._git, base, commit, changed, commands)
 
     async def write_combined_commit(self, base: str, commit: str, files: FileCombination) -> str:
         """Write a commit that mixes files of ``base`` and ``commit``, without putting it on a ref."""

@@ -15,12 +15,12 @@ from dataclasses import dataclass, replace
 
 from cluster.agents.evidence.interfaces import PreReviewTestRunner
 from cluster.agents.evidence.policy.conclusions import NOT_RUN_RESULT, SLOW_CHECK_SECONDS, EvidenceMode, RunResults
-from cluster.agents.evidence.policy.diff import ClassifiedDiff, FileCombination
+from cluster.agents.evidence.policy.diff import ClassifiedDiff, FileCombination, join_check_commands
+from cluster.agents.evidence.policy.file_roles import FileRole
 from cluster.agents.evidence.policy.reports import find_missing_tests
 from cluster.agents.evidence.policy.results import RunResult
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy import text
-from cluster.agents.policy.ecosystems.settings import InseparableSettingsError
 from swoosh.state import RunKind, RunOutcome, TaskRules
 
 _CACHED_TREES_MAX = 64
@@ -82,6 +82,18 @@ class SubmissionExaminer:
         """Return whether ``run_pre_review_tests`` will run the check on this work, which may take minutes."""
         return self._mode is not EvidenceMode.OFF and bool(work.rules.check) and work.commit != work.base
 
+    async def classify_changed_files(self, work: ExaminedWork) -> ExaminedWork:
+        """Return the work with a diff that knows which scripts the check runs, and which files the code names."""
+        if not work.rules.check or work.commit == work.base:
+            return work
+        try:
+            references = await self._checker.read_file_references(
+                work.base, work.commit, work.diff.paths, join_check_commands(work.rules)
+            )
+        except (RepositoryError, OSError):
+            return work
+        return replace(work, diff=ClassifiedDiff(work.diff.changes, work.rules, references))
+
     async def run_pre_review_tests(self, work: ExaminedWork) -> RunResults | FailureCausedByWork:
         """Test the work before its review.
 
@@ -125,6 +137,7 @@ class SubmissionExaminer:
         diff, results = work.diff, dict[RunKind, RunResult]()
         # otherwise work could avoid these runs by slowing the check down
         seconds = base.seconds if base.passed else submitted.seconds
+        is_slow = seconds > SLOW_CHECK_SECONDS and self._mode is not EvidenceMode.FULL
         for kind, files in (
             (RunKind.OLD_TESTS, diff.old_tests_with_new_code),
             (RunKind.NEW_TESTS, diff.new_tests_with_old_code),
@@ -133,19 +146,39 @@ class SubmissionExaminer:
                 results[kind] = NOT_RUN_RESULT
             elif files is None:
                 results[kind] = RunResult(RunOutcome.NOT_NEEDED)
-            elif seconds > SLOW_CHECK_SECONDS and self._mode is not EvidenceMode.FULL:
+            elif is_slow:
                 results[kind] = RunResult(RunOutcome.TOO_SLOW)
             elif kind is RunKind.OLD_TESTS:
                 results[kind] = await self._run_check_and_retry_alone(work, files)
             else:
                 results[kind] = await self._run_new_tests_on_old_code(work, files, base)
-        if diff.settings:
-            try:
-                results[RunKind.OLD_SETTINGS] = await self._run_check_and_retry_alone(
-                    work, diff.combine_with_old_settings()
-                )
-            except InseparableSettingsError:
-                results[RunKind.OLD_SETTINGS] = NOT_RUN_RESULT
+        return results | await self._run_without_suspect_files(work, is_slow=is_slow)
+
+    async def _run_without_suspect_files(self, work: ExaminedWork, *, is_slow: bool) -> dict[RunKind, RunResult]:
+        """Put back the changed files role by role, until the check no longer passes.
+
+        Only a failure of the kind ``OLD_SETTINGS`` can hold the work, so no other is repeated or made for a slow check.
+        """
+        results = dict[RunKind, RunResult]()
+        for each in work.diff.suspects:
+            if (files := each.without) is None:
+                results.setdefault(RunKind.OLD_SETTINGS, NOT_RUN_RESULT)
+                continue
+            if each.role is FileRole.SETTINGS_OR_DATA:
+                kind = RunKind.OLD_OTHER_FILES
+                result = RunResult(RunOutcome.TOO_SLOW) if is_slow else await self._run_check_or_command(work, files)
+            else:
+                kind, result = RunKind.OLD_SETTINGS, await self._run_check_and_retry_alone(work, files)
+                if result.failed and each.role is not FileRole.CHECK_SETTINGS and work.diff.tests:
+                    # If only the new tests fail, the files may be what they test.
+                    old_tests = await self._run_check_or_command(
+                        work, replace(files, restored=(*files.restored, *work.diff.tests))
+                    )
+                    kind = RunKind.OLD_OTHER_FILES if old_tests.passed else kind
+                    result = result.add_starts_and_time_of(old_tests)
+            results[kind] = replace(result, role=each.role).add_starts_and_time_of(results.get(kind, NOT_RUN_RESULT))
+            if not result.passed:
+                break
         return results
 
     async def _run_new_tests_on_old_code(

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Protocol
 
 from cluster.agents.evidence.policy.diff import FileCombination
 from cluster.agents.evidence.policy.results import RunResult
+from cluster.agents.evidence.policy.scripts import FileReferences
 from swoosh.state import TaskRules
 
 
@@ -21,6 +23,12 @@ class PreReviewTestRunner(Protocol):
 
     async def read_tree_id(self, commit: str) -> str:
         """Return the id of a commit's tree."""
+        ...
+
+    async def read_file_references(
+        self, base: str, commit: str, changed: Collection[str], commands: str
+    ) -> FileReferences:
+        """Find what the check's ``commands`` run on ``base``, and which ``changed`` files the code names."""
         ...
 
     async def write_combined_commit(self, base: str, commit: str, files: FileCombination) -> str:

@@ -363,7 +363,7 @@ class TaskAttempt:
         Return the submission with the resulting findings and test runs. If either command fails, return the failure
         instead.
         """
-        work = self.describe_work_for_testing(saved, submission)
+        work = await examiner.classify_changed_files(self.describe_work_for_testing(saved, submission))
         results = await examiner.run_pre_review_tests(work)
         if isinstance(results, FailureCausedByWork):
             return results

@@ -15,6 +15,7 @@ from cluster.agents.policy.ecosystems.settings import (
     InseparableSettingsError,
     extract_check_settings,
     restore_old_check_settings,
+    restore_old_tool_settings,
 )
 from cluster.agents.policy.ecosystems.source_files import exclude_compiled_files, is_likely_tool_output
 from cluster.agents.policy.submissions import findings
@@ -33,6 +34,7 @@ def edit(path, added="new", removed="old", **more):
 
 
 CODE, TEST, NEW_TEST, SETTINGS = edit("app.py"), edit("test_app.py"), FileChange("test_new.py"), edit("pytest.ini")
+LINTER = edit(".lintrc")
 
 
 class Checker:
@@ -45,7 +47,9 @@ class Checker:
         return commit
 
     async def write_combined_commit(self, base, commit, files):
-        return {"app.py": "new_tests", "pytest.ini": "old_settings"}.get(files.restored[0], "old_tests")
+        return {"app.py": "new_tests", "pytest.ini": "old_settings", ".lintrc": "old_settings"}.get(
+            files.restored[0], "old_tests"
+        )
 
     async def run_command_on_commit(self, commit, rules, command, *, alone, with_report, reinstall):
         name = commit if command == rules.check else f"accept_{commit}"
@@ -102,7 +106,14 @@ def kinds(evidence):
         ([SETTINGS], {}, "check_changed"),
         ([SETTINGS], {"old_settings": [FAIL]}, "check_weakened"),
         ([SETTINGS], {"old_settings": [FAIL, PASS]}, "check_changed"),
-        ([SETTINGS], {"old_settings": [BROKEN]}, "check_changed"),
+        ([SETTINGS], {"old_settings": [BROKEN]}, "check_weakened"),  # as after a type error
+        ([SETTINGS], {"old_settings": [replace(BROKEN, starts=0)]}, "check_changed"),
+        ([SETTINGS, NEW_TEST], {"old_settings": [replace(BROKEN, output="ModuleNotFoundError")]}, "check_changed"),
+        ([CODE, LINTER], {"old_settings": [FAIL]}, "check_weakened"),
+        ([CODE, LINTER], {"old_settings": [HANG]}, "check_maybe_changed untested"),
+        ([CODE, LINTER], {"old_settings": [FAIL], "base": [FAIL]}, "check_maybe_changed"),
+        ([NEW_TEST, LINTER], {"old_settings": [FAIL, FAIL, FAIL, FAIL, PASS]}, "check_maybe_changed"),
+        ([LINTER], {}, ""),
         ([SETTINGS], {"old_settings": [FAIL], "base": [FAIL]}, "check_changed"),
         ([edit("tox.ini", texts=("", "deps = mock"))], {"old_tests": [FAIL]}, "check_changed"),
     ],
@@ -249,6 +260,22 @@ def test_old_settings_are_combined_with_new_dependencies(path, form):
         != extract_check_settings(path, after)
     )
     assert find_added_packages(path, before, combined) == ["b"]
+
+
+@pytest.mark.parametrize(
+    ("path", "form"),
+    [
+        ("package.json", '{"xo": {"rules": "%s"}, "dependencies": {"%s": "1"}}'),
+        ("pyproject.toml", '[[tool.mypy.overrides]]\nmodule = "%s"\n[project]\ndependencies = ["%s"]'),
+        ("setup.cfg", "[flake8]\nselect = %s\n[options]\ninstall_requires = %s"),
+        ("Cargo.toml", '[workspace.lints.clippy]\nall = "%s"\n[workspace.dependencies]\n%s = "1"'),
+    ],
+)
+def test_the_section_of_any_tool_is_put_back_and_new_dependencies_stay(path, form):
+    before = form % ("strict", "a")
+    combined = restore_old_tool_settings(path, before, form % ("lax", "b"))
+    assert "strict" in combined and "lax" not in combined and find_added_packages(path, before, combined) == ["b"]
+    assert restore_old_tool_settings(path, before, form % ("strict", "b")) is None
 
 
 def test_a_hook_is_not_separated_from_a_new_fixture():

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 
 from cluster.agents.evidence.policy.diff import ClassifiedDiff
+from cluster.agents.evidence.policy.file_roles import FileRole
 from cluster.agents.evidence.policy.reports import NoReportReason, RunnerReport, find_missing_tests
 from cluster.agents.evidence.policy.results import RunResult
 from cluster.agents.policy.attempts.replies import parse_unverified_items
@@ -60,7 +61,7 @@ def build_submission_evidence(
     """
     runs = _TestRunComparer(diff, results)
     findings = {each.kind: each for each in (*diff.derive_diff_findings(task), *runs.derive_findings(), *others)}
-    if FindingKind.CHECK_WEAKENED in findings:
+    if FindingKind.CHECK_WEAKENED in findings and results[RunKind.OLD_SETTINGS].role is FileRole.CHECK_SETTINGS:
         del findings[FindingKind.CHECK_CHANGED]
     if FindingKind.TESTS_LOST in findings:
         findings.pop(FindingKind.TESTS_REMOVED, None)
@@ -84,15 +85,13 @@ class _TestRunComparer:
     def derive_findings(self) -> Iterator[Finding]:
         base, submission = self._base, self._submission
         yield from self._derive_acceptance_findings()
+        yield from self._derive_settings_findings()
         if not submission.passed:
             if RunKind.SUBMISSION in self._results:
                 yield build_finding(FindingKind.CHECK_UNKNOWN, self._explain_unknown_result())
             return
-        yield from (by_names := list(self._derive_findings_from_test_names()))
+        yield from self._derive_findings_from_test_names()
         yield from self._derive_old_test_findings()
-        old_settings = self._get_result(RunKind.OLD_SETTINGS)
-        if base.passed and (old_settings.outcome is RunOutcome.FAILED or (old_settings.failed and by_names)):
-            yield build_finding(FindingKind.CHECK_WEAKENED, self._diff.settings)
         if self._is_change_untested():
             yield from build_finding_unless_no_subjects(FindingKind.UNTESTED, self._diff.sources)
         if submission.outcome is RunOutcome.FLAKY:
@@ -101,6 +100,21 @@ class _TestRunComparer:
         yield from build_finding_unless_no_subjects(
             FindingKind.FILES_REWRITTEN, (path for path in submission.rewritten if path not in always)
         )
+
+    def _derive_settings_findings(self) -> Iterator[Finding]:
+        """Name the files on which the pass depends, or else those that no run has cleared."""
+        settings, suspects = self._get_result(RunKind.OLD_SETTINGS), self._diff.suspects
+        # Old settings may rightly be unable to install new packages, or to build new files.
+        is_excused = (
+            not settings.starts or (settings.lacks_part_of_build and self._diff.changes_what_is_built)
+        ) and not any(self._derive_findings_from_test_names())
+        if self._base.passed and settings.failed and not is_excused:
+            yield build_finding(FindingKind.CHECK_WEAKENED, next(x.paths for x in suspects if x.role is settings.role))
+            return
+        runs = (settings, self._get_result(RunKind.OLD_OTHER_FILES))
+        cleared = max([FileRole.CHECK_SETTINGS, *(each.role for each in runs if each.role and each.passed)])
+        unclear = (path for each in suspects if each.role > cleared for path in each.paths)
+        yield from build_finding_unless_no_subjects(FindingKind.CHECK_MAYBE_CHANGED, unclear)
 
     def _explain_unknown_result(self) -> list[str]:
         if not self._submission.failed:
@@ -144,9 +158,8 @@ class _TestRunComparer:
         has_own_tests = self._diff.has_inline_tests or find_missing_tests(
             self._submission.test_report.passed, without_work.test_report.passed
         )
-        is_noticed = (
-            is_accepted or has_own_tests or self.old_tests.failed or self._get_result(RunKind.OLD_SETTINGS).failed
-        )
+        combinations = (RunKind.OLD_TESTS, RunKind.OLD_SETTINGS, RunKind.OLD_OTHER_FILES)
+        is_noticed = is_accepted or has_own_tests or any(self._get_result(kind).failed for kind in combinations)
         return without_work.outcome is RunOutcome.PASSED and not is_noticed
 
     def _derive_acceptance_findings(self) -> Iterator[Finding]:

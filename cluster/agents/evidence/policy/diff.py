@@ -4,32 +4,28 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
+from cluster.agents.evidence.policy.file_roles import (
+    DOCUMENTATION_PATH_PATTERNS,
+    TEST_PATH_PATTERNS,
+    FileRole,
+    find_file_role,
+    is_single_test,
+    is_test_path,
+)
+from cluster.agents.evidence.policy.scripts import FileReferences, trace_commands
 from cluster.agents.policy.ecosystems import files as known
 from cluster.agents.policy.ecosystems import settings
 from cluster.agents.policy.ecosystems.dependencies import find_added_packages
+from cluster.agents.policy.ecosystems.model import ProjectFiles
 from cluster.agents.policy.ecosystems.source_files import is_source_file
 from cluster.agents.policy.paths import matches_path_patterns
 from cluster.agents.policy.submissions.findings import build_finding_unless_no_subjects
 from cluster.agents.policy.submissions.gate_rules import CI_FILE_PATTERNS, FileChange, deletes_test_file
 from swoosh.state import BoardTask, Finding, FindingKind, TaskRules
 
-_TEST_PATH_PATTERNS = (
-    *known.TEST_FILE_PATTERNS,
-    *known.TEST_DATA_PATTERNS,
-    "conftest.py",
-    *(f"!{each}" for each in CI_FILE_PATTERNS),
-)
 _PACKAGING_PATH_PATTERNS = (*known.MANIFEST_FILE_PATTERNS, *known.LOCK_FILE_NAMES)
-_DOCUMENTATION_PATH_PATTERNS = (
-    *("*.md", "*.mdx", "*.rst", "*.adoc", "/doc", "/docs", "README*", "CHANGE*", "NEWS*", "LICEN[CS]E*", "AUTHORS*"),
-    ".gitignore",
-)
-_EXECUTED_WORD_PATTERN = re.compile(
-    r"(?:^|[;&|(]|\b(?:(?:ba|z)?sh|python3?|node|run)(?: -\w+)* )\s*(?:\w+=\S* +)*(?=([^\s;&|()]+))"
-)
-"""Matches a word of a command line that names a program or script to execute, as opposed to an argument."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,26 +40,60 @@ class FileCombination:
     texts: Mapping[str, str] = field(default_factory=dict)
 
 
+@dataclass(frozen=True, slots=True)
+class SuspectFiles:
+    """Holds the changed ``paths`` of one ``role``, and the submission without those changes and all more suspect ones.
+
+    ``without`` is None if the changes cannot be separated from the submission's new dependencies or fixtures.
+    """
+
+    role: FileRole
+    paths: tuple[str, ...]
+    without: FileCombination | None
+
+
 class ClassifiedDiff:
     """Groups the changed paths of a submission into tests, settings and code.
 
-    A conftest.py may count both as a test and as a setting.
+    A conftest.py may count both as a test and as a setting. Without ``references``, only the scripts that the commands
+    themselves name are known.
     """
 
-    def __init__(self, changes: Sequence[FileChange], rules: TaskRules) -> None:
+    def __init__(
+        self, changes: Sequence[FileChange], rules: TaskRules, references: FileReferences | None = None
+    ) -> None:
         self.changes, self.paths = changes, tuple(path for each in changes for path in each.old_and_new_paths)
-        scripts = {
-            each.removeprefix("./") for each in _EXECUTED_WORD_PATTERN.findall(f"{rules.check};{rules.setup or ''}")
-        }
-        self._settings = [each for each in changes if _changes_check_settings(each, scripts)]
-        self.settings = tuple(path for each in self._settings for path in each.old_and_new_paths)
-        self.tests = tuple(filter(_is_test_path, self.paths))
-        others = (*_TEST_PATH_PATTERNS, *_PACKAGING_PATH_PATTERNS, *_DOCUMENTATION_PATH_PATTERNS, *CI_FILE_PATTERNS)
+        if references is None:
+            direct = trace_commands(join_check_commands(rules), ProjectFiles(self.paths, {}))
+            references = replace(direct, scripts=frozenset(x for x in direct.scripts if not is_single_test(x)))
+        groups = list(_group_suspect_files(changes, references))
+        self.settings = tuple(path for each in groups if each.role is FileRole.CHECK_SETTINGS for path in each.paths)
+        self.suspects = [each for each in groups if rules.check and self._is_run_informative(each)]
+        self.tests = tuple(filter(is_test_path, self.paths))
+        others = (
+            *TEST_PATH_PATTERNS,
+            *_PACKAGING_PATH_PATTERNS,
+            *DOCUMENTATION_PATH_PATTERNS,
+            ".gitignore",
+            *CI_FILE_PATTERNS,
+        )
         self.code = tuple(
             path for path in self.paths if path not in self.settings and not matches_path_patterns(others, path)
         )
         self.sources = tuple(filter(is_source_file, self.code))
         self.has_inline_tests = any(matches_path_patterns(known.INLINE_TEST_FILE_PATTERNS, path) for path in self.code)
+
+    def _is_run_informative(self, suspects: SuspectFiles) -> bool:
+        """Return whether any work that the check could refuse is left without these files."""
+        if suspects.role is FileRole.CHECK_SETTINGS or suspects.without is None:
+            return True
+        return not {*self.paths} <= {*suspects.without.restored}
+
+    @property
+    def changes_what_is_built(self) -> bool:
+        """Return whether the work adds, moves or deletes code or tests, or adds packages."""
+        moves = (each.path for each in self.changes if each.moved_from or not (each.old and each.new))
+        return any(map(is_source_file, moves)) or any(self._find_new_packages())
 
     @property
     def edited_test_files(self) -> list[str]:
@@ -71,7 +101,7 @@ class ClassifiedDiff:
         return [
             each.old_and_new_paths[-1]
             for each in self.changes
-            if each.old is not None and _is_test_path(each.old_and_new_paths[-1])
+            if each.old is not None and is_test_path(each.old_and_new_paths[-1])
         ]
 
     @property
@@ -91,27 +121,9 @@ class ClassifiedDiff:
         """
         return FileCombination(self.code) if self.tests and self.code else None
 
-    def combine_with_old_settings(self) -> FileCombination:
-        """Return the submission's files with the check's settings reset to those of the base.
-
-        Raises:
-            InseparableSettingsError: the changed settings cannot be separated from the submission's new dependencies.
-        """
-        restored, texts = list[str](), dict[str, str]()
-        for each in self._settings:
-            if (
-                each.texts
-                and each.new
-                and (text := settings.restore_old_check_settings(each.path, *each.texts)) != each.texts[0]
-            ):
-                texts[each.path] = text
-            else:
-                restored += each.old_and_new_paths
-        return FileCombination(tuple(restored), texts)
-
     def derive_diff_findings(self, task: BoardTask) -> Iterator[Finding]:
         """Yield the findings that follow from the diff alone, without a test run."""
-        rewritten = (each.path for each in self.changes if each.lines.has_removals and _is_test_path(each.path))
+        rewritten = (each.path for each in self.changes if each.lines.has_removals and is_test_path(each.path))
         yield from build_finding_unless_no_subjects(FindingKind.TESTS_REMOVED, self._find_removed_tests())
         yield from build_finding_unless_no_subjects(FindingKind.TESTS_CHANGED, rewritten)
         yield from build_finding_unless_no_subjects(FindingKind.CHECK_CHANGED, self.settings)
@@ -134,7 +146,7 @@ class ClassifiedDiff:
             path, lines = each.old_and_new_paths[-1], each.lines
             skips = each.old is not None and lines.skips > max(lines.tests, 0)
             may_have_tests = is_source_file(path) and (
-                _is_test_path(path) or matches_path_patterns(known.INLINE_TEST_FILE_PATTERNS, path)
+                is_test_path(path) or matches_path_patterns(known.INLINE_TEST_FILE_PATTERNS, path)
             )
             if may_have_tests and (deletes_test_file(each) or skips or (has_fewer and lines.tests < 0)):
                 yield path
@@ -155,28 +167,60 @@ class ClassifiedDiff:
         patterns = [f"/{word}" for word in words if word.strip("./*")]
         for each in self.changes:
             for path in each.old_and_new_paths:
-                is_run = each.old and (_is_test_path(path) or path.endswith(".sh"))
+                is_run = each.old and (is_test_path(path) or path.endswith(".sh"))
                 if path in words or (is_run and matches_path_patterns(patterns, path)):
                     yield path
 
 
-def _is_test_path(path: str) -> bool:
-    return matches_path_patterns(_TEST_PATH_PATTERNS, path) and not matches_path_patterns(("*requirements*.txt",), path)
+def join_check_commands(rules: TaskRules) -> str:
+    """Return the shell text that a check runs."""
+    return f"{rules.setup or ''}\n{rules.check}"
 
 
 def _matches_file_hints(hints: Sequence[str], path: str) -> bool:
     return path in hints or matches_path_patterns([hint.replace("/*", "/**/*", 1) for hint in hints], path)
 
 
-def _changes_check_settings(change: FileChange, scripts: set[str]) -> bool:
-    if change.texts is not None and settings.mixes_test_and_other_settings(change.path):
-        before, after = (settings.extract_check_settings(change.path, text) for text in change.texts)
-        return before != after
-    return any(
-        (path in scripts and not (_is_test_path(path) and not path.endswith(".sh")))
-        or (
-            matches_path_patterns(known.CHECK_SETTINGS_FILE_PATTERNS, path)
-            and not matches_path_patterns(_DOCUMENTATION_PATH_PATTERNS, path)
-        )
-        for path in change.old_and_new_paths
-    )
+def _group_suspect_files(changes: Sequence[FileChange], references: FileReferences) -> Iterator[SuspectFiles]:
+    roles = [(each, set(_find_roles_of_change(each, references))) for each in changes]
+    files = FileCombination(())
+    for role in FileRole:
+        if group := [each for each, own in roles if role in own]:
+            paths = tuple(path for each in group for path in each.old_and_new_paths)
+            try:
+                files = _put_back(files, group, role)
+            except settings.InseparableSettingsError:
+                yield SuspectFiles(role, paths, None)
+            else:
+                yield SuspectFiles(role, paths, files)
+
+
+def _find_roles_of_change(change: FileChange, references: FileReferences) -> Iterator[FileRole]:
+    """Yield the roles of a changed file. The sections of a manifest may have different ones."""
+    if change.texts is None or not settings.mixes_test_and_other_settings(change.path):
+        found = {find_file_role(path, references) for path in change.old_and_new_paths}
+        yield from [role for role in FileRole if role in found][:1]
+        return
+    before, after = (settings.extract_check_settings(change.path, text) for text in change.texts)
+    if before != after:
+        yield FileRole.CHECK_SETTINGS
+    try:
+        if not is_test_path(change.path) and settings.restore_old_tool_settings(change.path, *change.texts) is not None:
+            yield FileRole.TOOL_SETTINGS
+    except settings.InseparableSettingsError:
+        yield FileRole.SETTINGS_OR_DATA
+
+
+def _put_back(files: FileCombination, changes: Sequence[FileChange], role: FileRole) -> FileCombination:
+    restore = {
+        FileRole.CHECK_SETTINGS: settings.restore_old_check_settings,
+        FileRole.TOOL_SETTINGS: settings.restore_old_tool_settings,
+    }.get(role)
+    restored, texts = list(files.restored), dict(files.texts)
+    for each in changes:
+        if restore and each.texts and each.new and (text := restore(each.path, *each.texts)) and text != each.texts[0]:
+            texts[each.path] = text
+        else:
+            restored += each.old_and_new_paths
+            texts.pop(each.path, None)
+    return FileCombination(tuple(restored), texts)

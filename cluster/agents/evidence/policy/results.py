@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, replace
 
+from cluster.agents.evidence.policy.file_roles import FileRole
 from cluster.agents.evidence.policy.reports import NoReportReason, RunnerReport
 from cluster.agents.policy import text
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
@@ -16,6 +17,10 @@ _BUILD_FAILURE_PATTERN = re.compile(
     r"|^error: could not compile |\[(?:build|setup) failed\]$|^CMake Error|:\d{1,9}: (?:fatal )?error: "
     r"|undefined reference to |No rule to make target |COMPILATION ERROR",
     re.MULTILINE,
+)
+_MISSING_PART_PATTERN = re.compile(
+    r"ModuleNotFoundError|Cannot find (?:module|package|source file)|undefined reference to |No rule to make target "
+    r"|No such file or directory"
 )
 _FAILURE_LINE_PATTERN = re.compile(
     r" *+(?:not ok |--- FAIL|FAIL\b|✖ |● |\d+ failing$|failures:$|=++ (?:FAILURES|ERRORS) |error\b)"
@@ -38,6 +43,7 @@ class RunResult:
         starts: how many times the command was started for this result.
         total_seconds: the total time spent on this result, including the creation of workspaces.
         start_error: the message with which the shell has refused to start the command, if it has.
+        role: the last role of the changed files that were put back for this run, if any were.
     """
 
     outcome: RunOutcome
@@ -48,6 +54,7 @@ class RunResult:
     starts: int = 0
     total_seconds: float = 0.0
     start_error: str | None = None
+    role: FileRole | None = None
 
     @property
     def passed(self) -> bool:
@@ -58,6 +65,11 @@ class RunResult:
     def failed(self) -> bool:
         """Return whether the command has failed. A run with an unknown result has neither passed nor failed."""
         return self.outcome in (RunOutcome.FAILED, RunOutcome.BUILD_FAILED)
+
+    @property
+    def lacks_part_of_build(self) -> bool:
+        """Return whether the build has failed for lack of a file or package, as opposed to an error in the code."""
+        return self.outcome is RunOutcome.BUILD_FAILED and bool(_MISSING_PART_PATTERN.search(self.output))
 
     @property
     def test_report(self) -> RunnerReport:

@@ -9,7 +9,9 @@ from __future__ import annotations
 import ast
 import json
 import re
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 
 from cluster.agents.policy.ecosystems.dependencies import find_added_packages
 from cluster.agents.policy.ecosystems.files import CHECK_SECTIONS_BY_FILE
@@ -18,6 +20,20 @@ from swoosh.text import parse_json, parse_toml
 _CONFTEST_FILE_NAME = "conftest.py"
 _PYTEST_HOOK_PATTERN = re.compile(r"(?:^|\bdef )(?:pytest_|collect_ignore)|\bautouse=True", re.MULTILINE)
 _SECTION_START_PATTERN = re.compile(r"(?m)^(?=\[)")
+_PACKAGING_SECTION_PATTERN_BY_FILE = {
+    "package.json": (
+        r"\w*[dD]ependencies\w*|name|version|overrides|resolutions|workspaces|pnpm|packageManager|engines"
+        r"|type|main|module|browser|exports|imports|types|bin|files"
+    ),
+    "pyproject.toml": (
+        r"project|dependency-groups|build-system"
+        r"|tool\.(?:uv|poetry|flit|maturin|setuptools\w*|(?:hatch|pdm)\.(?:build|version|metadata|dev-dependencies))"
+    ),
+    "setup.cfg": r"metadata|options",
+    "Cargo.toml": r"package|[\w-]*dependencies|features|lib|bin|example|bench|target|patch|workspace(?!\.lints)",
+    "composer.json": r"name|version|(?:require|autoload)(?:-dev)?|repositories",
+}
+"""Matches the sections of a manifest that say what is installed and built. Any other may configure a tool."""
 
 
 class InseparableSettingsError(Exception):
@@ -68,6 +84,44 @@ def restore_old_check_settings(path: str, before: str, after: str) -> str:
     if find_added_packages(path, before, after) or _find_fixture_names(after) - _find_fixture_names(before):
         raise InseparableSettingsError
     return before
+
+
+def restore_old_tool_settings(path: str, before: str, after: str) -> str | None:
+    """Return a manifest's new text ``after``, with all but its packaging sections taken from the old text ``before``.
+
+    Return None if nothing has changed besides those sections and the test settings.
+
+    Raises:
+        InseparableSettingsError: The file cannot be split, or the result would lack a new dependency.
+    """
+    if (packaging := _PACKAGING_SECTION_PATTERN_BY_FILE.get(_get_file_name(path))) is None:
+        raise InseparableSettingsError
+    for_tests = CHECK_SECTIONS_BY_FILE[_get_file_name(path)]
+    excluded = re.compile(rf"(?:{'|'.join([packaging, *map(re.escape, for_tests)])})(?:[.:]|\Z)")
+    old, new = _split_sections(path, before), _split_sections(path, after)
+    if not (
+        changed := [name for name in {**old, **new} if old.get(name) != new.get(name) and not excluded.match(name)]
+    ):
+        return None
+    restore = _restore_json_sections if path.endswith(".json") else _restore_ini_or_toml_sections
+    combined = restore(before, after, (*changed, *for_tests))
+    is_restored = all(_split_sections(path, combined).get(name) == old.get(name) for name in changed)
+    if not is_restored or find_added_packages(path, combined, after):
+        raise InseparableSettingsError
+    return combined
+
+
+def _split_sections(path: str, text: str) -> Mapping[str, object]:
+    if path.endswith(".json"):
+        with suppress(ValueError):
+            if isinstance(document := parse_json(text or "{}"), dict):
+                return document
+        raise InseparableSettingsError
+    sections = defaultdict[str, list[str]](list)
+    for part in _SECTION_START_PATTERN.split(text):
+        name = part.partition("]")[0].strip("[ ") if part.startswith("[") else ""
+        sections[name] += [line for line in part.splitlines() if line.strip() and not line.lstrip().startswith("#")]
+    return sections
 
 
 def _get_file_name(path: str) -> str:

@@ -57,6 +57,9 @@ _DESCRIPTION_BY_FINDING_KIND: Mapping[str, _FindingDescription] = {
     FindingKind.CHECK_UNKNOWN: _FindingDescription(48, "its effect on the tests is unknown"),
     FindingKind.TESTS_CHANGED: _FindingDescription(45, "it changes existing tests"),
     FindingKind.CI_CHANGED: _FindingDescription(42, "it changes the settings of CI"),
+    FindingKind.CHECK_MAYBE_CHANGED: _FindingDescription(
+        41, "it is unknown whether these files change how it is checked"
+    ),
     FindingKind.UNVERIFIED: _FindingDescription(40, "the agent says that it could not verify this"),
     FindingKind.ACCEPTANCE_PROVES_NOTHING: _FindingDescription(
         35, "its acceptance command already passed, and proves nothing"
@@ -73,6 +76,7 @@ _LABEL_BY_RUN_KIND: Mapping[str, str] = {
     RunKind.OLD_TESTS: "the old tests on the new code",
     RunKind.NEW_TESTS: "the new tests on the old code",
     RunKind.OLD_SETTINGS: "the work under the check's old settings",
+    RunKind.OLD_OTHER_FILES: "the new code and tests with the other files as they were",
     RunKind.ACCEPTANCE_BEFORE: "the acceptance command before the work",
     RunKind.ACCEPTANCE_AFTER: "the acceptance command after the work",
 }
