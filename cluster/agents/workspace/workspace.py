@@ -242,11 +242,13 @@ class GitWorkspace:
             return False
         with self._convert_to_repository_error("cannot be used"):
             updated = await update_lock_files(self, changes, _join_project_commands(rules))
-            set_up = dict(start.set_up)
+            set_up, failure = dict(start.set_up), None
             if rules.setup and (updated or not changes.locks):
                 before = await write_working_files_as_tree(self._create_git_runner(), self.scratch_folder, self.base)
-                with suppress(SetupFailed):  # the check reports that
+                try:
                     await self.run_setup(rules)
+                except SetupFailed as error:
+                    failure = error
                 after = await write_working_files_as_tree(self._create_git_runner(), self.scratch_folder, self.base)
                 for path, (old, new) in (await diff_tree_entries(self._create_git_runner(), before, after)).items():
                     set_up[path] = (set_up[path][0] if path in set_up and set_up[path][1] == old else old, new)
@@ -254,6 +256,8 @@ class GitWorkspace:
                 set_up.pop(lock.path, None)
             self.record = replace(self.record, start=replace(start, set_up=set_up))
             self._records.write(self.record)
+        if isinstance(failure, SetupInterrupted):  # the check reports any other failure
+            raise failure
         return True
 
     async def export_commit_to_user_repository(self, commit: str, ref: str) -> None:

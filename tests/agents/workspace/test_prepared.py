@@ -199,6 +199,21 @@ async def test_a_package_that_does_not_exist_is_the_works_fault(user):
     assert failure.type is SetupFailed
 
 
+async def test_new_packages_that_cannot_be_downloaded_are_not_the_works_fault(user):
+    workspace = await user.open(setup=SETUP)
+    inside(workspace, f"{ADD.format('pad')}; echo 'echo 502 Bad Gateway; exit 1' >~/trouble")
+    with pytest.raises(SetupInterrupted, match="502"):
+        await workspace.update_dependencies(await workspace.save_work(), WITH_UV)
+
+
+async def test_a_result_whose_interpreter_is_gone_is_not_used(user):
+    (user.home_folder / "trouble").write_text("ln -s ~/python-* .venv/python")
+    user.sh("touch ~/python-1")
+    await user.open(setup=SETUP)
+    user.sh("mv ~/python-1 ~/python-2")
+    assert inside(await user.open(setup=SETUP, task="lexer"), "readlink .venv/python").endswith("python-2")
+
+
 @pytest.mark.parametrize("own", [None, "no"])
 async def test_checks_get_ci_and_commit_hooks_do_not(user, monkeypatch, own):
     monkeypatch.setenv("CI", own) if own else monkeypatch.delenv("CI", raising=False)

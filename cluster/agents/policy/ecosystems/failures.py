@@ -36,6 +36,7 @@ _PROJECT_ERROR_PATTERN = re.compile(
     # A manifest is malformed.
     r"|JSON_?PARSE|EINVALID(?:TAGNAME|PACKAGENAME)|TOML ?(?:parse |Decode)error|Invalid (?:TOML|requirement)"
     r"|failed to (?:parse|load) manifest|--> \S*Cargo\.toml|errors parsing \S*go\.mod|Could not open requirements file"
+    r"|when parsing (?!.*node_modules)\S*package\.json"
     # The project's own code does not build.
     r"|\berror TS\d+:|^CMake Error at (?!/)|^npm \S+ path (?!.*node_modules).*\n.*command failed",
     re.IGNORECASE | re.MULTILINE,
