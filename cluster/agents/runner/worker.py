@@ -275,7 +275,10 @@ class Worker(PoolAgent):
         None of these steps needs the agent's model. Return the published submission, a request for rework, or the
         attempt's failure.
         """
-        completed = await self._retry_package_manager(attempt, saved, attempt.update_lock_files)
+        look = partial(self._raise_if_claim_lost, attempt)
+        completed = await self._retry_package_manager(
+            attempt, saved, lambda work: await_unless_stopped(self.pool.clock, attempt.update_lock_files(work), look)
+        )
         if isinstance(completed, GateRefusal):
             return await self._request_rework_or_fail(attempt, saved, "\n".join(completed.reasons))
         saved = completed
@@ -295,7 +298,7 @@ class Worker(PoolAgent):
         if examiner.will_run_check(attempt.describe_work_for_testing(saved, inspected)):
             self.say(f"tests its work on {attempt.name}")
         testing = attempt.run_checks_on_submission(examiner, saved, inspected)
-        tested = await await_unless_stopped(self.pool.clock, testing, partial(self._raise_if_claim_lost, attempt))
+        tested = await await_unless_stopped(self.pool.clock, testing, look)
         if isinstance(tested, FailureCausedByWork):
             return await self._request_rework_or_fail(
                 attempt, saved, attempt.append_possible_failure_causes(tested.reason, saved, inspected)
@@ -319,7 +322,7 @@ class Worker(PoolAgent):
         clock, pauses, look = self.pool.clock, iter(PACKAGE_MANAGER_PAUSES), partial(self._raise_if_claim_lost, attempt)
         while True:
             try:
-                return await await_unless_stopped(clock, step(saved), look)
+                return await step(saved)
             except SetupInterrupted as error:
                 if (seconds := next(pauses, None)) is None:
                     raise _PackageManagerKeepsFailing(str(error)) from None

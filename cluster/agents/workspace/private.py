@@ -109,7 +109,7 @@ def _collect_git_settings(git_folder: Path, source: SourceRepository) -> Iterato
     They begin with the source repository's own settings. They also include the global settings that depend on that
     repository's location or branch, and the settings that SWOOSH forces.
     """
-    conditional, forced = _find_include_if_setting_keys(source), _FORCED_SETTINGS | _probe_file_system(git_folder)
+    conditional, forced = _find_include_if_setting_keys(source), _FORCED_SETTINGS | probe_file_system(git_folder)
     for setting in source.settings:
         is_needed = setting.scope in ("local", "worktree") or setting.key in conditional
         if is_needed and setting.key not in forced and not _UNCOPIED_SETTINGS_PATTERN.fullmatch(setting.key):
@@ -121,22 +121,23 @@ def _collect_git_settings(git_folder: Path, source: SourceRepository) -> Iterato
         yield GitSetting("core.hookspath", str(find_hooks_folder_in_checkout(source) or git_folder / "hooks"))
 
 
-def _probe_file_system(git_folder: Path) -> dict[str, str]:
-    """Return the settings that describe the workspace's disk, found as `git init` finds them.
+def probe_file_system(folder: Path) -> dict[str, str]:
+    """Return the settings that describe the disk of ``folder``, found as `git init` finds them.
 
     The user's values describe another disk, and would hide a rename, an executable bit or a link from git.
     """
-    head, link = git_folder / "HEAD", git_folder / "probe"
-    mode, keeps_modes, has_links = head.stat().st_mode, False, False
+    file, link = folder / "probe", folder / "probe-link"
+    file.touch(exist_ok=False)
+    mode, keeps_modes, has_links = file.stat().st_mode, False, False
     with suppress(OSError):
-        head.chmod(mode ^ stat.S_IXUSR)
-        keeps_modes = head.stat().st_mode != mode and not mode & stat.S_IXUSR
-        head.chmod(mode)
+        file.chmod(mode | stat.S_IXUSR)
+        keeps_modes = file.stat().st_mode != mode
     with suppress(OSError):
-        link.symlink_to(head.name)
+        link.symlink_to(file.name)
         has_links = link.is_symlink()
         link.unlink()
-    found = {"filemode": keeps_modes, "symlinks": has_links, "ignorecase": head.with_name("hEaD").exists()}
+    found = {"filemode": keeps_modes, "symlinks": has_links, "ignorecase": (folder / "PROBE").exists()}
+    file.unlink()
     return {f"core.{name}": str(value).lower() for name, value in found.items()}
 
 

@@ -17,6 +17,7 @@ from cluster.agents.git.command import Git, GitError, join_nul_terminated
 from cluster.agents.policy.text import to_one_line
 from cluster.agents.workspace.attributes import find_falsely_modified_files
 from cluster.agents.workspace.folders import grant_owner_access
+from cluster.agents.workspace.private import probe_file_system
 
 SNAPSHOT_TRAILER = "Swoosh-Snapshot"
 """Names the commit trailer by which the submission gate recognizes a snapshot of unfinished work."""
@@ -116,7 +117,10 @@ async def _stage_and_write_tree(git: Git, scratch: Path, base: str, set_up: Mapp
             staging, "--assume-unchanged", await find_falsely_modified_files(staging, Path(temporary, "files"))
         )
         await _include_nested_repositories(staging, entries, base)
-        await staging("add", "--all", "--sparse")
+        disk = probe_file_system(Path(temporary))  # an agent or a setup script may have changed these settings
+        await staging(
+            *(word for key, value in disk.items() for word in ("-c", f"{key}={value}")), "add", "--all", "--sparse"
+        )
         if set_up:
             await _undo_setup_changes(staging, set_up)
         return await staging("write-tree")

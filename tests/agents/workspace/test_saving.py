@@ -243,3 +243,9 @@ async def test_settings_that_describe_the_users_disk_hide_no_work(user):
     saved = await user.attempt("test -L link; mv readme README; chmod +x parser.py")
     assert user.files(saved.tree) == ["README", "link", "parser.py"]
     assert user.sh(f"git ls-tree {saved.tree} parser.py").startswith("100755")
+
+
+async def test_an_agent_that_misdescribes_its_disk_loses_no_work(user):
+    settings = "git config core.ignorecase true; git config core.filemode false"
+    saved = await user.attempt(f"{settings}; mv readme README; chmod +x parser.py")
+    assert user.files(saved.tree) == ["README", "parser.py"] and "parser.py" in user.changed(saved)
