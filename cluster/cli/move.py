@@ -39,7 +39,7 @@ def move(directory: Path, at: tuple[str, ...]) -> None:
     """Move this repository's project to a cluster on servers.
 
     It writes the files of the new nodes to DIRECTORY, with all tasks, their history and all identities. From then on,
-    `swoosh up` uses those nodes instead of running its own. See docs/forges.md#invite-a-colleague.
+    `swoosh up` uses those nodes instead of running its own. See docs/forges.md#from-a-laptop-to-three-servers.
     """
     places = parse_node_addresses(at)
 

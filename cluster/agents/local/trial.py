@@ -86,8 +86,10 @@ class _TrialOutcome:
         return rules.setup == self.rules.setup if isinstance(self.trial, SetupFailed) else rules == self.rules
 
     def describe_failure(self) -> str:
-        output = str(self.trial) if isinstance(self.trial, SetupFailed) else self.trial.check.text
-        return f"{format_check_already_failing_error(self.rules)}\n{output}"
+        if isinstance(self.trial, SetupFailed):
+            advice = "Fix the cause, or name another setup command with --setup 'COMMAND'."
+            return f"`{self.rules.check}` cannot run, because {self.trial}\n{advice}"
+        return f"{format_check_already_failing_error(self.rules)}\n{self.trial.check.text}"
 
 
 @dataclass(frozen=True, slots=True)

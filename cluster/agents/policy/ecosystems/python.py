@@ -148,7 +148,9 @@ def _build_pip_install_arguments(files: ProjectFiles) -> list[str]:
     ):  # pip then refuses all that has no hash
         return words
     words += ["nox"] if find_nox_session(files) else []
-    if extra := _find_extra_with_pytest(files):
+    # An application may declare extras only to compile its requirements files, and cannot be installed itself.
+    is_application = _find_test_requirements_files(files) and not _is_installable_package(files)
+    if not is_application and (extra := _find_extra_with_pytest(files)):
         return [*words, "-e", f".[{extra}]"]
     words += ["-e", "."] if _is_installable_package(files) else []
     return [*words, "--group", group] if (group := _find_test_dependency_group(files)) else [*words, "pytest"]

@@ -74,6 +74,11 @@ def found_in(files, missing=()):
         ({"Cargo.toml": '[package]\nname="a"\n[workspace]\nmembers=["b"]'}, "cargo test --workspace", "cargo fetch"),
         ({"Gemfile": "", "bin/rails": "", "test/a_test.rb": ""}, "bin/rails test", "bundle install"),
         ({"composer.json": "{}", "phpunit.xml": ""}, "vendor/bin/phpunit", "composer install"),
+        (
+            {"pyproject.toml": PYTEST + '[project.optional-dependencies]\ndev = ["pytest"]', "requirements.txt": ""},
+            IN_VENV,
+            "install -r requirements.txt pytest",
+        ),
         ({"mix.exs": ""}, "mix test", "mix deps.get"),
         ({"Atlas.sln": ""}, "dotnet test", None),
     ],
@@ -87,6 +92,11 @@ def test_a_check_is_found_with_the_setup_that_it_needs(files, command, setup):
 def test_tests_that_fail_are_tried_again_after_a_build():
     found = all_found_in({"package.json": '{"scripts": {"test": "jest", "build": "tsc"}}'})
     assert [each.command for each in found] == ["npm test", "npm run build && npm run test"]
+
+
+@pytest.mark.parametrize(("packages", "collects"), [("whitenoise", True), ("whitenoise\ndjango-storages", False)])
+def test_static_files_are_collected_only_if_they_stay_on_this_machine(packages, collects):
+    assert ("collectstatic" in all_found_in({**DJANGO, "requirements.txt": packages})[-1].command) == collects
 
 
 def test_all_projects_in_folders_are_tested():
