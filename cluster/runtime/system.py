@@ -1,6 +1,6 @@
 """Contains everything that differs between Linux and macOS. No other module asks which system it runs on.
 
-Each function does its job on both, or says in its docstring what is missing on macOS. docs/start.md#install warns
+Each function does its job on both, or says in its docstring what is missing on macOS. docs/start.md#systems warns
 users. The code for macOS also runs on Linux, which is how it is tested. psutil and ctypes are imported only where they
 are used, because every command loads this module.
 """

@@ -125,7 +125,7 @@ def _detect_at_top_level(files: ProjectFiles, is_installed: Callable[[str], bool
         if each.ecosystem.language != first.language
     }
     omitted = tuple(each.source for each in others.values())
-    alone = list({each.command: replace(each, omitted_suites=omitted) for each in checks}.values())
+    alone = list({(each.command, each.setup): replace(each, omitted_suites=omitted) for each in checks}.values())
     return [_combine_checks([checks[0], *others.values()]), *alone] if others else alone
 
 

@@ -141,6 +141,12 @@ def _build_poetry_install_arguments(files: ProjectFiles) -> list[str]:
     return ["--extras", extra] if (extra := _find_extra_with_pytest(files)) else []
 
 
+def _build_application_install_arguments(files: ProjectFiles) -> list[str]:
+    return _build_pip_install_arguments(
+        ProjectFiles(set(files.paths) - {"setup.py"}, {**files.contents, _PYPROJECT_TOML: ""})
+    )
+
+
 def _build_pip_install_arguments(files: ProjectFiles) -> list[str]:
     words = [word for name in _find_test_requirements_files(files) for word in ("-r", name)]
     if any(
@@ -148,9 +154,7 @@ def _build_pip_install_arguments(files: ProjectFiles) -> list[str]:
     ):  # pip then refuses all that has no hash
         return words
     words += ["nox"] if find_nox_session(files) else []
-    # An application may declare extras only to compile its requirements files, and cannot be installed itself.
-    is_application = _find_test_requirements_files(files) and not _is_installable_package(files)
-    if not is_application and (extra := _find_extra_with_pytest(files)):
+    if extra := _find_extra_with_pytest(files):
         return [*words, "-e", f".[{extra}]"]
     words += ["-e", "."] if _is_installable_package(files) else []
     return [*words, "--group", group] if (group := _find_test_dependency_group(files)) else [*words, "pytest"]
@@ -263,6 +267,11 @@ TOX = Ecosystem(
     manifests=(*_MANIFEST_FILE_NAMES, *_REQUIREMENTS_FILE_GLOBS),
     caches=(_PIP_CACHE, _VIRTUALENV_CACHE),
 )
+_PIP_SETUP = replace(
+    _VENV_SETUP_TEMPLATE,
+    command="python3 -m venv --upgrade-deps .venv && .venv/bin/pip --no-input install",  # older ones lack --group
+    arguments=_build_pip_install_arguments,
+)
 PIP = Ecosystem(
     "pip",
     PYTHON,
@@ -271,15 +280,15 @@ PIP = Ecosystem(
     check=".venv/bin/python -m pytest",
     suite=_find_file_indicating_pip_tests,
     layouts=list_python_layouts(".venv/bin/python"),
-    setup=replace(
-        _VENV_SETUP_TEMPLATE,
-        command="python3 -m venv --upgrade-deps .venv && .venv/bin/pip --no-input install",  # older ones lack --group
-        arguments=_build_pip_install_arguments,
-    ),
+    setup=_PIP_SETUP,
     manifests=(*_MANIFEST_FILE_NAMES, *_REQUIREMENTS_FILE_GLOBS),
     caches=(_PIP_CACHE,),
     commands=(".venv/bin/pip", ".venv/bin/python"),  # a bare `pip` would install into the user's environment
 )
+PIP_FOR_APPLICATION = replace(
+    PIP, markers=("requirements.txt",), setup=replace(_PIP_SETUP, arguments=_build_application_install_arguments)
+)
+"""Installs only the requirements. Many applications have a pyproject.toml, but cannot be built as a package."""
 PIP_FOR_ANY_PACKAGE = replace(
     PIP, suite=_find_file_indicating_package_tests, layouts=(build_nox_layout(".venv/bin/nox"),)
 )

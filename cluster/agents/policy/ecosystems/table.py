@@ -206,6 +206,7 @@ ECOSYSTEMS = (
     python.POETRY,
     python.TOX,
     python.PIP,
+    python.PIP_FOR_APPLICATION,
     python.PYTEST,
     python.PIP_FOR_ANY_PACKAGE,
     CARGO,

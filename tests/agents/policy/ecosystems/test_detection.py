@@ -74,11 +74,6 @@ def found_in(files, missing=()):
         ({"Cargo.toml": '[package]\nname="a"\n[workspace]\nmembers=["b"]'}, "cargo test --workspace", "cargo fetch"),
         ({"Gemfile": "", "bin/rails": "", "test/a_test.rb": ""}, "bin/rails test", "bundle install"),
         ({"composer.json": "{}", "phpunit.xml": ""}, "vendor/bin/phpunit", "composer install"),
-        (
-            {"pyproject.toml": PYTEST + '[project.optional-dependencies]\ndev = ["pytest"]', "requirements.txt": ""},
-            IN_VENV,
-            "install -r requirements.txt pytest",
-        ),
         ({"mix.exs": ""}, "mix test", "mix deps.get"),
         ({"Atlas.sln": ""}, "dotnet test", None),
     ],
@@ -97,6 +92,13 @@ def test_tests_that_fail_are_tried_again_after_a_build():
 @pytest.mark.parametrize(("packages", "collects"), [("whitenoise", True), ("whitenoise\ndjango-storages", False)])
 def test_static_files_are_collected_only_if_they_stay_on_this_machine(packages, collects):
     assert ("collectstatic" in all_found_in({**DJANGO, "requirements.txt": packages})[-1].command) == collects
+
+
+def test_an_application_is_also_tried_without_installing_it():
+    first, second, _ = all_found_in(
+        {"pyproject.toml": PYTEST + "[build-system]\nrequires = []", "requirements.txt": ""}
+    )
+    assert first.setup.endswith("-r requirements.txt -e . pytest") and second.setup.endswith("requirements.txt pytest")
 
 
 def test_all_projects_in_folders_are_tested():
