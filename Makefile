@@ -346,6 +346,10 @@ bench-scheduling: $(STAMP) ## Measure how soon simulated agents finish random ta
 bench-workspaces: $(STAMP) ## Measure the time from a claim to the agent's start, compared with `git worktree add` and `npm ci` (REPOSITORY=)
 	@$(BIN)/python -m chaos workspaces $(if $(filter command,$(origin REPOSITORY)),--repository "$(REPOSITORY)")
 
+.PHONY: bench-commands
+bench-commands: $(STAMP) ## Measure the CPU time of `swoosh status`, `tasks` and `report`, compared with the last release
+	@$(BIN)/python -m chaos commands
+
 .PHONY: bench-take
 bench-take: $(STAMP) ## Measure the CPU time of `swoosh take` for 100 and 1,000 tasks, compared with `git cherry-pick`
 	@$(BIN)/python -m chaos take

@@ -23,7 +23,20 @@ import msgspec
 import uvloop
 
 from chaos import member_changes, replay
-from chaos.bench import agents, audit, core, floods, memory, pages, retention, steady, take, throughput, workspaces
+from chaos.bench import (
+    agents,
+    audit,
+    commands,
+    core,
+    floods,
+    memory,
+    pages,
+    retention,
+    steady,
+    take,
+    throughput,
+    workspaces,
+)
 from chaos.demo import book, dashboards
 from chaos.live import beats, failover, faults, fuzz, growth, rehearsal
 from chaos.live.disk import RUN_PREFIX
@@ -264,6 +277,8 @@ def _parser() -> argparse.ArgumentParser:
     option("--row", choices=agents.NAMES, nargs="+", help="measure only these; default: all")
     option("--agents", type=at_least_one, nargs="+", default=agents.POOLS, help="the pools of the row throughput")
     option("--keep", action="store_true", help="keep the repositories and the logs")
+    option = add("commands", lambda o, d: commands.conduct(o.rounds, d), "how much CPU do everyday commands take?")
+    option("--rounds", type=at_least_one, default=9)
     option = add("memory", lambda o, d: memory.conduct(o.projects, d), "do old projects take a leader's memory?")
     option("--projects", type=at_least_one, default=3_000)
     option = add("audit", lambda o, d: audit.conduct(o.merges, d), "how long does it take to verify a long history?")

@@ -8,16 +8,18 @@ regions/, not here.
 
 from __future__ import annotations
 
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
 from swoosh import windows
 from swoosh.catalog import Context, Verdict, guard, passed, refused
-from swoosh.chart import Chart, Transition
 from swoosh.facts import Body, StoredFact
 from swoosh.proposal import DEFAULT_PROJECT
 from swoosh.state import EnvironmentRegion, Identity, Policy
+
+if TYPE_CHECKING:
+    from swoosh.chart import Chart, Transition
 
 FactBodyT = TypeVar("FactBodyT", bound=Body)
 _MINOR_SEVERITIES = frozenset(

@@ -23,7 +23,6 @@ from typing import NamedTuple, Protocol
 
 import msgspec
 
-import swoosh.regions  # noqa: F401  (registers every guard, effect and input the chart names)
 from swoosh import diff, facts, limits, proposal, retention, state, submission
 from swoosh import entry as log_entry
 from swoosh.catalog import SharedRegistry, check_chart_names_registered

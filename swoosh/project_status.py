@@ -9,11 +9,11 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Iterator
-from enum import StrEnum
 from typing import Any
 
 import msgspec
 
+import swoosh.all_rules  # noqa: F401  (registers every guard, effect and input the chart names)
 from swoosh import canonical, retry_hints
 from swoosh.board_council import BoardCouncil
 from swoosh.catalog import INPUTS, Context, SharedRegistry, run_guard
@@ -26,40 +26,15 @@ from swoosh.regions.license import is_license_active
 from swoosh.settings import REVIEW_OPTIONAL, tidal_schedule
 from swoosh.state import BoardTask, ProjectRegions, Task
 from swoosh.wait_reasons import (
+    UNUSED_PROJECT_WAIT_TEXT,
+    ProjectCondition,
+    ProjectStatus,
     ResponsibleParty,
     SuggestedCommand,
     WaitReason,
     format_shortened_name_list,
     format_task_count,
 )
-
-UNUSED_PROJECT_WAIT_TEXT = "tasks, or a council"
-"""Describes what a project waits for while it has neither tasks nor a council."""
-
-
-class ProjectCondition(StrEnum):
-    """Says whether a project can continue.
-
-    A degraded project can continue. A held project accepts no work until the hold is lifted.
-    """
-
-    RUNNING = "running"
-    DEGRADED = "degraded"
-    HELD = "held"
-    CLOSED = "closed"
-    ERASED = "erased"
-
-
-class ProjectStatus(msgspec.Struct, frozen=True):
-    """Holds the condition of a project and the things that it waits for, beginning with any holds."""
-
-    condition: ProjectCondition
-    waiting_for: tuple[WaitReason, ...] = ()
-
-    @property
-    def needs_person(self) -> bool:
-        """Return whether the project waits for a person to act."""
-        return any(each.needs_person for each in self.waiting_for)
 
 
 def get_project_condition(regions: ProjectRegions) -> ProjectCondition:

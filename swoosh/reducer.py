@@ -12,6 +12,7 @@ from typing import Any, NamedTuple, Protocol
 
 import msgspec
 
+import swoosh.all_rules  # noqa: F401  (registers every guard, effect and input the chart names)
 from swoosh import decision, idempotency, invariants, limits, parts, retention, state, wal
 from swoosh.catalog import CHOICES, EFFECTS, INPUTS, Context, SharedRegistry, run_guard
 from swoosh.chart import Chart, Transition

@@ -10,11 +10,9 @@ from __future__ import annotations
 
 import base64
 import binascii
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import cache
 from typing import Any, Protocol
-
-from nacl.bindings import crypto_sign_open
-from nacl.exceptions import BadSignatureError
 
 from swoosh import canonical
 from swoosh.hashing import prefix_with_type_tag
@@ -77,11 +75,21 @@ def is_signature_valid(public_key: bytes, data: bytes, signature: str) -> bool:
     raw = _decode_signature(signature)
     if raw is None:
         return False
+    verify, bad_signature = _load_libsodium()
     try:
-        crypto_sign_open(raw + data, public_key)
-    except (BadSignatureError, ValueError, TypeError):
+        verify(raw + data, public_key)
+    except (bad_signature, ValueError, TypeError):
         return False
     return True
+
+
+@cache
+def _load_libsodium() -> tuple[Callable[[bytes, bytes], bytes], type[Exception]]:
+    """Return libsodium's verifier and its error. Most commands verify nothing, and start sooner without it."""
+    from nacl.bindings import crypto_sign_open
+    from nacl.exceptions import BadSignatureError
+
+    return crypto_sign_open, BadSignatureError
 
 
 def _build_object_bytes_to_sign(kind: str, sent: Mapping[str, Any], cluster_id: str) -> bytes:

@@ -54,6 +54,35 @@ class WaitReason(msgspec.Struct, frozen=True):
         return self.who in _HUMAN_PARTIES
 
 
+UNUSED_PROJECT_WAIT_TEXT = "tasks, or a council"
+"""Describes what a project waits for while it has neither tasks nor a council."""
+
+
+class ProjectCondition(StrEnum):
+    """Says whether a project can continue.
+
+    A degraded project can continue. A held project accepts no work until the hold is lifted.
+    """
+
+    RUNNING = "running"
+    DEGRADED = "degraded"
+    HELD = "held"
+    CLOSED = "closed"
+    ERASED = "erased"
+
+
+class ProjectStatus(msgspec.Struct, frozen=True):
+    """Holds the condition of a project and the things that it waits for, beginning with any holds."""
+
+    condition: ProjectCondition
+    waiting_for: tuple[WaitReason, ...] = ()
+
+    @property
+    def needs_person(self) -> bool:
+        """Return whether the project waits for a person to act."""
+        return any(each.needs_person for each in self.waiting_for)
+
+
 def format_task_count(count: int, adjective: str = "") -> str:
     """Format a number of tasks as words, such as ``1 task`` or ``3 rejected tasks``."""
     return " ".join(filter(None, (str(count), adjective, "task" if count == 1 else "tasks")))

@@ -15,14 +15,15 @@ from cluster.agents.copies import raise_if_copy_uses_original_cluster
 from cluster.agents.home import RepositoryHome
 from cluster.agents.names import is_file_locked_exclusively
 from swoosh.client import Client, Key, Policy
+from swoosh.client.local_reads import LoopbackTransport
 from swoosh.client.transport import HttpReply, HttpTransport, RequestNotSent, Transport
 
 RUNNING_LOCK_FILE = "running.lock"
 """Names the file in the nodes' folder that is locked while the nodes are running."""
 
 
-def open_repository_client(home: RepositoryHome, key: Key, policy: Policy | None = None) -> Client:
-    """Return a client of the repository's cluster. The caller must close it.
+def open_repository_client(home: RepositoryHome, key: Key | None, policy: Policy | None = None) -> Client:
+    """Return a client of the repository's cluster. The caller must close it. Without a key, it can only read.
 
     Raises:
         OSError, ValueError: the repository belongs to no cluster, or its files cannot be read.
@@ -36,7 +37,7 @@ def open_repository_client(home: RepositoryHome, key: Key, policy: Policy | None
         membership.endpoints,
         key=key,
         policy=policy,
-        transport=OwnNodesTransport(home, membership.endpoints, HttpTransport()),
+        transport=OwnNodesTransport(home, membership.endpoints, HttpTransport() if key else LoopbackTransport()),
     )
 
 

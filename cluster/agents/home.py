@@ -22,7 +22,6 @@ from __future__ import annotations
 
 import json
 import os
-import platform
 from collections.abc import Iterable
 from contextlib import suppress
 from functools import partial
@@ -34,7 +33,6 @@ import msgspec
 from cluster.agents.git.command import GitError, run_git_in_folder
 from cluster.agents.interfaces import AgentIdentity
 from cluster.agents.names import is_file_locked_exclusively, to_agent_name
-from cluster.agents.receipts.registry import propose_with_certificate, read_identities, register_identity
 from cluster.runtime.durable import replace_file_atomically
 from cluster.runtime.user import get_user_home_folder
 from cluster.security.secret_files import write_private_file
@@ -78,7 +76,7 @@ class ClusterMembershipFile(msgspec.Struct, frozen=True, forbid_unknown_fields=T
             f"{name} = {json.dumps(value)}\n" for name, value in msgspec.structs.asdict(self).items()
         ).encode()
 
-    def open_client(self, key: Key, policy: Policy | None = None) -> Client:
+    def open_client(self, key: Key | None, policy: Policy | None = None) -> Client:
         """Return a client that signs with ``key``, and sends the read token if there is one.
 
         The caller must close the client.
@@ -301,6 +299,10 @@ class RepositoryHome(NamedTuple):
             PermissionError: the cluster refused to register the agent. The message says why.
             Unavailable: no node responded in time.
         """
+        import platform
+
+        from cluster.agents.receipts.registry import propose_with_certificate, read_identities, register_identity
+
         key, identities = _load_or_create_key(self.get_agent_key_path(name)), await read_identities(client)
         if key.principal in identities:
             return key, identities[key.principal].name

@@ -19,14 +19,22 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto
 from pathlib import Path
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
-from cluster.agents.policy.runs import FinishedAgentRun
 from cluster.agents.policy.submissions.findings import SubmissionEvidence
-from cluster.agents.policy.submissions.gate_rules import FileChange
-from cluster.agents.policy.submissions.pushes import ALL_PATHS_PATTERNS, PushScanOptions
-from cluster.agents.policy.tasks.unmerged_dependencies import PullRequestCommitRange
 from swoosh.state import AgentInputRequest, AttemptRole, TaskRules, Usage
+
+if TYPE_CHECKING:
+    from cluster.agents.policy.runs import FinishedAgentRun
+    from cluster.agents.policy.submissions.gate_rules import FileChange
+    from cluster.agents.policy.submissions.pushes import PushScanOptions
+    from cluster.agents.policy.tasks.unmerged_dependencies import PullRequestCommitRange
+
+ALL_PATHS_PATTERNS = ("*",)
+"""These patterns match every path.
+
+They serve as the protected paths of a push when the project's rules are not available.
+"""
 
 
 class RepositoryError(Exception):

@@ -72,7 +72,7 @@ COMMAND_GROUPS = {
         "take": "take",
         "stop": "report",
         "tasks": "tasks",
-        "task": "tasks",
+        "task": "task",
         "review": "review",
         "pause": "steering",
         "resume": "steering",
@@ -110,6 +110,8 @@ _COMMON_COMMANDS = {
 
 `--help-all` lists all other commands too.
 """
+_OBJECTS_PER_COLLECTION = 50_000
+"""With Python's default, the garbage collector scans the modules again and again while they are being loaded."""
 _HELP_ALL_META_KEY = "swoosh.help_all"
 _MODULES_BY_COMMAND = {
     name: resolve_name(f".{module}", __name__) for group in COMMAND_GROUPS.values() for name, module in group.items()
@@ -160,6 +162,7 @@ class _LazyCommandGroup(click.Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if cmd_name not in _MODULES_BY_COMMAND or not find_spec(_MODULES_BY_COMMAND[cmd_name]):
             return None
+        gc.set_threshold(_OBJECTS_PER_COLLECTION)
         found: click.Command = getattr(import_module(_MODULES_BY_COMMAND[cmd_name]), cmd_name.replace("-", "_"))
         return found
 

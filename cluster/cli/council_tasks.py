@@ -4,19 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
 import click
 import msgspec
 
-from cluster.agents.actions.base import ActionError
-from cluster.agents.actions.council import (
-    VERDICTS_PER_REQUEST_MAX,
-    CouncilVerdict,
-    RecordCouncilVerdicts,
-    ReviewWindowClosed,
-)
 from cluster.agents.policy.text import to_one_line
-from cluster.cli.acting import perform_board_action
 from cluster.cli.choices import PromptChoice, prompt_for_choice
 from cluster.cli.connection import CommandConnection
 from cluster.cli.errors import run_async_command
@@ -28,6 +21,9 @@ from swoosh.client import Client, Key, Rejected
 from swoosh.council_tasks import CouncilTaskPage, CouncilTaskRow, CouncilTaskStage
 from swoosh.outcome import Code
 from swoosh.text import replace_unprintable
+
+if TYPE_CHECKING:
+    from cluster.agents.actions.council import CouncilVerdict
 
 DEFAULT_LISTED_TASKS = 50
 TASKS_PER_PAGE = 1_000
@@ -126,6 +122,8 @@ def review_council_tasks(
     """Ask the user for a verdict on each of the council's ``tasks`` that is in review, and then send all verdicts
     to the cluster together. If the user quits early, send the verdicts given so far.
     """
+    from cluster.agents.actions.council import CouncilVerdict
+
     waiting, verdicts = [each for each in tasks if each.stage is CouncilTaskStage.IN_REVIEW], []
     with suppress(click.exceptions.Exit):
         for number, task in enumerate(waiting, 1):
@@ -156,6 +154,10 @@ def send_council_verdicts(
 
     Send rejections last, since a rejection ends the review.
     """
+    from cluster.agents.actions.base import ActionError
+    from cluster.agents.actions.council import VERDICTS_PER_REQUEST_MAX, RecordCouncilVerdicts, ReviewWindowClosed
+    from cluster.cli.acting import perform_board_action
+
     ordered = sorted(verdicts, key=lambda each: each.verdict == "reject")
     for start in range(0, len(ordered), VERDICTS_PER_REQUEST_MAX):
         action, has_explained = (

@@ -32,8 +32,9 @@ from cluster.cli.project_status import (
 from cluster.cli.queries import PROJECTS_PER_PAGE, iter_project_rows, resolve_log_position
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, ClientError, Policy, Rejected
-from swoosh.project_status import ProjectCondition
+from swoosh.client.local_reads import LoopbackTransport
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
+from swoosh.wait_reasons import ProjectCondition
 
 WATCH_INTERVAL_SECONDS = 1.0
 STATUS_TIMEOUT_SECONDS = 1.8
@@ -357,7 +358,7 @@ async def _get_once_or_error(
 ) -> HealthReport | ClientError:
     # Ask only once, so that the report is current and does not wait for a node that is down.
     once = Policy(budget=timeout, attempt=timeout, pause_min=2 * timeout, pause_max=2 * timeout)
-    async with Client([endpoint], token=token, policy=once) as client:
+    async with Client([endpoint], policy=once, transport=LoopbackTransport(bearer=token)) as client:
         try:
             report: HealthReport = await client.get(path, **query)
         except ClientError as error:

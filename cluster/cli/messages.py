@@ -1,7 +1,6 @@
 """Prints a command's messages and errors. They go to standard error, so that the command's result can be piped.
 
-The library rich turns colours off if the output is not a terminal or NO_COLOR is set. rich is imported only when the
-first message is printed, so that a command without messages does not wait for the import.
+Errors are red on a terminal, unless NO_COLOR is set. Other messages do not wait for the import of the library rich.
 """
 
 from __future__ import annotations
@@ -36,7 +35,7 @@ def to_plain_text(text: str) -> Text:
 
 def print_message(text: str) -> None:
     """Print a message for the user."""
-    _create_stderr_console().print(to_plain_text(text))
+    click.echo(text_file.replace_unprintable(text).expandtabs(), err=True)
 
 
 def exit_with_error(text: str, code: int = 1) -> NoReturn:

@@ -1,22 +1,30 @@
 """Lets a command use the board of a repository whose `swoosh up` is stopped.
 
-The command starts a process that runs the repository's nodes temporarily, and shares that process with other commands.
+Reads of boards, states and records are answered from the nodes' store. For anything else, the command starts a process
+that runs the nodes temporarily, and shares that process with other commands.
 ``cluster.agents.local.temporary_nodes`` describes the process.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING
 
-from cluster.agents.connecting import OwnNodesTransport, read_temporary_node_endpoints
+from cluster.agents.connecting import OwnNodesTransport, are_own_nodes_stopped, read_temporary_node_endpoints
 from cluster.agents.home import RepositoryHome
 from cluster.agents.local.files import get_commands_lock_path
 from cluster.agents.names import has_shared_lock, is_file_locked_exclusively, try_lock_file, wait_for_file_lock
 from cluster.runtime.children import PACKAGE_ROOT, BlockingProcess, ChildProcess, StdioTarget, build_python_command
-from cluster.runtime.clock import sleep_blocking
+from cluster.runtime.clock import SystemClock, sleep_blocking
 from swoosh.client import ClientError
 from swoosh.client.local_reads import LoopbackTransport
+from swoosh.client.transport import HttpReply
+
+if TYPE_CHECKING:
+    from cluster.cli.stopped_cluster import StoppedCluster
+    from cluster.cli.stored_reads import StoredReads
 
 LOCK_POLL_SECONDS = 0.05
 
@@ -32,11 +40,54 @@ class OnDemandRepositoryNodes:
         self.home, self.endpoints = home, endpoints
         self._lock: int | None = None
         self._process: BlockingProcess | None = None
+        self._stored: tuple[StoppedCluster, StoredReads] | None = None
 
     @property
     def are_temporary_nodes_in_use(self) -> bool:
         """Return whether the command uses temporary nodes."""
         return self._lock is not None
+
+    def read_from_store(self, url: str) -> bytes | None:
+        """Answer a GET request without a node. Return None if the nodes are running, or must run to answer it."""
+        if not self._are_nodes_unused():
+            return None
+        from cluster.cli.stopped_cluster import NodesNeeded, StoppedCluster
+        from cluster.cli.stored_reads import StoredReads
+
+        with suppress(NodesNeeded, OSError):
+            if self._stored and self._stored[0].is_outdated:
+                self._close_store()
+            if self._stored is None and (lock := self._keep_nodes_from_starting()) is not None:
+                try:
+                    cluster = StoppedCluster(self.home.nodes_folder)
+                finally:
+                    os.close(lock)
+                self._stored = cluster, StoredReads(cluster.store, cluster.cluster_id, cluster.node, SystemClock())
+            if self._stored:
+                return self._stored[1].get(url)
+        return None
+
+    def _are_nodes_unused(self) -> bool:
+        home = self.home
+        is_wanted = home.is_swoosh_up_running or has_shared_lock(get_commands_lock_path(home))
+        return not is_wanted and are_own_nodes_stopped(home) and not read_temporary_node_endpoints(home)
+
+    def _keep_nodes_from_starting(self) -> int | None:
+        """Return the lock for which both `swoosh up` and temporary nodes wait, or None if one of them came first."""
+        while (lock := try_lock_file(self.home.temporary_nodes_lock_path)) is None:
+            if not self._are_nodes_unused():
+                return None
+            sleep_blocking(LOCK_POLL_SECONDS)  # another command is opening the store
+        os.ftruncate(lock, 0)  # temporary nodes that were killed have left their endpoints
+        if self._are_nodes_unused():
+            return lock
+        os.close(lock)
+        return None
+
+    def _close_store(self) -> None:
+        if self._stored:
+            self._stored[0].close()
+            self._stored = None
 
     def start(self) -> Sequence[str]:
         """Start the repository's nodes on temporary ports if necessary, and keep them running until ``close`` is
@@ -47,6 +98,7 @@ class OnDemandRepositoryNodes:
         Raises:
             ClientError: The nodes have failed.
         """
+        self._close_store()
         if self.home.is_swoosh_up_running:
             return ()
         if self._lock is None:
@@ -74,6 +126,7 @@ class OnDemandRepositoryNodes:
         If no other command uses them, wait until they have exited, so that the repository's folder can then be copied
         or moved.
         """
+        self._close_store()
         if self._lock is None:
             return
         os.close(self._lock)
@@ -88,7 +141,7 @@ class OnDemandRepositoryNodes:
 
 
 class AutoStartingNodesTransport(OwnNodesTransport):
-    """Sends a command's requests to the repository's own nodes, and starts those nodes temporarily if they are stopped.
+    """Sends a command's requests to the repository's own nodes, or serves them otherwise if those are stopped.
 
     Once the transport has reached the nodes of a running `swoosh up`, it never starts nodes. Otherwise a long-running
     command such as `swoosh log --follow` would undo `swoosh stop`.
@@ -97,6 +150,13 @@ class AutoStartingNodesTransport(OwnNodesTransport):
     def __init__(self, nodes: OnDemandRepositoryNodes, token: str | None, *, may_start: bool) -> None:
         super().__init__(nodes.home, nodes.endpoints, LoopbackTransport(), token)
         self._nodes, self._may_start = nodes, may_start
+
+    async def request(
+        self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
+    ) -> HttpReply:
+        if method == "GET" and self._may_start and (stored := self._nodes.read_from_store(url)) is not None:
+            return HttpReply(200, {"content-type": "application/json"}, stored)
+        return await super().request(method, url, headers=headers, body=body, timeout=timeout)
 
     def endpoints(self) -> Sequence[str]:
         if usual := super().endpoints():

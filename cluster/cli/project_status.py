@@ -12,8 +12,7 @@ import msgspec
 
 from swoosh.client import Client, Rejected
 from swoosh.hlc import duration_text
-from swoosh.project_status import UNUSED_PROJECT_WAIT_TEXT, ProjectCondition, ProjectStatus
-from swoosh.wait_reasons import ResponsibleParty, WaitReason
+from swoosh.wait_reasons import UNUSED_PROJECT_WAIT_TEXT, ProjectCondition, ProjectStatus, ResponsibleParty, WaitReason
 
 MAX_PROJECTS_SHOWN = 10
 

@@ -13,6 +13,7 @@ from cluster.cli.formatting import SHORT_HASH_CHARS, shorten_hash
 from cluster.cli.messages import exit_with_error
 from swoosh.client import Client
 from swoosh.client.answers import State
+from swoosh.proposal import CLUSTER
 
 if TYPE_CHECKING:
     from swoosh.chart import Chart
@@ -25,9 +26,9 @@ response.
 
 async def fetch_active_chart(client: Client) -> Chart:
     """Return the statechart that the cluster currently applies."""
-    from cluster.config import packaged_chart
+    from cluster.storage.charts import packaged_chart
 
-    named = (await client.health())["chart_hash"]
+    named = (await fetch_state_or_exit(client, CLUSTER, "Chart")).projection["Chart"]["ChartHash"]
     chart = packaged_chart().find_by_hash(named)
     if chart is None:
         exit_with_error(f"the cluster runs statechart {named}, which this version lacks; use the version of its nodes")

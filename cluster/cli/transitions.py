@@ -9,6 +9,7 @@ from typing import Any
 import click
 import msgspec
 
+import swoosh.all_rules  # noqa: F401  (registers every guard, effect and input the chart names)
 from cluster.cli.completion import complete_transition_name
 from cluster.cli.messages import exit_with_error
 from cluster.cli.output import output_option, print_result

@@ -9,10 +9,10 @@ from typing import Any
 
 from aiohttp import web
 
+from cluster.http.bodies.projects import build_status_fields
 from cluster.node.node import Node
 from cluster.storage.project_summaries import TaskSelector
-from swoosh.project_status import compute_project_status
-from swoosh.state import ProjectRegions, Regions
+from swoosh.state import Regions
 
 STATUS_READER = web.AppKey("status_reader", TaskSelector)
 """Reads as much of a project as its status needs, without loading it."""
@@ -23,9 +23,4 @@ def build_project_status_fields(node: Node, project_id: str, regions: Regions) -
 
     Return no fields for ``@cluster``, which has no such status.
     """
-    if not isinstance(regions, ProjectRegions):
-        return {}
-    status = compute_project_status(
-        node.chart, project_id, regions, node.machine.registry, node.clock.wall_us() // 1000
-    )
-    return {"condition": status.condition, "waiting_for": status.waiting_for}
+    return build_status_fields(node.chart, project_id, regions, node.machine.registry, node.clock.wall_us() // 1000)

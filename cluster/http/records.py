@@ -18,6 +18,7 @@ from aiohttp import web
 from msgspec.msgpack import Decoder
 
 from cluster.http import responses
+from cluster.http.bodies.records import build_record_page, take_page_of_records
 from cluster.http.members import MEMBER_REPORTS
 from cluster.http.request import (
     NODE_APP_KEY,
@@ -37,10 +38,6 @@ routes = web.RouteTableDef()
 REJECTIONS_CALL = PeerCall[str, list[bytes]]("/peer/rejections", None, Decoder(list[bytes]))
 DEFAULT_PAGE_SIZE = 100
 PAGE_SIZE_MAX = 1_000
-PAGE_BYTES_MAX = 1 << 20
-"""Limits the size of the records in one response, so that reads delay no other request and many responses fit into
-memory.
-"""
 
 
 class _StoredRefusalFields(msgspec.Struct):
@@ -77,32 +74,14 @@ async def _serve_record_page(request: web.Request, read: Callable[[str, int, int
         to_do = f"Begin at from={first}, or add skip_removed=true. An archive may have the earlier records."
         return responses.build_refusal_response(Code.NOT_KEPT, reason, first_seq=first, help=to_do)
     start = max(start, first)
-    found, is_whole = _take_page_of_records(read(project, start, limit + 1), limit)
+    found, is_whole = take_page_of_records(read(project, start, limit + 1), limit)
     if _accepts_ndjson(request):
         response = responses.build_ndjson_response(found)
     else:
-        page = {"records": [msgspec.Raw(data) for data in found], "next": None if is_whole else start + len(found)}
-        response = responses.build_ok_response(
-            {"project": project, **page, "first_seq": first, **build_read_origin_fields(request)}
-        )
+        page = build_record_page(project, found, start, first, is_whole=is_whole)
+        response = responses.build_ok_response(page | build_read_origin_fields(request))
     response.headers[responses.FIRST_SEQ_HEADER] = str(first)
     return response
-
-
-def _take_page_of_records(records: Iterable[bytes], limit: int) -> tuple[list[bytes], bool]:
-    """Return the first ``records`` that fit into one page, and whether all records fitted.
-
-    A page holds at most ``limit`` records and `PAGE_BYTES_MAX` bytes, but the first record is included whatever its
-    size.
-    """
-    found: list[bytes] = []
-    room = PAGE_BYTES_MAX
-    for data in records:
-        room -= len(data)
-        if len(found) == limit or (found and room < 0):
-            return found, False
-        found.append(data)
-    return found, True
 
 
 @routes.get("/decisions/{id}")

@@ -7,7 +7,6 @@ immutable, all slices show the same state.
 
 from __future__ import annotations
 
-from bisect import bisect_right
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import NamedTuple
@@ -16,7 +15,9 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import earlier, responses
-from cluster.http.project_status import STATUS_READER, build_project_status_fields
+from cluster.http.bodies.projects import build_project_row, select_page
+from cluster.http.bodies.state import build_state_fields, encode_state_chunks, parse_projection
+from cluster.http.project_status import STATUS_READER
 from cluster.http.request import (
     LINEARIZABLE,
     NODE_APP_KEY,
@@ -31,13 +32,10 @@ from cluster.http.request import (
 from cluster.node.node import Node
 from cluster.runtime.clock import Clock
 from swoosh import state
-from swoosh.errors import Malformed
-from swoosh.outcome import Code
-from swoosh.proposal import CLUSTER, project_id
+from swoosh.proposal import project_id
 
 routes = web.RouteTableDef()
 
-CONTROL_REGION_NAME = "Control"
 DEFAULT_PAGE_SIZE = 50
 PAGE_SIZE_MAX = 200
 SLICE_BYTES = 64 * 1024
@@ -68,7 +66,7 @@ async def get_state(request: web.Request) -> web.Response:
     """Respond with the regions of one project (Brief §5), either all or those listed in `projection`."""
     node = request.app[NODE_APP_KEY]
     wanted_id = parse_project_parameter(request)
-    names = _parse_projection(request.query.get("projection", ""), wanted_id)
+    names = parse_projection(request.query.get("projection", ""), wanted_id)
     await wait_for_requested_consistency(request)
     if "at" in request.query:
         past_state = await earlier.read_past_project_state(
@@ -96,10 +94,7 @@ def build_state_headers(project: state.Project) -> dict[str, str]:
 def _encode_state_prefix(node: Node, project: state.Project, index: int, consistency: str) -> bytes:
     """Encode the beginning of a state's JSON, which names the responding node and the log index."""
     head = {
-        "project": project.id,
-        "state_hash": project.state_hash,
-        "hash": project.state_hash,
-        "hlc_last": project.regions.hlc_last.hlc,
+        **build_state_fields(project),
         **build_node_origin_fields(node, consistency),
         "index": index,
     }
@@ -122,62 +117,13 @@ def _encode_state_body(
         return head + known.text
     body = build_whole_or_streamed_body(
         app[NODE_APP_KEY].clock,
-        chain((head,), _encode_state_chunks(project, names or _list_default_regions(project.regions))),
+        chain((head,), encode_state_chunks(project, names)),
     )
     if isinstance(body, bytes):
         cache[key] = EncodedState(project.state_hash, body[len(head) :])
         if len(cache) > CACHED_STATES_MAX:
             del cache[next(iter(cache))]
     return body
-
-
-def _list_default_regions(regions: state.Regions) -> list[str]:
-    """Return the names of the regions that `GET /state` shows if the query names none.
-
-    These are the regions that the state hash covers, plus a project's `Control` region, which is derived from them.
-    """
-    names = state.SERVED_REGION_NAMES[type(regions)]
-    shown = [names[name] for name in state.get_regions_in_use(regions)]
-    return [*shown, CONTROL_REGION_NAME] if isinstance(regions, state.ProjectRegions) else shown
-
-
-def _list_known_regions(kind: type[object]) -> list[str]:
-    return [*state.SERVED_REGION_NAMES[kind].values(), *([CONTROL_REGION_NAME] if kind is state.ProjectRegions else [])]
-
-
-def _parse_projection(text: str, project: str) -> list[str]:
-    """Parse a comma-separated list of region names, ignoring case."""
-    if not text:
-        return []
-    known = _list_known_regions(state.get_regions_type(project))
-    folded = {name.lower(): name for name in known}
-    asked = [name.strip() for name in text.split(",") if name.strip()]
-    unknown = [name for name in asked if name.lower() not in folded]
-    if unknown:
-        reason = f"no region {unknown[0][:64]!r}; there are {', '.join(known)}"
-        raise Malformed(reason, Code.UNKNOWN_PROJECTION)
-    return list(dict.fromkeys(folded[name.lower()] for name in asked))
-
-
-def _encode_state_chunks(project: state.Project, names: Sequence[str]) -> Iterator[bytes]:
-    """Yield a project's state as chunks of JSON: the hashes of its regions, and the regions listed in ``names``.
-
-    The chunks continue the JSON that `_encode_state_prefix` begins.
-    """
-    hashes = {"region_hashes": project.region_hashes, "collections": state.list_collection_paths(project)}
-    yield msgspec.json.encode(hashes)[1:-1]
-    opening = b',"projection":{'
-    for name in names:
-        yield opening + msgspec.json.encode(name) + b":"
-        yield from _encode_region(project, name)
-        opening = b","
-    yield b"}}"
-
-
-def _encode_region(project: state.Project, name: str) -> Iterable[bytes]:
-    if name == CONTROL_REGION_NAME:
-        return (msgspec.json.encode(state.derive_control_flags(state.as_project(project.regions))),)
-    return state.iter_region_json_chunks(project.regions, name)
 
 
 def build_whole_or_streamed_body(clock: Clock, pieces: Iterable[bytes]) -> bytes | AsyncIterator[bytes]:
@@ -225,30 +171,11 @@ async def get_projects(request: web.Request) -> web.Response:
     if after:
         project_id(after)
     await wait_for_requested_consistency(request)
-    matching, search = node.machine.project_ids(), request.query.get("search", "")
-    if search:
-        matching = [name for name in matching if search in name]
-    ids = matching[bisect_right(matching, after) :]
+    names, paging = select_page(node.machine.project_ids(), request.query.get("search", ""), after, limit)
     rows, seen = [], build_read_origin_fields(request)  # read first, so that a reader misses nothing after this index
-    for name in ids[:limit]:
+    for name in names:
         await node.clock.sleep(0)
         project = await request.app[STATUS_READER].read(name)
         if project is not None:
-            rows.append(_build_project_row(project) | build_project_status_fields(node, project.id, project.regions))
-    total = len(matching) - (search in CLUSTER)
-    following = rows[-1]["project"] if len(ids) > limit else None
-    return responses.build_ok_response({"projects": rows, "next": following, "total": total, **seen})
-
-
-def _build_project_row(project: state.Project) -> dict[str, object]:
-    names = state.SERVED_REGION_NAMES[type(project.regions)]
-    regions = ((names[name], region) for name, region in state.get_regions_in_use(project.regions).items())
-    return {
-        "project": project.id,
-        "state_hash": project.state_hash,
-        "seq": project.seq,
-        "record_hash": project.wal_head,
-        "hlc_last": project.regions.hlc_last.hlc,
-        "quarantined": project.quarantined,
-        "phases": {served: region.phase for served, region in regions if isinstance(region, state.StateRegion)},
-    }
+            rows.append(build_project_row(node.chart, project, node.machine.registry, node.clock.wall_us() // 1000))
+    return responses.build_ok_response({"projects": rows, **paging, **seen})

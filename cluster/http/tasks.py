@@ -13,18 +13,21 @@ from typing import Any
 import msgspec
 from aiohttp import web
 
+from cluster.agents.policy.views.slices import run_with_event_loop_pauses
 from cluster.http import responses
 from cluster.http.board import (
-    count_tasks_by_state,
-    list_first_tasks_per_state,
     load_board_snapshot,
     read_requested_project_with_board,
+)
+from cluster.http.bodies.board import (
+    build_council_task_page,
+    count_tasks_by_state,
+    list_first_tasks_per_state,
 )
 from cluster.http.request import NODE_APP_KEY, build_read_origin_fields, parse_int_parameter
 from cluster.runtime.clock import Clock
 from swoosh import state
 from swoosh.client.check_status import get_merged_check_status
-from swoosh.council_tasks import CouncilTaskLister, CouncilTaskPage
 from swoosh.merkle import MerkleMap
 
 routes = web.RouteTableDef()
@@ -75,20 +78,9 @@ async def get_council_tasks(request: web.Request) -> web.Response:
         parse_int_parameter(request, "offset", 0),
     )
     project = await read_requested_project_with_board(request)
-    regions, as_of = state.as_project(project.regions), build_read_origin_fields(request)
-    tasks = CouncilTaskLister(project.id, regions, node.machine.registry)
-    if "task" in request.query:
-        names = [request.query["task"]]
-    else:
-        keys = []
-        for position, key in enumerate(tasks.iter_sort_keys()):
-            if position % TASKS_PER_SLICE == TASKS_PER_SLICE - 1:
-                await node.clock.sleep(0)
-            keys.append(key)
-        names = [name for _, _, name in nsmallest(offset + limit, keys)[offset:]]
-    total = len(regions.execution.tasks) + len(regions.results.entries)
-    page = CouncilTaskPage(tuple(filter(None, map(tasks.get, names))), total, regions.results.removed)
-    return responses.build_ok_response({"project": project.id, **msgspec.structs.asdict(page), **as_of})
+    as_of = build_read_origin_fields(request)
+    building = build_council_task_page(project, node.machine.registry, request.query.get("task"), offset, limit)
+    return responses.build_ok_response(await run_with_event_loop_pauses(building, node.clock.sleep) | as_of)
 
 
 async def _group_tasks_by_state(plan: MerkleMap[state.Task], clock: Clock) -> dict[str, list[str]]:

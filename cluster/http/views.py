@@ -19,8 +19,10 @@ from cluster.http import earlier, responses
 from cluster.http.board import (
     load_board_snapshot,
     read_requested_project_with_board,
-    require_project_can_have_board,
     scan_projects_with_boards,
+)
+from cluster.http.bodies.board import (
+    require_project_can_have_board,
 )
 from cluster.http.request import (
     NODE_APP_KEY,

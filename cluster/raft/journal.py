@@ -226,6 +226,10 @@ class Journal(pysyncobj.journal.Journal):
             exits.exit_fatally(ExitCode.ROLLED_BACK, "this store was restored to an earlier state", next=REJOIN_ADVICE)
         return meta
 
+    def has_commands_after(self, index: int) -> bool:
+        """Return whether the log has entries after ``index``, other than Raft's no-ops."""
+        return any(self.get_entry(at)[0] != _NO_OP_COMMAND for at in range(index + 1, self.last_index + 1))
+
     def move_into_checkpoint(self, kv: KeyValue, index: int, term: int) -> None:
         """Turn ``kv``, a checkpoint of a peer's store taken at the entry (`index`, `term`), into this node's own store.
 

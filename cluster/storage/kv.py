@@ -30,6 +30,7 @@ from typing import Any, NoReturn
 
 import msgspec
 from rocksdict import (
+    AccessType,
     BlockBasedIndexType,
     BlockBasedOptions,
     BottommostLevelCompaction,
@@ -154,7 +155,7 @@ class RocksKeyValue:
     Call `create` once for a new node, and `open` at every start.
     """
 
-    def __init__(self, path: Path, *, create: bool) -> None:
+    def __init__(self, path: Path, *, create: bool, read_only: bool = False) -> None:
         self.path = path
         self.staging = path / "checkpoint"
         """Checkpoints are made here first, because hard links work inside the store's directory, whatever the operator
@@ -168,7 +169,8 @@ class RocksKeyValue:
             families[family].add_compact_on_deletion_collector_factory(0, 0, _COMPACTION_DELETED_SHARE)
         try:
             endless_records.invalidate_records_that_hang_rocksdb(path)
-            self._db = Rdict(str(path), _build_options(create), column_families=families)
+            access = AccessType.read_only(error_if_log_file_exist=False) if read_only else AccessType.read_write()
+            self._db = Rdict(str(path), _build_options(create), column_families=families, access_type=access)
         except Exception as error:
             exit_on_open_error(path, error)
         # Callers go before flushes and compactions. But these need their share of a busy core, not only its idle time:
@@ -201,6 +203,14 @@ class RocksKeyValue:
                 "`swoosh serve --rejoin` makes another, which the members must accept"
             )
         return cls(path, create=False)
+
+    @classmethod
+    def open_read_only(cls, path: Path) -> RocksKeyValue:
+        """Open the store of a stopped node without locking it. Later changes to the store are not seen.
+
+        No node may start during this call, because rocksdict rewrites the file with its settings even so.
+        """
+        return cls(path, create=False, read_only=True)
 
     def get(self, family: ColumnFamily, key: bytes) -> bytes | None:
         try:

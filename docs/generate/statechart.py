@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-import swoosh.regions  # noqa: F401  (registers what the chart names)
+import swoosh.all_rules  # noqa: F401  (registers what the chart names)
 from docs.generate.docstrings import read_summary
 from docs.generate.markdown import format_code_list, render_page, render_table
 from swoosh import state

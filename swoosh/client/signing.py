@@ -1,26 +1,20 @@
 """Holds a caller's private key, and signs proposals, batches, facts and votes with it.
 
 Keys are Ed25519, stored as PKCS #8 PEM without a passphrase. swoosh/signing.py defines the bytes that are signed, and
-this module must never build a preimage of its own.
+this module must never build a preimage of its own. Programs that only read never load the library cryptography.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
-
-from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from cryptography.hazmat.primitives.serialization import (
-    Encoding,
-    NoEncryption,
-    PrivateFormat,
-    load_pem_private_key,
-)
+from typing import TYPE_CHECKING, Any
 
 from swoosh import principal, signing, statements
 from swoosh.client.answers import Invalid
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 
 class Key:
@@ -38,11 +32,15 @@ class Key:
     @classmethod
     def generate(cls) -> Key:
         """Generate a random key with the cryptography library."""
+        from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
         return cls(Ed25519PrivateKey.generate())
 
     @classmethod
     def from_seed(cls, seed: bytes) -> Key:
         """Derive a key from 32 secret bytes (RFC 8032 §5.1.5), for repeatable tests and simulations."""
+        from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
         return cls(Ed25519PrivateKey.from_private_bytes(seed))
 
     @classmethod
@@ -52,6 +50,10 @@ class Key:
         Raises:
             Invalid: the text is not an unencrypted Ed25519 private key.
         """
+        from cryptography.exceptions import UnsupportedAlgorithm
+        from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+        from cryptography.hazmat.primitives.serialization import load_pem_private_key
+
         try:
             private = load_pem_private_key(pem, password=None)
         except (ValueError, TypeError, UnsupportedAlgorithm) as error:
@@ -75,6 +77,8 @@ class Key:
 
     def pem(self) -> bytes:
         """Return the key as unencrypted PKCS #8 PEM. Write it only to a file with mode 0600."""
+        from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+
         return self._private.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
 
     def sign_proposal(self, proposal: Mapping[str, Any], cluster_id: str) -> dict[str, Any]:

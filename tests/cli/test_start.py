@@ -8,12 +8,13 @@ import sys
 import click
 import pytest
 
-from cluster.cli import main
+from cluster.cli import main, output
 from tests.helpers.terminal import swoosh
 
 HEAVY = {
     *("aiohttp", "markdown_it", "mcp", "nats", "prometheus_client", "psutil", "pysyncobj", "rich.progress"),
     *("rocksdict", "structlog", "cluster.config", "cluster.agents.adapters", "cluster.agents.workspace"),
+    *("cryptography", "nacl", "pygments.lexer", "yaml", "swoosh.all_rules", "cluster.shhh.policy"),
 }
 LISTS_MODULES = """
 import atexit, pathlib, sys
@@ -43,9 +44,10 @@ def url(operator):
     return operator.url
 
 
-async def test_listing_tasks_loads_nothing_heavy(url, tmp_path):
-    printed, modules = await asyncio.to_thread(started, tmp_path, "tasks", "--endpoint", url)
-    assert "lexer" in printed
+@pytest.mark.parametrize(("command", "expected"), [("tasks", "lexer"), ("status", "n1")])
+async def test_everyday_commands_load_nothing_heavy(url, tmp_path, command, expected):
+    printed, modules = await asyncio.to_thread(started, tmp_path, command, "--endpoint", url)
+    assert expected in printed
     assert not modules & HEAVY, "import it inside the function that needs it; `python -X importtime` shows who loads it"
 
 
@@ -101,3 +103,11 @@ def test_without_a_node_completion_is_silent_and_asks_nobody(monkeypatch):
     monkeypatch.setattr("cluster.cli.connection.Client", None)
     done = swoosh(prog_name="swoosh", env=completing("swoosh", "task", "show", "--endpoint", url, "p"))
     assert (done.exit_code, done.output.strip()) == (0, "")
+
+
+def test_a_plain_table_looks_as_rich_prints_it(capsys):
+    columns, rows = ("TASK", "AGENT", "WHAT"), [("a-long-name", "", "[b]two words"), ("b", "ada", "")]
+    output.print_table(columns, rows)
+    plain = capsys.readouterr().out
+    output._print_wrapped_table(columns, rows, None)
+    assert plain == capsys.readouterr().out

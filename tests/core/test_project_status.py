@@ -8,7 +8,8 @@ import pytest
 from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from swoosh.outcome import Accepted
-from swoosh.project_status import ProjectCondition, ResponsibleParty, compute_project_status
+from swoosh.project_status import ResponsibleParty, compute_project_status
+from swoosh.wait_reasons import ProjectCondition
 from tests.helpers.charts import released_chart
 
 

@@ -188,7 +188,7 @@ async def test_only_a_few_waiting_reads_start_in_each_turn_of_the_loop(
 
 async def test_a_page_of_large_records_is_shorter(desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
     await a_history(desk, ask)
-    monkeypatch.setattr(records, "PAGE_BYTES_MAX", 1)
+    monkeypatch.setattr("cluster.http.bodies.records.PAGE_BYTES_MAX", 1)
     seen, following = [], 1
     while following is not None:
         page = (await ask.get(f"/wal?project=@cluster&from={following}")).body

@@ -1,4 +1,4 @@
-"""After `swoosh stop`, commands start the repository's nodes for as long as they need them."""
+"""After `swoosh stop`, commands read the nodes' store, or start the nodes for as long as they need them."""
 
 import json
 import signal
@@ -42,6 +42,12 @@ def tasks(ada, top=None):
 def test_the_command_in_the_report_works_and_the_next_report_knows_it(ada):
     ada.tries(f"{ada.up} --agent claude --count 1 --approvals 0 --sandbox off --until-done")
     (need,) = json.loads(ada.sh("swoosh report -o json"))["needs_you"]
+    log = home(ada.top).nodes_folder / "node-1.log"
+    logged = log.read_bytes()
+    assert tasks(ada) == {"docs"} and "In which language?" in ada.sh(
+        "swoosh task show docs && swoosh queue && swoosh log"
+    )
+    assert log.read_bytes() == logged, "no node has run"
     answered = ada.tries(need["commands"][0])
     assert answered.returncode == 0 and "go on when you start it" in answered.stderr, answered.stderr
     assert not runs_nodes(ada.top) and ada.states() == {"docs": "OPEN"}
@@ -76,7 +82,7 @@ def test_a_copy_has_a_board_of_its_own_and_a_damaged_one_says_why(ada):
     assert agent.wait() and "start it with `swoosh up`" in agent.read_log()
     assert tasks(ada, copy) == {"docs", "copied"} and ada.states() == {"docs": "OPEN"}
     (home(copy).nodes_folder / "genesis.json").unlink()
-    failed = ada.tries("swoosh tasks", copy)
+    failed = ada.tries("swoosh task add Lost", copy)
     assert failed.returncode == 1 and "cannot be opened" in failed.stderr and "genesis" in failed.stderr
     assert not runs_nodes(copy)
 

@@ -166,12 +166,12 @@ async def try_read_board(home: RepositoryHome) -> FullBoardSnapshot | None:
     temporary, policy = tuple(read_temporary_node_endpoints(home)), Policy(budget=BOARD_READ_TIMEOUT_SECONDS)
     if are_own_nodes_stopped(home) and not (temporary or home.is_swoosh_up_running):
         return None
-    membership, key = home.read_membership(), home.load_signing_key()
+    membership = home.read_membership()
     with suppress(ClientError):
         client = (
-            replace(membership, endpoints=temporary).open_client(key, policy)
+            replace(membership, endpoints=temporary).open_client(None, policy)
             if temporary
-            else open_repository_client(home, key, policy)
+            else open_repository_client(home, None, policy)
         )
         async with client:
             return await Board(client, membership.project).snapshot()

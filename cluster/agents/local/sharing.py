@@ -16,9 +16,10 @@ from cluster.agents.git.branches import SharedBranches
 from cluster.agents.git.command import GitError, does_git_command_succeed, run_git_in_folder
 from cluster.agents.git.remote import RefUpdate
 from cluster.agents.home import RepositoryHome
+from cluster.agents.interfaces import ALL_PATHS_PATTERNS
 from cluster.agents.local.files import get_listen_address_path
 from cluster.agents.local.records import load_run_record
-from cluster.agents.policy.submissions.pushes import ALL_PATHS_PATTERNS, PushScanOptions
+from cluster.agents.policy.submissions.pushes import PushScanOptions
 from cluster.runtime.durable import replace_file_atomically
 
 IpAddress = IPv4Address | IPv6Address

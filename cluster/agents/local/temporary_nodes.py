@@ -1,9 +1,10 @@
-"""Runs a repository's nodes for the commands that need its board while `swoosh up` is stopped.
+"""Runs a repository's nodes for the commands that need them while `swoosh up` is stopped.
 
 This is a process of its own, which all such commands share. It ends with the last of them, or when `swoosh up` starts.
 Locks tell it both, so that also holds if a command is killed:
 
-    temporary.lock    this process holds it, and writes the nodes' endpoints into it
+    temporary.lock    this process holds it, and writes the nodes' endpoints into it;
+                      a command that only reads holds it while it opens the store
     commands.lock     each of the commands holds a shared lock on it
 
 The nodes listen on loopback, and not on their usual ports. Agents and other machines may be waiting at those, and would

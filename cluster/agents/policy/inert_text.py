@@ -9,8 +9,6 @@ from __future__ import annotations
 
 import re
 
-from cluster.agents.policy.scrubbing import SecretScrubber
-
 ZERO_WIDTH_SPACE = "\N{ZERO WIDTH SPACE}"
 _CLOSING_KEYWORD_TAIL_PATTERN = r"(?:los|ix|esolv|mplement|eopen)(?:e?[sd]?|ing)"
 _ISSUE_REFERENCE_PATTERN = r"[^\s#!]{0,200}?(?:[#!]\W{0,3}\d|://|[a-z]-\d|issue:\d|/(?:issues|work_items|pulls?)/\d)"
@@ -41,6 +39,8 @@ def sanitize_for_forge(text: str) -> str:
     The result suits titles and commit messages. Call this function last, on whole lines, because cutting or joining the
     result can form a new keyword or command. Calling it twice does no harm.
     """
+    from cluster.agents.policy.scrubbing import SecretScrubber
+
     return _FORGE_TRIGGER_PATTERN.sub(
         rf"\g<0>{ZERO_WIDTH_SPACE}", SecretScrubber().redact_secrets(text.replace(ZERO_WIDTH_SPACE, ""))
     )

@@ -10,10 +10,12 @@ import re
 import unicodedata
 from collections.abc import Sequence
 from functools import cache
+from typing import TYPE_CHECKING
 
-from cluster.shhh.policy import BUILT_IN
-from cluster.shhh.scanner import Scanner
 from swoosh.text import replace_unprintable
+
+if TYPE_CHECKING:
+    from cluster.shhh.scanner import Scanner
 
 LINES, CHARS = 12, 1_000
 SHORT_LINE_CHARS_MAX = 160
@@ -26,6 +28,9 @@ _TERMINAL_ESCAPE_PATTERN = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]
 @cache
 def get_secret_scanner() -> Scanner:
     """Return the scanner that finds secrets with the built-in policy."""
+    from cluster.shhh.policy import BUILT_IN
+    from cluster.shhh.scanner import Scanner
+
     return Scanner(BUILT_IN)
 
 

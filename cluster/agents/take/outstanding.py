@@ -18,7 +18,6 @@ from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.status.result import ChangeSize, WorkMissingFromUserBranch
 from cluster.agents.policy.text import format_path_list
 from cluster.agents.take.manual_merge import build_manual_merge_advice
-from cluster.agents.take.untaken import compare_with_target
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import MergeQueue, TaskRules, TaskState
 
@@ -32,6 +31,8 @@ async def read_work_missing_from_user_branch(
 
     Raise ``RepositoryError`` if git fails, or if the remote is unavailable.
     """
+    from cluster.agents.take.untaken import compare_with_target
+
     rules = board.rules
     try:
         change = await compare_with_merged_work(home, rules)

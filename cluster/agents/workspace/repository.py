@@ -21,6 +21,7 @@ from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, Git, GitError
 from cluster.agents.git.dependencies import commit_unmerged_dependencies, find_own_change_base
 from cluster.agents.git.remote import PushContentRefused, PushNotCompleted, RefUpdate, RemoteAccessRefused
 from cluster.agents.interfaces import (
+    ALL_PATHS_PATTERNS,
     AgentIdentity,
     DependencyMergeMissing,
     GateRefusal,
@@ -33,7 +34,7 @@ from cluster.agents.interfaces import (
 )
 from cluster.agents.names import try_lock_agent_name
 from cluster.agents.policy.merging.target import format_missing_merge_question, list_attempt_start_branches
-from cluster.agents.policy.submissions.pushes import ALL_PATHS_PATTERNS, PushScanOptions
+from cluster.agents.policy.submissions.pushes import PushScanOptions
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line
 from cluster.agents.workspace import resources
 from cluster.agents.workspace.discarded import DiscardedTargetTips

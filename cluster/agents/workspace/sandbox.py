@@ -17,7 +17,6 @@ from enum import Enum, auto
 from pathlib import Path
 
 from cluster.agents.credentials import FORGE_CREDENTIALS
-from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
 from cluster.agents.home import (
     OUTSIDE_KEYS_FOLDER,
     ClusterMembershipFile,
@@ -39,8 +38,8 @@ from cluster.runtime.children import ChildProcess, ProcessGroupMode, StdioTarget
 from cluster.runtime.user import get_user_home_folder
 from swoosh.hashing import compute_hex_digest
 
-FORGE_CREDENTIAL_VARIABLES = (*TOKEN_VARIABLES, "SSH_AUTH_SOCK", "SSH_ASKPASS", "GIT_ASKPASS")
-"""Lists the environment variables that give access to a forge.
+GIT_CREDENTIAL_VARIABLES = ("SSH_AUTH_SOCK", "SSH_ASKPASS", "GIT_ASKPASS")
+"""Lists the environment variables that give access to a forge, besides those with its tokens.
 
 A strict sandbox removes them from a command's environment.
 """
@@ -173,7 +172,11 @@ class Sandbox:
     @property
     def removed_variables(self) -> tuple[str, ...]:
         """Return the environment variables that a sandboxed command does not get."""
-        return (*FORGE_CREDENTIAL_VARIABLES, "TMPDIR", "TMP", "TEMP") if self.mode is SandboxMode.STRICT else ()
+        if self.mode is not SandboxMode.STRICT:
+            return ()
+        from cluster.agents.forges.registry import TOKEN_VARIABLES
+
+        return (*TOKEN_VARIABLES, *GIT_CREDENTIAL_VARIABLES, "TMPDIR", "TMP", "TEMP")
 
     def wrap_command(
         self, words: Sequence[str] = (), writable: Sequence[Path] = (), hidden: Sequence[Path] = ()
@@ -367,6 +370,8 @@ def _list_forge_token_paths() -> Iterator[Path]:
 
 
 def _list_forge_login_paths() -> Iterator[Path]:
+    from cluster.agents.forges.registry import FORGES
+
     for forge in FORGES.values():
         yield from (get_user_config_folder().parent / name for name in forge.login_folders)
         yield from _read_paths_from_variables(forge.login_variables)

@@ -8,32 +8,4 @@ STUCK until a person opens it again. If a council works on the board, ``councils
 only a step of its cycle accepts work.
 
 Each file has the inputs, guards and effects of one subject. ``fields`` and ``tasks`` have what most of them need.
-Importing this package registers all of them.
 """
-
-from swoosh.regions.board import (  # noqa: F401
-    adding,
-    attempts,
-    checks,
-    claims,
-    councils,
-    editing,
-    following,
-    forge_events,
-    merge_warnings,
-    merges,
-    messages,
-    pools,
-    pull_requests,
-    pushes,
-    questions,
-    removal,
-    retries,
-    returns,
-    settings,
-    stopping,
-    submissions,
-    target,
-    usage,
-    verdicts,
-)

@@ -16,12 +16,6 @@ from cluster.agents.policy.paths import matches_path_patterns
 from cluster.agents.policy.submissions.gate_rules import CI_FILE_PATTERNS, fit_notes_to_board_limits
 from cluster.agents.policy.text import format_path_list, sanitize_last_lines, sanitize_text, to_one_line, to_short_line
 
-ALL_PATHS_PATTERNS = ("*",)
-"""These patterns match every path.
-
-They serve as the protected paths of a push when the project's rules are not available.
-"""
-
 _CI_EXECUTED_FILE_PATTERNS = (
     *CI_FILE_PATTERNS,
     "/.github/actions",

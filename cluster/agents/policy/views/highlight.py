@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from enum import StrEnum
 from functools import cache, lru_cache
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
-from pygments.lexer import Lexer
-from pygments.lexers import find_lexer_class_by_name, find_lexer_class_for_filename
 from pygments.token import Comment, Generic, Keyword, Name, Number, Operator, String, _TokenType
-from pygments.util import ClassNotFound
 
 from swoosh.text import replace_unprintable
+
+if TYPE_CHECKING:
+    from pygments.lexer import Lexer
 
 HIGHLIGHTED_LINE_CHARS_MAX = 1_000
 
@@ -120,6 +120,9 @@ def _get_token_style(kind: _TokenType) -> SyntaxStyle:
 
 @lru_cache(maxsize=256)
 def _find_lexer_by_language(language: str) -> Lexer | None:
+    from pygments.lexers import find_lexer_class_by_name
+    from pygments.util import ClassNotFound
+
     try:
         return find_lexer_class_by_name(language)()
     except ClassNotFound:
@@ -128,5 +131,7 @@ def _find_lexer_by_language(language: str) -> Lexer | None:
 
 @lru_cache(maxsize=1_024)
 def _find_lexer_by_filename(filename: str) -> Lexer | None:
+    from pygments.lexers import find_lexer_class_for_filename
+
     found = find_lexer_class_for_filename(filename) if filename else None
     return found() if found else None
