@@ -45,7 +45,7 @@ class Result(msgspec.Struct, frozen=True):
     """All commands, and whether each is within its limit."""
 
     rows: list[Row]
-    verdict: RunVerdict
+    ending: RunVerdict
 
 
 class Installation:

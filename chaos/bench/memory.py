@@ -7,11 +7,11 @@ idle. It has a retention period that has not ended for any. It is measured with 
 from __future__ import annotations
 
 import asyncio
-import time
 from pathlib import Path
 
 import aiohttp
 import msgspec
+import psutil
 
 from chaos.live.generator import name_of
 from chaos.live.growth import MIB, PATIENCE, SETTLED_SECONDS, wait_until_booted
@@ -38,7 +38,7 @@ class Measurement(msgspec.Struct, frozen=True):
     Attributes:
         written_mib: right after the last project was written, with full caches and write buffers.
         polled_mib: after a restart, a poll of WHOOSH's lists and a sweep.
-        first_poll_s: how long that poll took, which builds the indexes.
+        first_poll_cpu_s: the node's CPU time during that poll, which builds the indexes.
         loads: how many projects were loaded until then, apart from ``@cluster``.
         walked_mib: after callers have then read every board.
     """
@@ -46,7 +46,7 @@ class Measurement(msgspec.Struct, frozen=True):
     projects: int
     written_mib: int
     polled_mib: int
-    first_poll_s: float
+    first_poll_cpu_s: float
     loads: int
     walked_mib: int
 
@@ -57,7 +57,7 @@ class Result(msgspec.Struct, frozen=True):
     few: Measurement
     many: Measurement
     ratio: float
-    verdict: RunVerdict
+    ending: RunVerdict
 
 
 async def conduct(projects: int, directory: Path) -> Result:
@@ -117,10 +117,11 @@ async def _measure(cluster: LiveCluster, projects: int) -> Measurement:
             for number in range(first, projects, WALKERS):
                 await read(f"/board/excerpt?each=1&project={name_of(number)}")
 
-        began = time.monotonic()
+        process = psutil.Process(cluster.pid(node))
+        began = sum(process.cpu_times()[:2])
         for path in POLLED_PATHS:
             await read(path)
-        poll_seconds = round(time.monotonic() - began, 1)
+        poll_seconds = round(sum(process.cpu_times()[:2]) - began, 1)
         if (listed := msgspec.json.decode(await read("/api/v1/tasks"))["total"]) != projects * len(TASKS):
             raise ExpectationFailed(f"{projects} projects list {listed} tasks")
         await asyncio.sleep(3 * SWEEP_INTERVAL_SECONDS * (1 + projects / PROJECTS_PER_SWEEP))

@@ -11,8 +11,10 @@ import cluster.runtime.signals  # noqa: F401  (it takes them)
 # isort: split
 import atexit
 import gc
+import sys
 from importlib import import_module
 from importlib.util import find_spec, resolve_name
+from types import ModuleType
 
 import click
 from click.shell_completion import CompletionItem
@@ -110,8 +112,6 @@ _COMMON_COMMANDS = {
 
 `--help-all` lists all other commands too.
 """
-_OBJECTS_PER_COLLECTION = 50_000
-"""With Python's default, the garbage collector scans the modules again and again while they are being loaded."""
 _HELP_ALL_META_KEY = "swoosh.help_all"
 _MODULES_BY_COMMAND = {
     name: resolve_name(f".{module}", __name__) for group in COMMAND_GROUPS.values() for name, module in group.items()
@@ -162,9 +162,20 @@ class _LazyCommandGroup(click.Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if cmd_name not in _MODULES_BY_COMMAND or not find_spec(_MODULES_BY_COMMAND[cmd_name]):
             return None
-        gc.set_threshold(_OBJECTS_PER_COLLECTION)
-        found: click.Command = getattr(import_module(_MODULES_BY_COMMAND[cmd_name]), cmd_name.replace("-", "_"))
+        found: click.Command = getattr(_import_command(_MODULES_BY_COMMAND[cmd_name]), cmd_name.replace("-", "_"))
         return found
+
+
+def _import_command(module: str) -> ModuleType:
+    """Import a command's module, and keep the garbage collector from scanning all that it loads again and again."""
+    if module in sys.modules:
+        return import_module(module)
+    gc.disable()
+    try:
+        return import_module(module)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def _print_full_help(ctx: click.Context, _: click.Parameter, is_given: bool) -> None:

@@ -14,7 +14,6 @@ from cluster.agents.local.files import get_run_record_path, get_up_log_path
 from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.reports.report import RunRecord, RunReport, RunState, build_run_report
 from cluster.agents.policy.views.source import BoardViewInputs
-from cluster.agents.take.manual_merge import build_manual_merge_advice
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, ClientError, Policy
 from swoosh.client.task_index import find_changed_tasks
@@ -142,6 +141,7 @@ async def build_report_from_record(
     home: RepositoryHome, record: RunRecord, now_ms: int, *, cluster_answers: bool
 ) -> RunReport:
     """Build the report on this record, including the work that waits in the repository's target branch."""
+    from cluster.agents.take.manual_merge import build_manual_merge_advice
     from cluster.agents.take.outstanding import read_work_missing_from_user_branch
 
     commits, command, work = None, None, None

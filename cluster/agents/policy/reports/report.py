@@ -13,17 +13,9 @@ from itertools import pairwise
 import msgspec
 
 from cluster.agents.policy.attempts.permissions import format_denied_command_warnings
-from cluster.agents.policy.attempts.replies import UNCHANGED_EVIDENCE_PREFIX
 from cluster.agents.policy.merging.problems import ONE_TIME_PROBLEMS, MergerProblem
 from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.plans.goals import map_goals_to_added_tasks
-from cluster.agents.policy.reports.result_text import (
-    REVIEW_MERGED_COMMAND,
-    describe_untested_work,
-    format_agent_notes,
-    format_read_first_section,
-    format_size_and_test_results,
-)
 from cluster.agents.policy.scheduling.routing import PresentWorkerPools, build_local_worker_pool
 from cluster.agents.policy.status.result import UntakenWorkSummary, WorkMissingFromUserBranch, summarize_untaken_work
 from cluster.agents.policy.status.task_status import (
@@ -368,6 +360,8 @@ def count_tasks_by_state(tasks: Mapping[str, BoardTask]) -> dict[str, int]:
 
 def list_tasks_needing_no_change(board: BoardSnapshot) -> tuple[str, ...]:
     """List the tasks that are finished because they needed no change."""
+    from cluster.agents.policy.attempts.replies import UNCHANGED_EVIDENCE_PREFIX
+
     return tuple(
         each
         for each in board.in_state(TaskState.ACCEPTED)
@@ -443,6 +437,12 @@ def format_needs_you_section(entries: Iterable[NeedsYouEntry]) -> Iterator[str]:
 
 def format_run_report(report: RunReport, columns: int | None = None) -> Iterator[str]:
     """Yield the lines of the text report. ``columns`` is the width of the terminal, if there is one."""
+    from cluster.agents.policy.reports.result_text import (
+        describe_untested_work,
+        format_agent_notes,
+        format_read_first_section,
+    )
+
     age = f" This is the board as it was {duration_text(report.age_ms)} ago." if report.age_ms >= 1_000 else ""
     untested = describe_untested_work(report.result, has_check=report.has_check)
     yield " ".join(filter(None, (f"{report.project}: {_describe_run_state(report)}", untested))) + age
@@ -485,6 +485,8 @@ def _format_result_summary(report: RunReport) -> Iterator[str]:
     """Yield the report's lines about the merged work: its size, its tests and its cost, and the commands to review
     and take it.
     """
+    from cluster.agents.policy.reports.result_text import REVIEW_MERGED_COMMAND, format_size_and_test_results
+
     result, is_reported = report.result, report.usage.tokens is not None or report.usage.cost_micros is not None
     if result.tasks:
         yield from format_size_and_test_results(result)

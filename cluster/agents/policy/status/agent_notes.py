@@ -10,10 +10,8 @@ from enum import StrEnum
 
 import msgspec
 
-from cluster.agents.policy.attempts.replies import parse_further_work, parse_warnings
 from cluster.agents.policy.rules import APPROVALS_LOWERED_REASON
 from cluster.agents.policy.text import to_one_line
-from swoosh.regions.board.verdicts import APPROVE
 from swoosh.state import BoardTask
 
 
@@ -52,6 +50,9 @@ def list_agent_notes(tasks: Mapping[str, BoardTask]) -> list[AgentNote]:
 
 
 def _read_notes(task: BoardTask) -> Iterator[tuple[AgentNoteKind, str]]:
+    from cluster.agents.policy.attempts.replies import parse_further_work, parse_warnings
+    from swoosh.regions.board.verdicts import APPROVE
+
     yield from ((AgentNoteKind.FURTHER_WORK, each) for each in parse_further_work(task.note))
     for verdict in task.verdicts.values():
         if verdict.verdict != APPROVE or verdict.reason in ("", APPROVALS_LOWERED_REASON):
