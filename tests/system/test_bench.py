@@ -67,6 +67,7 @@ async def test_requests_succeed_on_every_path(tmp_path, monkeypatch):
 @needs("haproxy")
 async def test_every_row_of_cpu_time_is_measured_on_all_three_systems(tmp_path, monkeypatch):
     async def one_request(requests, servers, seconds):
+        await done(requests[0])  # learns the state that an earlier workload has left
         return Figures(await done(requests[0]), 1.0, 1.0, cpu_us=len(servers), background=0.0, others=0.0)
 
     monkeypatch.setattr(cpu_time, "measure_until_answered", one_request)
