@@ -75,6 +75,11 @@ A batch is one item and is evaluated as a whole.
 """
 QUEUED_PER_UNREAD_REQUEST = 4
 """The next log entry waits until this many proposals are queued for each request that is still unread."""
+RETURNING_CALLERS_MIN, RETURN_WAIT_SECONDS = 4, 0.002
+"""After a log entry with this many callers, the next waits at most this many seconds for their next requests.
+
+Many of those arrive while the leader stores the new state. Without the wait, large and tiny entries would alternate.
+"""
 ENTRY_FILL_SECONDS_MAX = 0.05
 """The next log entry waits for unread requests only until its first item has waited this many seconds, because
 those requests may bring no items.
@@ -175,7 +180,7 @@ class ProposalQueue:
         """When an item was last taken from the queue, or was added to an empty queue."""
         self._overtaken_at = float("-inf")
         """When a light caller last went ahead of a long queue."""
-        self._unread_requests = 0
+        self._unread_requests = self._expected_proposals = 0
         self._wait_estimate = QueueWaitEstimator(clock, EXPECTED_SECONDS_PER_ITEM)
         self._clocks_good_at = float("-inf")
         self._appended: tuple[int, int, Callable[[CommitResult, object], None]] = (0, 0, lambda fate, applied: None)
@@ -376,17 +381,35 @@ class ProposalQueue:
             for _, committed in notes:
                 committed(fate is CommitResult.COMMITTED)
             settle(fate, applied)
+            if fate is CommitResult.COMMITTED and len(included) >= RETURNING_CALLERS_MIN:
+                self._expect_callers_to_return(len(included))
 
         return data, done
+
+    def _expect_callers_to_return(self, callers: int) -> None:
+        """Let the next entry wait briefly for another proposal from each of the callers that were just answered."""
+
+        def stop_expecting() -> None:
+            self._expected_proposals = 0
+            self.set_unread_request_count(self._unread_requests)
+
+        def start_timer() -> None:
+            self._clock.call_later(RETURN_WAIT_SECONDS, stop_expecting)
+
+        self._expected_proposals = self._queued_proposals + callers
+        self._clock.call_later(0, start_timer)  # uvloop would count from before the entry was applied
 
     def _should_wait_for_unread_requests(self) -> bool:
         """Return whether the next log entry should wait for requests that have arrived but are still unread.
 
-        The entry never waits if only one item is queued, or if the first item comes from a caller that sends few
-        proposals.
+        The entry never waits if its first item comes from a caller that sends few proposals. A single item waits only
+        for callers that were just answered.
         """
-        if len(self._queue) <= 1 or self._queued_proposals >= min(
-            QUEUED_PER_UNREAD_REQUEST * self._unread_requests, self._get_entry_limit_for_busy_callers()
+        unread = self._unread_requests if len(self._queue) > 1 else 0
+        wanted = max(self._expected_proposals, QUEUED_PER_UNREAD_REQUEST * unread)
+        if (
+            not 0 < self._queued_proposals < wanted
+            or self._queued_proposals >= self._get_entry_limit_for_busy_callers()
         ):
             return False
         rank, _, first = self._queue[0]

@@ -21,6 +21,8 @@ from cluster.proposals.queue import (
     EXPECTED_SECONDS_PER_ITEM,
     LIGHT_CALLER_SECONDS,
     QUEUE_ITEMS_MAX,
+    RETURN_WAIT_SECONDS,
+    RETURNING_CALLERS_MIN,
     SHORT_ENTRY_PROPOSALS_MAX,
     ProposalQueue,
 )
@@ -409,6 +411,23 @@ async def test_an_entry_is_put_off_until_it_has_four_fifths_of_the_requests(lead
     assert await projects(leader) == ["pam-0", "pam-1", "pam-2", "pam-3"]
 
 
+@pytest.mark.parametrize(("ending", "size"), [("all return", RETURNING_CALLERS_MIN), ("time is up", 1), ("light", 2)])
+async def test_an_entry_waits_briefly_for_the_callers_of_the_last(leader, ending, size):
+    _ = await leader.ask(*(leader.created(f"earlier-{number}") for number in range(RETURNING_CALLERS_MIN)))
+    await leader.gather()
+    await leader.commit()
+    _ = await leader.ask(leader.created("pam-0"))
+    assert await leader.gather() is None
+    leader.raft.kicks = 0
+    if ending == "all return":
+        _ = await leader.ask(*(leader.created(f"pam-{number}") for number in range(1, size)))
+    elif ending == "light":
+        _ = await leader.ask(by(leader, "ivy", "ivy"))
+    else:
+        leader.clock.advance(RETURN_WAIT_SECONDS)
+    assert leader.raft.kicks and len(await projects(leader)) == size
+
+
 async def test_an_entry_is_made_once_the_expected_requests_were_refused(leader):
     await filling(leader)
     leader.proposals.set_unread_request_count(0)
@@ -475,6 +494,7 @@ async def projects(leader: Leader) -> list[str]:
     data = await leader.gather()
     assert data is not None
     await leader.commit()
+    leader.clock.advance(RETURN_WAIT_SECONDS)
     return [
         proposal.decode_proposal(item.sent).project
         for item in decode_entry(data).items
