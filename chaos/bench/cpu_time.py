@@ -1,7 +1,7 @@
 """Measures the processor time for a step, beside an earlier release and etcd.
 
-The systems take short turns on each workload, so that all meet the same speed of the machine. Each round gives one
-ratio, and the result is the median of the rounds.
+The systems take short turns on each workload, so that all meet the same speed of the machine. Each turn gives one
+ratio, and the result is their median.
 """
 
 from __future__ import annotations
@@ -55,14 +55,17 @@ class CpuRatio(NamedTuple):
 
 
 async def run(rounds: int, seconds: float, directory: Path) -> Rounds:
-    """Measure all workloads at the leader, and then the agents through HAProxy, on clusters that trust it."""
+    """Measure all workloads at the leader, and then the agents through HAProxy, on clusters that trust it.
+
+    The workloads with the lowest limits get two turns in each round, which narrows their confidence intervals.
+    """
     directory.mkdir()
     release = unpacked(RELEASE, directory / "release")
     for reason in filter(None, map(lacks, ("etcd", "haproxy"))):
         print(f"Some figures are not measured: {reason}", flush=True)
-    found = await _measure_clusters(WORKLOADS, release, rounds, seconds, directory / "direct")
+    found = await _measure_clusters([*WORKLOADS, OWN_PROJECTS, AGENTS], release, rounds, seconds, directory / "direct")
     if not lacks("haproxy"):
-        found |= await _measure_clusters([BALANCED_AGENTS], release, rounds, seconds, directory / "balanced")
+        found |= await _measure_clusters([BALANCED_AGENTS] * 2, release, rounds, seconds, directory / "balanced")
     return found
 
 

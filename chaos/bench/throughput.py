@@ -28,8 +28,8 @@ RATIOS_MIN = {
 """The share of its baseline's rate that a row must reach, by its title."""
 FEWER_PAIRS_SHARE = 0.2
 """Only the headers get all pairs. The other parts need less precision."""
-CPU_ROUNDS_FACTOR = 2
-"""Processor time is measured in more rounds than rates, so that its ratios get a confidence interval."""
+CPU_ROUNDS_FACTOR, CPU_TURN_SHARE = 2, 2 / 3
+"""Processor time is measured in more and shorter turns than rates, so that its ratios get a confidence interval."""
 RETRIED = "refusals retried"
 INTERVAL = f"{CONFIDENCE * 100:.0f} % interval"
 
@@ -52,7 +52,11 @@ async def conduct(parts: Collection[str], rounds: int, seconds: float, pairs: in
     paths: dict[str, Ratio] = {}
     sizes: dict[str, Ratio] = {}
     fewer_pairs = math.ceil(pairs * FEWER_PAIRS_SHARE)
-    cpu = await cpu_time.run(rounds * CPU_ROUNDS_FACTOR, seconds, directory / Part.CPU) if Part.CPU in parts else {}
+    cpu = (
+        await cpu_time.run(rounds * CPU_ROUNDS_FACTOR, seconds * CPU_TURN_SHARE, directory / Part.CPU)
+        if Part.CPU in parts
+        else {}
+    )
     if Part.SYSTEMS in parts:
         results = await systems.run(systems.installed(), rounds, seconds, directory)
     if Part.HEADERS in parts:

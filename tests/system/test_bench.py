@@ -75,7 +75,7 @@ async def test_every_row_of_cpu_time_is_measured_on_all_three_systems(tmp_path, 
         found = await cpu_time.run(1, 0.0, tmp_path / "cpu")
     except UnsupportedOnMachine as error:
         pytest.skip(str(error))
-    assert {title: [each.rate for [each] in systems.values()] for title, systems in found.items()} == {
+    assert {title: [each[-1].rate for each in systems.values()] for title, systems in found.items()} == {
         title: [64 if title.startswith("64 ") else 1] * 3 for title in cpu_time.RATIOS_MAX
     }
 
