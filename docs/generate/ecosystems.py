@@ -30,6 +30,8 @@ _PREPARED_WORKSPACES = """\
 SWOOSH keeps the folder that one of these setups has made, and copies it into later workspaces. The copy is taken before
 any agent runs, so an agent's edits of installed packages stay in its workspace. The setup runs again when a manifest, a
 lock file, the tool or its settings change. A command that you name with `--setup` runs in every workspace.
+
+The check that lets work merge never gets a copy. It runs the setup, so it has the packages that the commit asks for.
 """
 
 _CACHES = """\
@@ -45,6 +47,9 @@ _LOCK_FILES = """\
 
 When finished work changes the dependencies in a manifest, SWOOSH updates the lock file in the agent's sandbox, with
 access to the network. The new lock file becomes part of the work.
+
+A package manager's failure counts as a failed attempt only if its message blames the project's files, for example for a
+version that does not exist. Otherwise SWOOSH retries without an agent, and asks you if the failure lasts.
 """
 
 _TEST_RUNNERS = """\

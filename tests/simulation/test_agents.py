@@ -44,8 +44,7 @@ def test_the_target_follows_a_user_who_squashes_and_rewrites():
 @pytest.mark.parametrize(
     ("seed", "seen"),
     [
-        (33, {SENT_BACK}),
-        pytest.param(9, {SENT_BACK, RESOLVED, TESTED}, marks=pytest.mark.extended),
+        (9, {SENT_BACK, RESOLVED, TESTED}),
         pytest.param(53, {TESTED}, marks=pytest.mark.extended),
     ],
 )
