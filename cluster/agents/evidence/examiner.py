@@ -152,34 +152,45 @@ class SubmissionExaminer:
                 results[kind] = await self._run_check_and_retry_alone(work, files)
             else:
                 results[kind] = await self._run_new_tests_on_old_code(work, files, base)
-        return results | await self._run_without_suspect_files(work, is_slow=is_slow)
+        return results | await self._run_without_suspect_files(work, results[RunKind.NEW_TESTS], is_slow=is_slow)
 
-    async def _run_without_suspect_files(self, work: ExaminedWork, *, is_slow: bool) -> dict[RunKind, RunResult]:
+    async def _run_without_suspect_files(
+        self, work: ExaminedWork, on_old_code: RunResult, *, is_slow: bool
+    ) -> dict[RunKind, RunResult]:
         """Put back the changed files role by role, until the check no longer passes.
 
         Only a failure of the kind ``OLD_SETTINGS`` can hold the work, so no other is repeated or made for a slow check.
+        ``on_old_code`` is the result of the new tests on the old code, which may be the same files.
         """
         results = dict[RunKind, RunResult]()
         for each in work.diff.suspects:
             if (files := each.without) is None:
                 results.setdefault(RunKind.OLD_SETTINGS, NOT_RUN_RESULT)
                 continue
-            if each.role is FileRole.SETTINGS_OR_DATA:
-                kind = RunKind.OLD_OTHER_FILES
-                result = RunResult(RunOutcome.TOO_SLOW) if is_slow else await self._run_check_or_command(work, files)
+            may_hold = each.role is not FileRole.SETTINGS_OR_DATA
+            if on_old_code.starts and not files.texts and {*files.restored} == {*work.diff.code}:
+                result = on_old_code.copy_without_starts_and_time()
+            elif is_slow and not may_hold:
+                result = RunResult(RunOutcome.TOO_SLOW)
             else:
-                kind, result = RunKind.OLD_SETTINGS, await self._run_check_and_retry_alone(work, files)
-                if result.failed and each.role is not FileRole.CHECK_SETTINGS and work.diff.tests:
-                    # If only the new tests fail, the files may be what they test.
-                    old_tests = await self._run_check_or_command(
-                        work, replace(files, restored=(*files.restored, *work.diff.tests))
-                    )
-                    kind = RunKind.OLD_OTHER_FILES if old_tests.passed else kind
-                    result = result.add_starts_and_time_of(old_tests)
+                result = await self._run_check_or_command(work, files)
+            if result.failed and may_hold and each.role is not FileRole.CHECK_SETTINGS and work.diff.tests:
+                old_tests = await self._run_with_old_tests(work, files)
+                # If only the new tests fail, the files may be what they test.
+                may_hold, result = not old_tests.passed, result.add_starts_and_time_of(old_tests)
+            if result.failed and may_hold:
+                result = (await self._run_check_or_command(work, files, alone=True)).combine_with_first_failure(result)
+            kind = RunKind.OLD_SETTINGS if may_hold else RunKind.OLD_OTHER_FILES
             results[kind] = replace(result, role=each.role).add_starts_and_time_of(results.get(kind, NOT_RUN_RESULT))
             if not result.passed:
                 break
         return results
+
+    async def _run_with_old_tests(self, work: ExaminedWork, files: FileCombination) -> RunResult:
+        restored = (*files.restored, *work.diff.tests)
+        if {*restored} >= {*work.diff.paths}:
+            return await self._get_or_run_base_check(work)
+        return await self._run_check_or_command(work, replace(files, restored=restored))
 
     async def _run_new_tests_on_old_code(
         self, work: ExaminedWork, files: FileCombination, base: RunResult

@@ -112,7 +112,7 @@ def kinds(evidence):
         ([CODE, LINTER], {"old_settings": [FAIL]}, "check_weakened"),
         ([CODE, LINTER], {"old_settings": [HANG]}, "check_maybe_changed untested"),
         ([CODE, LINTER], {"old_settings": [FAIL], "base": [FAIL]}, "check_maybe_changed"),
-        ([NEW_TEST, LINTER], {"old_settings": [FAIL, FAIL, FAIL, FAIL, PASS]}, "check_maybe_changed"),
+        ([NEW_TEST, LINTER], {"old_settings": [FAIL]}, "check_maybe_changed"),
         ([LINTER], {}, ""),
         ([SETTINGS], {"old_settings": [FAIL], "base": [FAIL]}, "check_changed"),
         ([edit("tox.ini", texts=("", "deps = mock"))], {"old_tests": [FAIL]}, "check_changed"),
@@ -146,6 +146,13 @@ async def test_new_tests_that_fail_on_the_old_code_as_they_should_are_not_repeat
     checker = Checker(new_tests=[replace(FAIL, report=report)])
     await examined(checker, CODE, TEST)
     assert checker.calls.count("new_tests") == runs
+
+
+@pytest.mark.parametrize("change", [FileChange("greet.sh"), edit("greet.sh"), edit("web/page.html")])
+async def test_a_script_or_data_with_its_new_test_needs_no_further_run(change):
+    checker = Checker(old_tests=[PASS, replace(FAIL, report=NoReportReason.MISSING)])
+    assert not (await examined(checker, change, NEW_TEST)).holds
+    assert len(checker.calls) == 4
 
 
 async def test_a_base_is_checked_again_after_the_check_has_changed():

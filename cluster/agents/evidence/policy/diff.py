@@ -197,6 +197,8 @@ def _group_suspect_files(changes: Sequence[FileChange], references: FileReferenc
 
 def _find_roles_of_change(change: FileChange, references: FileReferences) -> Iterator[FileRole]:
     """Yield the roles of a changed file. The sections of a manifest may have different ones."""
+    if change.old is None and change.path.endswith(".sh") and change.path not in references.named_by_check:
+        return  # no tool finds a new script by itself, so the file that calls it is the suspect
     if change.texts is None or not settings.mixes_test_and_other_settings(change.path):
         found = {find_file_role(path, references) for path in change.old_and_new_paths}
         yield from [role for role in FileRole if role in found][:1]
