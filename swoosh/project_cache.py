@@ -3,7 +3,7 @@
 Projects that have taken a step and projects that were only read are in two lists, each ordered by last use. The larger
 list gives up its oldest project. So a caller that reads every project displaces no work that fits into half the limit.
 
-No project counts as more than half the limit. Otherwise, a larger one would be loaded again for each of its steps.
+No project counts as more than a third of the limit. Otherwise, large ones would be loaded again for each step.
 
 Projects leave only in ``trim`` and ``evict_unused``, and never while a proposal is evaluated. The cache must not affect
 any outcome or hash.
@@ -11,8 +11,9 @@ any outcome or hash.
 
 from __future__ import annotations
 
-from collections import OrderedDict
-from collections.abc import Callable, Mapping
+from collections import Counter, OrderedDict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from swoosh import canonical
@@ -67,6 +68,7 @@ class ProjectCache:
         self._newest = CLUSTER
         self._unmeasured: dict[str, _CachedProject] = {}
         self._unmeasured_bytes = 0
+        self._pins = Counter[str]()
         self.loads = 0
         self._size_bytes = 0
         self.on_evicted: list[Callable[[Project], None]] = []
@@ -109,6 +111,15 @@ class ProjectCache:
             self._unmeasured[project_id], self._newest = cached, project_id
         self._unmeasured_bytes += entry_bytes
 
+    @contextmanager
+    def pin(self, project_ids: Sequence[str]) -> Iterator[None]:
+        """Evict none of these projects during the block, even if they exceed the limit."""
+        self._pins.update(project_ids)
+        try:
+            yield
+        finally:
+            self._pins -= Counter(project_ids)
+
     def set_limit(self, limit_bytes: int) -> None:
         """Change the limit, and evict the projects that exceed it."""
         self._limit_bytes = limit_bytes
@@ -142,7 +153,8 @@ class ProjectCache:
             cached.was_used = False
 
     def _may_evict(self, cached: _CachedProject) -> bool:
-        return cached.project.id != CLUSTER and cached.changed_at_index <= self._get_stored_index()
+        name = cached.project.id
+        return name != CLUSTER and name not in self._pins and cached.changed_at_index <= self._get_stored_index()
 
     def _insert(self, project: Project, usage: _UsageList) -> _CachedProject:
         cached = self._cached[project.id] = _CachedProject(project, usage)
@@ -155,7 +167,7 @@ class ProjectCache:
             self._count_bytes(cached, estimate_memory_bytes(cached.project))
 
     def _count_bytes(self, cached: _CachedProject, size: int) -> None:
-        counted = min(size, max(1, self._limit_bytes // 2))
+        counted = min(size, max(1, self._limit_bytes // 3))
         self._size_bytes += size - cached.size
         cached.listed_in.counted_bytes += counted - cached.counted_bytes
         cached.size, cached.counted_bytes = size, counted

@@ -31,6 +31,8 @@ The value was measured after a million transitions, with full write buffers.
 """
 PROJECT_MEMORY_KIB = 26
 """Is the memory that a node needs for a project with 20 tasks. Each further task takes less than 1 KiB."""
+PROJECT_CACHE_KIB = 56
+"""Is what such a project counts toward ``project_cache_mib``, which includes room for the indexes of its board."""
 TRANSITION_DISK_KIB = 2
 """Is the disk space that the record of a small transition takes on a node, until the record is removed after the
 retention period.
@@ -159,6 +161,9 @@ def plan_capacity(
         print_message(
             f"Run {wanted} clusters, and give each project to one of them: docs/operations.md#several-clusters."
         )
+    if wanted:
+        cache_mib = math.ceil(projects / wanted * PROJECT_CACHE_KIB / 1024)
+        print_message(f"With 20 tasks in each project, project_cache_mib must be at least {cache_mib}.")
     print_message(f"Each node writes up to {disk_gib:,} GiB a day.")
     if stays is None:
         print_message(
@@ -167,7 +172,10 @@ def plan_capacity(
     else:
         disk, of_tasks, in_memory, archive = (format_size(gib * GIB) for gib in stays)
         print_message(f"With the retention period, each node keeps about {disk} of that.")
-        print_message(f"Removed tasks add {of_tasks} of disk and up to {in_memory} of memory a year.")
+        print_message(
+            f"Removed tasks add {of_tasks} of disk and up to {in_memory} of memory a year, "
+            "if their projects stay in use."
+        )
         print_message(f"The archive of a cluster, if it has one, grows by {archive} a year.")
     if agents / every / projects > MEASURED_PROJECT_TRANSITIONS_PER_SECOND:
         print_message(

@@ -224,7 +224,7 @@ class ConfigFile(ConfigSection, frozen=True, kw_only=True):
     """Number of projects that one signing key may ever create; 0 means unlimited."""
     project_cache_mib: Live[NonNegativeInt] = 128
     """Memory in MiB for the projects that are in use; others are read from the store when needed. A task takes about
-    3 KiB plus its text. No project counts as more than half of this limit, and 0 keeps a single project.
+    3 KiB plus its text. No project counts as more than a third of this limit, and 0 keeps a single project.
     """
     http: HttpSection
     peer: PeerSection

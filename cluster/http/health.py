@@ -17,6 +17,7 @@ from cluster.http.project_status import STATUS_READER, build_project_status_fiel
 from cluster.http.request import (
     NODE_APP_KEY,
     READ_THROTTLE,
+    get_committed_project,
     parse_int_parameter,
     parse_project_parameter,
 )
@@ -61,7 +62,9 @@ async def get_health(request: web.Request) -> web.Response:
     await request.app[READ_THROTTLE].wait()
     node = request.app[NODE_APP_KEY]
     project_id = parse_project_parameter(request)
-    project = await request.app[STATUS_READER].read(project_id) if node.health.has_caught_up else None
+    project = get_committed_project(node, project_id)
+    if project is not None and not node.config.read_tokens:  # only then does it say what the project waits for
+        project = await request.app[STATUS_READER].read(project_id)
     raft = node.raft
     quorum, snapshot = compute_quorum_status(node), node.snapshots.newest_manifest
     return responses.build_ok_response(

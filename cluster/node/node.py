@@ -498,6 +498,7 @@ class Node:
         self._proposals.answer_callers_of_applied_entry(applied)
         self.store.commit_applied_entry(applied)  # listeners read the store, so it comes first
         exits.failpoint("applied")
+        self.projects.release_entry()
         self.checkpoints.on_applied(applied)
         self._suspend_if_chart_unsupported()
         for listener in (*self.on_applied, *self._work.iter_applied_entry_callbacks()):

@@ -148,7 +148,9 @@ class ProposalSubmitter:
         """Submit items if this node is the leader, and otherwise refuse them. They are never forwarded."""
         refusal = self._find_refusal_to_queue(items)
         if refusal is None and (unloaded := self._projects.find_unloaded(items)):
-            refusal = await self._load_projects(unloaded, deadline) or self._find_refusal_to_queue(items)
+            with self._projects.pin(items):
+                if (refusal := await self._load_projects(unloaded, deadline)) is None:
+                    return await self.submit_as_leader(items, deadline, dry_run=dry_run, in_turn=in_turn)
         if refusal is not None and refusal.code is Code.DISK_LOW and len(items) > 1:  # some of them may be repairs
             singly = [self.submit_as_leader([item], deadline, dry_run=dry_run) for item in items]
             return [answer for answers in await asyncio.gather(*singly) for answer in answers]

@@ -14,6 +14,7 @@ from cluster.storage import layout
 from cluster.storage.kv import KeyValueBatch
 from cluster.storage.project_loader import ProjectLoader
 from cluster.storage.project_summaries import TaskSelector
+from swoosh import entry
 from swoosh.errors import CorruptDataError
 from swoosh.project_cache import estimate_memory_bytes
 from swoosh.project_status import compute_project_status, does_task_affect_status
@@ -56,23 +57,23 @@ async def test_a_reader_of_all_projects_stays_within_the_limit_and_displaces_no_
     assert "busy" in cache and names[-2] in cache and names[0] not in cache
 
 
-async def test_a_project_that_is_larger_than_the_limit_is_not_loaded_for_each_step():
-    solo = with_boards(small=1, large=100)
+async def test_two_projects_that_are_larger_than_the_limit_are_not_loaded_for_each_step():
+    solo = with_boards(small=1, large=100, huge=200)
     solo.stored.cache.set_limit(size_of(solo, "large") // 4)
     before = solo.stored.cache.loads
-    for solo.project in ["small", "large"] * 3:
+    for solo.project in ["small", "large", "huge"] * 3:
         solo.toggle(1)
-    assert solo.stored.cache.loads == before + 2
+    assert solo.stored.cache.loads == before + 3
 
 
 def test_a_project_that_grows_displaces_others():
-    solo = with_boards(a=10, b=10, c=1)
-    solo.stored.cache.set_limit(3 * size_of(solo, "a"))
-    for solo.project in "abc":
+    solo = with_boards(a=10, b=10, c=5, d=1)
+    solo.stored.cache.set_limit(7 * size_of(solo, "a") // 2)
+    for solo.project in "abcd":
         solo.toggle(2)
     assert "a" in solo.stored.cache
     add_tasks(solo, range(1, 30))
-    assert [name in solo.stored.cache for name in "abc"] == [False, True, True]
+    assert [name in solo.stored.cache for name in "abcd"] == [False, True, True, True]
 
 
 def test_a_change_stays_in_memory_until_it_is_stored(monkeypatch):
@@ -174,3 +175,19 @@ async def test_a_council_on_the_board_has_the_same_status_in_the_store(monkeypat
         await assert_same_status_without_loading(story.solo, selector)
         step(*who, "a")
         await assert_same_status_without_loading(story.solo, selector)
+
+
+async def test_an_entrys_projects_are_loaded_ahead_of_readers_and_stay_until_it_is_applied():
+    read = [f"p{n}" for n in range(4)]
+    solo = with_boards(**dict.fromkeys(read, 200), a=1, b=1)
+    cache, loader = solo.stored.cache, ProjectLoader(solo.stored, CLOCK, rows_per_slice=4)
+    cache.set_limit(0)
+    readers = [asyncio.ensure_future(loader.load(name)) for name in (*read, "a")]
+    items = tuple(solo.item(solo.document("CONTROL_PAUSED", {"reason": "so"}, project=name)) for name in "ab")
+    await loader.start_loading_for_entry(entry.encode(entry.LogEntry(solo.chart.hash, "n1", 1, 1, items)))
+    assert not readers[0].done()
+    await asyncio.gather(*readers)
+    assert loader.find_unloaded(items) == []
+    loader.release_entry()
+    cache.trim()
+    assert loader.find_unloaded(items) == ["a", "b"]

@@ -142,6 +142,7 @@ async def stream_team_activity(request: web.Request) -> web.StreamResponse:
     if watchers.refusal_reason is not None:
         return responses.build_refusal_response(Code.OVERLOADED, watchers.refusal_reason, admitted=False)
     with watch.register_watcher(request, project.id) as watcher:
+        del project  # the socket may stay open long after the project has left the cache
         await socket.prepare(request)
         listening = asyncio.ensure_future(_wait_for_socket_close(socket, watcher))
         try:
