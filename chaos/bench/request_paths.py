@@ -57,7 +57,8 @@ async def paths_against_leader(pairs: int, directory: Path) -> dict[str, Ratio]:
         def through(nodes: Nodes, address: str, workload: Workload) -> Load:
             return partial(callers, nodes, address, workload, projects[nodes])
 
-        loads = [(name, each, through(*path, each)) for name, path in paths.items() for each in (AGENTS, READS)]
+        workloads = (OWN_PROJECTS, AGENTS, READS)
+        loads = [(name, each, through(*path, each)) for name, path in paths.items() for each in workloads]
         loads.append(("a read token", READS, through(with_token, leaders[with_token], READS)))
         loads += [(WHOOSH, each, partial(_whoosh, proxied, token, each)) for each in (AGENTS, READS)]
         comparisons = [

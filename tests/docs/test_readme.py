@@ -15,7 +15,7 @@ SOURCES = {
     "tasks merged an hour": r"^\| 20 \| ([\d,]+) \|",
     "the same, if each task is tested on its own": r"^\| 20 \| [\d,]+ \| ([\d,]+) \|",
     "peak rate of three nodes": r"^\| peak \| (.+?) \|",
-    "write rate relative to etcd's": r"^\| own projects, 32 callers \|.*\n.*\n\| \| etcd \|.* \| ([\d.]+) \(",
+    "CPU for a step relative to etcd's": r"^\| own projects, 32 callers \|.* \| ([\d.]+) \(",
     "pause when the leader is killed": r"^\| from a kill of the leader to the next acknowledged step \| ([\d.]+ s)",
 }
 """For each row of the README's table, a pattern that finds its figure in the linked section of the benchmarks."""

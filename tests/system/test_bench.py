@@ -60,7 +60,7 @@ async def test_requests_succeed_on_every_path(tmp_path, monkeypatch):
 
     monkeypatch.setattr(ratios, "_turn", four_requests_of_one_caller)
     found = await request_paths.paths_against_leader(1, tmp_path)
-    assert [ratio.rate for ratio in found.values()] == [4] * 9
+    assert [ratio.rate for ratio in found.values()] == [4] * 12
 
 
 @needs("etcd")
