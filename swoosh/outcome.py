@@ -104,7 +104,9 @@ ADVICE: dict[Code, RefusalAdvice] = {
         False, "Correct the inputs: `swoosh transitions NAME` lists those of a transition."
     ),
     Code.STALE_STATE: RefusalAdvice(
-        True, "Read GET /state, decide again and send the proposal with the new state_hash."
+        True,
+        "Read GET /state, decide again and send the proposal with the new state_hash. "
+        "If you sent `genesis`, the project exists already.",
     ),
     Code.HLC_REGRESSION: RefusalAdvice(
         True, "Set your HLC later than this response's hlc_last and send the proposal again."
@@ -146,7 +148,9 @@ ADVICE: dict[Code, RefusalAdvice] = {
     Code.HEADER_MISMATCH: RefusalAdvice(False, "Give the header the same value as the body, or leave it out."),
     Code.UNKNOWN_PROJECTION: RefusalAdvice(False, "Choose regions from the list in the reasons."),
     Code.UNSIGNED: RefusalAdvice(False, "Sign the proposal with a registered Ed25519 key."),
-    Code.UNKNOWN_SIGNER: RefusalAdvice(False, "Ask an admin to register the public key with `swoosh identity add`."),
+    Code.UNKNOWN_SIGNER: RefusalAdvice(
+        False, "A signer's name begins with `hmmm:pubkey:`. An admin registers it with `swoosh identity add`."
+    ),
     Code.BAD_SIGNATURE: RefusalAdvice(
         False, "Sign the canonical bytes of exactly the object you send, with the cluster_id from GET /health."
     ),

@@ -9,6 +9,7 @@ from __future__ import annotations
 import types
 import typing
 from collections.abc import Iterator
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -20,29 +21,35 @@ from swoosh.state import ADDED_REGIONS, ProjectRegions
 _SCALAR_TYPE_NAMES = {str: "text", int: "integer", bool: "boolean", Any: "any", types.NoneType: "null"}
 
 
-def describe_type_shape(kind: Any) -> Any:
+def describe_type_shape(kind: Any, *, with_added_fields: bool = False) -> Any:
     """Describe a type with builtin values.
 
     A scalar is described by its name, a container as ``{list: …}``, ``{map: …}`` or ``{collection: …}``, a union as
-    ``{any_of: […]}``, and a Struct as a map from served field names to their shapes.
+    ``{any_of: […]}``, and a Struct as a map from served field names to their shapes. Fields that were added after
+    the first release would change the hash, so they are described only ``with_added_fields``.
     """
     if kind in _SCALAR_TYPE_NAMES:
         return _SCALAR_TYPE_NAMES[kind]
+    describe = partial(describe_type_shape, with_added_fields=with_added_fields)
     origin, arguments = typing.get_origin(kind), typing.get_args(kind)
     if origin is tuple:
-        return {"list": describe_type_shape(arguments[0])}
+        return {"list": describe(arguments[0])}
     if origin is dict:
-        return {"map": describe_type_shape(arguments[1])}
+        return {"map": describe(arguments[1])}
     if origin is MerkleMap:
-        return {"collection": describe_type_shape(arguments[0])}
+        return {"collection": describe(arguments[0])}
     if origin in (types.UnionType, typing.Union):
-        return {"any_of": [describe_type_shape(argument) for argument in arguments]}
+        shapes = [describe(argument) for argument in arguments if argument is not msgspec.UnsetType]
+        return {"any_of": shapes} if len(shapes) > 1 else shapes[0]
     hints = typing.get_type_hints(kind)
     return {
-        info.encode_name: describe_type_shape(hints[info.name])
+        info.encode_name: describe(hints[info.name])
         for info in msgspec.structs.fields(kind)
-        if msgspec.UnsetType not in typing.get_args(hints[info.name])  # added after the first release
-        and not (kind is ProjectRegions and info.name in ADDED_REGIONS)
+        if with_added_fields
+        or (
+            msgspec.UnsetType not in typing.get_args(hints[info.name])
+            and not (kind is ProjectRegions and info.name in ADDED_REGIONS)
+        )
     }
 
 

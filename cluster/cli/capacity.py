@@ -29,8 +29,8 @@ NODE_BASE_MEMORY_MIB = 600
 
 The value was measured after a million transitions, with full write buffers.
 """
-PROJECT_MEMORY_KIB = 26
-"""Is the memory that a node needs for a project with 20 tasks. Each further task takes less than 1 KiB."""
+PROJECT_MEMORY_KIB = 41
+"""Is the memory that a node needs for a project with 20 tasks."""
 PROJECT_CACHE_KIB = 56
 """Is what such a project counts toward ``project_cache_mib``, which includes room for the indexes of its board."""
 TRANSITION_DISK_KIB = 2

@@ -60,7 +60,8 @@ def build_transition_details(transition: Transition) -> dict[str, Any]:
         "guards": transition.guards,
         "about_inputs": " ".join((inspect.getdoc(kind) or "").partition("\n\n")[0].split()),
         "inputs": {
-            name: {"type": text, "required": name in required} for name, text in describe_type_shape(kind).items()
+            name: {"type": text, "required": name in required}
+            for name, text in describe_type_shape(kind, with_added_fields=True).items()
         },
     }
 
@@ -82,5 +83,14 @@ def _iter_detail_rows(shown: dict[str, Any]) -> Iterator[tuple[str, str]]:
     if shown["inputs"]:
         yield "inputs", shown["about_inputs"]
     for name, member in shown["inputs"].items():
-        kind = member["type"] if isinstance(member["type"], str) else canonical.encode(member["type"]).decode()
-        yield f"input {name}", f"{kind}{'' if member['required'] else ', optional'}"
+        yield from _iter_input_rows(name, member["type"], "" if member["required"] else ", optional")
+
+
+def _iter_input_rows(name: str, shape: Any, remark: str = "") -> Iterator[tuple[str, str]]:
+    """Yield the row of an input. A list of objects also gets a row for each of their fields."""
+    if isinstance(shape, dict) and isinstance(fields := shape.get("list"), dict) and len(fields) > 1:
+        yield f"input {name}", f"list{remark}"
+        for field, inner in fields.items():
+            yield from _iter_input_rows(f"{name}[].{field}", inner)
+    else:
+        yield f"input {name}", (shape if isinstance(shape, str) else canonical.encode(shape).decode()) + remark

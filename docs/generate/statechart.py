@@ -153,8 +153,8 @@ def _render_transition_details(transition: Transition, guard_anchors: dict[str, 
         names = "; ".join(filter(None, (needed, optional and f"optional {optional}")))
         yield f"- Inputs {names}"
     if transition.entry:
-        _, input_name = transition.entry
-        yield f"- Concerns only the entries that `{input_name}` names"
+        collection, input_name = transition.entry
+        yield f"- Concerns only the entries of `{transition.region.title()}.{collection.title()}` that `{input_name}` names"
     if transition.unseen:
         yield "- Accepts `genesis` as the state hash"
     for guard in transition.guards:

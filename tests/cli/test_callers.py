@@ -230,3 +230,7 @@ def test_a_terminal_shows_whole_what_one_types_next(
     monkeypatch.setenv("COLUMNS", str(width))
     print_table(("TASK", "STATE", "WHAT"), [("add-" * 16, "CLAIMED", "word " * 30)])
     assert capsys.readouterr().out.splitlines()[1].startswith(f"{'add-' * 16}  CLAIMED  word")
+
+
+def test_transitions_shows_the_fields_of_a_list_that_later_releases_added():
+    assert "input tasks[].acceptance" in swoosh("transitions", "TASKS_ADDED").output
