@@ -33,9 +33,9 @@ from swoosh.state import BoardTask, TaskRules
 class Replay:
     """Examines commits with the code that workers use, without a board."""
 
-    def __init__(self, workspaces: WorkspaceFactory, rules: TaskRules) -> None:
+    def __init__(self, workspaces: WorkspaceFactory, rules: TaskRules, mode: EvidenceMode = EvidenceMode.ON) -> None:
         self._home, self._rules = workspaces.home, rules
-        self._examiner = SubmissionExaminer(GitEvidenceChecker(workspaces, CHECK_SECONDS), EvidenceMode.ON)
+        self._examiner = SubmissionExaminer(GitEvidenceChecker(workspaces, CHECK_SECONDS), mode)
 
     async def examine(self, base: str, commit: str) -> SubmissionEvidence | FailureCausedByWork:
         """What would be recorded with this change, or why it would go back."""

@@ -50,8 +50,8 @@ evidence_option = click.option(
     "--evidence",
     type=click.Choice(["off", "on", "full"]),
     help="Test work before its review, also with the old tests; see docs/review.md#read-the-result. "
-    "full does all of that even if "
-    "the check takes more than five minutes. Default: on with --agent, else off.",
+    "full does all of that even if the check takes more than five minutes. "
+    "Default: on with --agent, and otherwise only for work that changes how the check runs.",
 )
 label_option = click.option(
     "--label",
@@ -207,7 +207,7 @@ def agent(
             print_message(line)
         if warning := format_money_only_budget_warning(run_budget):
             print_message(warning)
-        testing = EvidenceMode(evidence or (EvidenceMode.OFF if known is None else EvidenceMode.ON))
+        testing = EvidenceMode(evidence or (EvidenceMode.IF_CHECK_CHANGED if known is None else EvidenceMode.ON))
         options = PoolOptions(
             lease,
             once,

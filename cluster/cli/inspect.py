@@ -418,7 +418,8 @@ def print_cluster_status(found: ClusterHealthSurvey, *, as_json: bool = False) -
         statuses = {row["project"]: status for row in projects if (status := parse_project_status(row))}
         print_json({**said, **overall, "warnings": list(found.iter_warnings()), "projects": statuses})
         return
-    print_table(STATUS_COLUMNS, found.iter_table_rows())
+    if rows := list(found.iter_table_rows()):
+        print_table(STATUS_COLUMNS, rows)
     print_disk_table(found.reports)
     for endpoint, reason in found.silent.items():
         print_message(f"{endpoint} is unavailable: {reason}")

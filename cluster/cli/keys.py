@@ -136,7 +136,7 @@ def seal(path: Path, into: Path | None) -> None:
         exit_with_error(f"{target} exists; remove it first if it is to be replaced")
     except (OSError, SecretError) as error:
         exit_with_error(str(error))
-    print_message(f"Sealed into {target}. Name that file in swoosh.toml, and delete {path}.")
+    print_message(f"Sealed into {target}. Name that file in swoosh.toml, and delete {path} once every node has it.")
 
 
 @keys.command(epilog="Example: swoosh keys rotate my-cluster/node-1")

@@ -127,7 +127,7 @@ def _read_last_sandbox_mode(home: RepositoryHome) -> SandboxMode | None:
 
 def _format_take_result(taken: TakeResult, request: TakeOptions) -> Iterator[str]:
     if not taken.commits:
-        yield "There is nothing to take. `swoosh report` shows the work that is not merged yet."
+        yield "There is nothing to take. `swoosh report` shows whether any work is still under way."
         return
     width = max(len(each.task) for each in taken.commits)
     for each in taken.commits:

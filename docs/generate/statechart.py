@@ -154,7 +154,8 @@ def _render_transition_details(transition: Transition, guard_anchors: dict[str, 
         yield f"- Inputs {names}"
     if transition.entry:
         collection, input_name = transition.entry
-        yield f"- Concerns only the entries of `{transition.region.title()}.{collection.title()}` that `{input_name}` names"
+        path = f"{transition.region}.{collection}".title()
+        yield f"- Concerns only the entries of `{path}` that `{input_name}` names"
     if transition.unseen:
         yield "- Accepts `genesis` as the state hash"
     for guard in transition.guards:

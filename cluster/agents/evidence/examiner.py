@@ -71,7 +71,7 @@ class SubmissionExaminer:
         If that cannot be determined now, return an empty tuple, and leave the detection of conflicts to the merge
         queue.
         """
-        if self._mode is EvidenceMode.OFF or work.commit == work.base:
+        if self._mode in (EvidenceMode.OFF, EvidenceMode.IF_CHECK_CHANGED) or work.commit == work.base:
             return ()
         try:
             return await self._checker.find_target_conflicts(work.base, work.commit, work.rules)
@@ -80,6 +80,8 @@ class SubmissionExaminer:
 
     def will_run_check(self, work: ExaminedWork) -> bool:
         """Return whether ``run_pre_review_tests`` will run the check on this work, which may take minutes."""
+        if self._mode is EvidenceMode.IF_CHECK_CHANGED:
+            return any(each.role is not FileRole.SETTINGS_OR_DATA for each in work.diff.suspects)
         return self._mode is not EvidenceMode.OFF and bool(work.rules.check) and work.commit != work.base
 
     async def classify_changed_files(self, work: ExaminedWork) -> ExaminedWork:

@@ -231,7 +231,7 @@ async def join_project(
     member, folder = home.read_membership(), home.folder / "agents"
     repository = GitRepository(WorkspaceFactory(home, clock, SandboxMode.OFF, root=_choose_workspace_root(home, word)))
     checker = GitEvidenceChecker(WorkspaceFactory(home, clock, SandboxMode.OFF), read_check_timeout(home))
-    examiner = SubmissionExaminer(checker, EvidenceMode.OFF)
+    examiner = SubmissionExaminer(checker, EvidenceMode.IF_CHECK_CHANGED)
     async with AsyncExitStack() as stack:
         client = await stack.enter_async_context(open_repository_client(home, home.load_signing_key(), RETRY_POLICY))
         if home.agent_name is not None:  # `swoosh agent` has started this agent: it has its key, and its one task

@@ -10,7 +10,7 @@ import msgspec
 
 from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
-from cluster.cli.messages import exit_with_error
+from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import read_user_file
 from cluster.cli.output import print_json, print_table
 from cluster.cli.project_options import create_key_option
@@ -122,6 +122,8 @@ def switch(connection: CommandConnection, part: str, route: str, key: Key) -> No
     `swoosh`, SWOOSH answers. `swoosh rollout status` lists the parts.
     """
     for each in WHOOSH_PARTS if part == "all" else (part,):
+        if part == "all" and not connection.is_json_output:
+            print_message(f"Switching {each} to {route}.")
         print_outcome_and_exit_on_failure(
             connection,
             run_async_command(

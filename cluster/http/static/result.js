@@ -45,7 +45,8 @@ export function resultSection(result, project, folding) {
   const lighter = entries.length - serious;
   const summary = [
     lighter > 0 && `${plural(lighter, "task")} with ${serious ? "minor " : ""}findings`,
-    !entries.length && "No findings",
+    notes.length > 0 && `${plural(notes.length, "note")} from the agents`,
+    !entries.length && !notes.length && "No findings",
     result.unchecked > 0 && `${count(result.unchecked)} unchecked`,
     result.untested > result.unchecked && `${count(result.untested)} not fully tested`,
   ];

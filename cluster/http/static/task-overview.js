@@ -10,7 +10,8 @@ import { budgetUse, card, cardBody, facts, output, partOfTokens, taskLink, writt
 import { button, dialog, notice } from "./ui.js";
 
 export function overview(page) {
-  const main = [lastFailure(page), description(page.view), acceptance(page), submitted(page), runs(page), answers(page.view)];
+  const main = [lastFailure(page), description(page.view), acceptance(page), submitted(page)];
+  main.push(reviewed(page.view), runs(page), answers(page.view));
   const side = [details(page), usage(page), dependencies(page)];
   return element(
     "div",
@@ -53,6 +54,11 @@ function submitted(page) {
   return card("What the agent says", cardBody(markdown(submission.note_body)), {
     extra: button(`Show the ${tab}`, { kind: "quiet small", href: page.href(tab) }),
   });
+}
+
+function reviewed({ verdicts }) {
+  const reasons = verdicts.filter((each) => each.current && each.reason).map((each) => written(each.reason));
+  return reasons.length > 0 && card("What the reviewers say", cardBody(reasons));
 }
 
 /** A command that a planner has proposed is run only once the user has accepted it. */

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from chaos.bench.evidence_replay import Replay
+from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.evidence.policy.scripts import trace_commands
 from cluster.agents.policy.ecosystems.model import ProjectFiles
 from swoosh.state import TaskRules
@@ -69,3 +70,12 @@ async def test_changed_files_are_put_back_whichever_tool_reads_them(user, monkey
     evidence = await replay.examine(*user.sh("git rev-parse HEAD^ HEAD").split())
     assert {each.kind: " ".join(each.subjects) for each in evidence.findings} == expected
     assert bool(evidence.holds) == ("check_weakened" in expected)
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(("work", "is_tested"), [(f"{BUG}; echo true >ci.sh", True), (BUG, False)])
+async def test_the_work_of_a_plain_command_is_tested_only_if_it_changes_the_check(user, work, is_tested):
+    user.sh(f"echo '! grep bug parser.py' >ci.sh; {COMMIT} Check; {work}; {COMMIT} Work")
+    replay = Replay(await user.workspaces(), TaskRules(check="sh ci.sh"), EvidenceMode.IF_CHECK_CHANGED)
+    evidence = await replay.examine(*user.sh("git rev-parse HEAD^ HEAD").split())
+    assert bool(evidence.holds) == bool(evidence.runs) == is_tested

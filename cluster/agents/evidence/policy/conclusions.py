@@ -32,6 +32,8 @@ class EvidenceMode(StrEnum):
     """Selects which test runs are made before the review. An acceptance command runs in every mode."""
 
     OFF = "off"
+    IF_CHECK_CHANGED = "if_check_changed"
+    """Tests only work that changes a script or settings of the check, since such work may have to wait for a person."""
     ON = "on"
     FULL = "full"
     """Runs the check on combinations of old and new files even if the check takes longer than

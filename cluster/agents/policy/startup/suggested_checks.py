@@ -50,7 +50,7 @@ class SuggestedCheck:
 
     @property
     def has_placeholders(self) -> bool:
-        """Return whether the command needs values that SWOOSH does not know, such as those of a CI matrix."""
+        """Return whether the command needs values that SWOOSH does not know, such as the variables of a CI job."""
         return _PLACEHOLDER_PATTERN.search(self.command) is not None
 
     @property
@@ -104,30 +104,54 @@ def _read_markdown_scripts(text: str) -> Iterator[tuple[str, str]]:
 
 
 def _read_ci_scripts(text: str) -> Iterator[tuple[str, str]]:
-    """Yield the scripts of a CI file, each with the folder in which it runs. A malformed file has none."""
+    """Yield the scripts of a CI file, each with the folder in which it runs. A malformed file has none.
+
+    A variable of a matrix gets its first value. Steps and jobs that are given secrets are left out.
+    """
     try:
-        pending = [(yaml.compose(text, yaml.BaseLoader), ".", False)]
+        top = yaml.compose(text, yaml.BaseLoader)
     except (yaml.YAMLError, RecursionError):
         return
+    pending: list[tuple[yaml.Node | None, str, yaml.Node | None, bool]] = [(top, ".", None, False)]
     visited = set[tuple[int, bool]]()  # aliases can repeat a node endlessly
     while pending:
-        node, folder, is_script = pending.pop()
+        node, folder, matrix, is_script = pending.pop()
         if (id(node), is_script) in visited:
             continue
         visited.add((id(node), is_script))
         if isinstance(node, yaml.MappingNode):
+            variables = None if node is top else _find_node(node, "env")
+            if variables and "secrets." in text[variables.start_mark.index : variables.end_mark.index]:
+                continue
+            matrix = _find_node(node, "strategy", "matrix") or matrix
             own = _read_text(node, "working-directory") or _read_text(node, "defaults", "run", "working-directory")
-            pending += [(value, own or folder, key.value in _SCRIPT_KEYS) for key, value in reversed(node.value)]
+            pending += [
+                (value, own or folder, matrix, key.value in _SCRIPT_KEYS) for key, value in reversed(node.value)
+            ]
         elif isinstance(node, yaml.SequenceNode):
             if is_script:  # the items of such a list run in one shell
                 yield "\n".join(filter(None, map(_read_text, node.value))), folder
-            pending += [(each, folder, is_script) for each in reversed(node.value) if _read_text(each) is None]
+            pending += [(each, folder, matrix, is_script) for each in reversed(node.value) if _read_text(each) is None]
         elif is_script and node is not None:
-            yield node.value, folder
+            yield _fill_in_matrix(node.value, matrix), folder
+
+
+def _fill_in_matrix(script: str, matrix: yaml.Node | None) -> str:
+    def first_value(variable: re.Match[str]) -> str:
+        values = _find_node(matrix, variable[1])
+        first = next(iter(values.value), None) if isinstance(values, yaml.SequenceNode) else None
+        return _read_text(first) or variable[0]
+
+    return re.sub(r"\$\{\{ *matrix\.([\w-]+) *\}\}", first_value, script)
 
 
 def _read_text(node: yaml.Node | None, *keys: str) -> str | None:
+    found = _find_node(node, *keys)
+    return found.value if isinstance(found, yaml.ScalarNode) else None
+
+
+def _find_node(node: yaml.Node | None, *keys: str) -> yaml.Node | None:
     for key in keys:
         pairs = node.value if isinstance(node, yaml.MappingNode) else ()
         node = next((value for name, value in pairs if name.value == key), None)
-    return node.value if isinstance(node, yaml.ScalarNode) else None
+    return node

@@ -265,7 +265,7 @@ def _count_passing_tests(tasks: Sequence[BoardTask]) -> PassingTestCounts:
     before, uncounted = counts[0][0] if counts else None, len(counts) - len(changes)
     after = None if before is None or uncounted else max(0, before + gained - lost)
     if before is None:
-        text = "unknown" if counts else "not affected"
+        text = "number unknown" if counts else "not affected"
     else:
         text = f"{before:,} before, {'unknown' if after is None else 'about ' * (len(counts) > 1) + f'{after:,}'} after"
     details = [f"{gained:,} gained, {lost:,} lost"] * bool(changes)

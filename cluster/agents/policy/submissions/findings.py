@@ -219,5 +219,8 @@ class SubmissionEvidence:
         A submission that weakens the check would do so for every later task. And only a person can do without an
         acceptance command that cannot be started.
         """
-        kinds = (FindingKind.CHECK_WEAKENED, FindingKind.ACCEPTANCE_CANNOT_START)
-        return tuple(format_finding(each) for each in self.findings if each.kind in kinds)
+        advice: dict[str, str] = {
+            FindingKind.CHECK_WEAKENED: "",
+            FindingKind.ACCEPTANCE_CANNOT_START: ". If you approve, it is merged without that command",
+        }
+        return tuple(format_finding(each) + advice[each.kind] for each in self.findings if each.kind in advice)

@@ -9,12 +9,14 @@ WORKFLOW = """
 jobs:
   unit:
     defaults: {run: {working-directory: server}}
+    strategy: {matrix: {shell: [bash, dash], python: "${{ fromJSON(needs.plan.outputs.all) }}"}}
     steps:
       - run: pip install pytest
+      - {run: ./live-test, env: {KEY: "${{ secrets.KEY }}"}}
       - run: nox -s test-${{ matrix.python }}
       - run: |
           echo running the tests
-          ./run-tests \\
+          ${{ matrix.shell }} ./run-tests \\
             --all
   release:
     steps:
@@ -28,10 +30,10 @@ def suggested(files):
     return find_suggested_checks(ProjectFiles(files, files))
 
 
-def test_a_matrix_is_unknown_and_steps_with_secrets_or_publishing_are_left_out():
+def test_a_matrix_is_filled_in_if_known_and_steps_with_secrets_or_publishing_are_left_out():
     found = suggested({".github/workflows/ci.yml": WORKFLOW})
     assert [(each.command, each.has_placeholders) for each in found] == [
-        ("cd server && ./run-tests --all", False),
+        ("cd server && bash ./run-tests --all", False),
         ("cd server && nox -s test-${{ matrix.python }}", True),
     ]
 

@@ -87,7 +87,7 @@ def test_the_remarks_of_older_workers_are_weighed_too():
         ([(309, 311)], "309 before, 311 after", "2 gained, 0 lost"),
         ([(309, 311), (309, 214)], "309 before, about 216 after", "2 gained, 95 lost"),
         ([(309, 311), (311, None)], "309 before, unknown after", "2 gained, 0 lost; not counted for 1 task"),
-        ([(None, None)], "unknown", "not counted for 1 task"),
+        ([(None, None)], "number unknown", "not counted for 1 task"),
     ],
 )
 def test_an_unknown_number_of_tests_is_shown_as_unknown(counts, text, detail):
