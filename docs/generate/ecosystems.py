@@ -16,8 +16,8 @@ This page lists the tools for which SWOOSH finds a project's check and installs 
 ## How the check is found
 
 SWOOSH looks at your committed files. It prefers a target `test`, `tests` or `check` of a Makefile or justfile.
-Otherwise it takes, for each language, the first tool in this table for which the project has a file and tests. If the
-top level has none, it combines the projects in folders such as `backend` and `services/api`. Between two lock files, it
+Otherwise it takes, for each language, the first tool in this table for which the project has a file and tests. For
+other languages, it adds the projects in folders such as `backend` and `services/api`. Between two lock files, it
 prefers the tool that the project names, or else one that is installed. The setup gets further arguments where the
 project needs them, such as the dependency group that has pytest.
 

@@ -45,7 +45,8 @@ async def find_check_candidates(home: RepositoryHome, commit: str) -> CheckCandi
         for about, _, path in entries
         if " blob " in about and (is_content_needed_for_detection(path) or may_name_test_commands(path))
     }
-    contents = {path: await repository("cat-file", "blob", blob) for path, blob in blobs.items()}
+    read = await repository.read_blobs(blobs.values()) if blobs else []
+    contents = {path: data.decode(errors="replace") for path, data in zip(blobs, read, strict=True)}
     files = ProjectFiles({path for _, _, path in entries}, contents)
     detected = detect_check_commands(files, lambda program: shutil.which(program) is not None)
     commands = {each.command for each in detected}

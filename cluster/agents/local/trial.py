@@ -39,6 +39,7 @@ from cluster.agents.policy.startup.trial_run import (
     format_check_already_failing_error,
     format_missing_programs_error,
     format_no_check_warning,
+    format_partial_check_warning,
     format_suggestion_question,
 )
 from cluster.agents.policy.text import format_name_list, sanitize_text, to_short_line
@@ -134,7 +135,9 @@ class TrialRunner:
             found = found.without_setups()
         outcome = await self._try_detected_checks(found.detected, rules, commit, own)
         if outcome and outcome.is_usable:
-            return await self._keep_rules(outcome, commit, own)
+            kept = await self._keep_rules(outcome, commit, own)
+            partial = [each for each in found.detected if each.omitted_suites and each.command == kept.rules.check]
+            return RulesAfterTrialRun(kept.rules, (*map(format_partial_check_warning, partial[:1]), *kept.warnings))
         reason = explain_missing_check(found.detected, outcome.describe_failure() if outcome else None)
         suggested = [
             each for each in found.suggested if not (outcome and outcome.predicts_failure_of(_apply_check(each, rules)))
@@ -143,9 +146,9 @@ class TrialRunner:
             self.say(reason)
             if accepted := await self._offer_suggested_checks(self.confirm, suggested, rules, commit, own):
                 return await self._keep_rules(accepted, commit, own)
-        if found.detected and found.detected[0].is_standard:  # agents cannot work without the project's packages
-            if found.detected[0].missing:
-                raise SetupFailed(format_missing_programs_error(found.detected[0]))
+        if standard := next((each for each in found.detected if each.is_standard), None):  # agents need its packages
+            if standard.missing:
+                raise SetupFailed(format_missing_programs_error(standard))
             if outcome and isinstance(outcome.trial, SetupFailed):
                 raise await self._explain_failed_setup(outcome, commit, own)
         if self.confirm and not suggested:
@@ -156,8 +159,8 @@ class TrialRunner:
             unchecked = RulesAfterTrialRun(replace(outcome.rules, check=""), outcome.trial.warnings[1:])
         else:
             unchecked = await self._keep_rules(await self._run_trial_of_rules(rules, commit, own), commit, own)
-        lines = f"{format_no_check_warning(rules)}. {reason}", *map(describe_suggested_check, found.suggested)
-        suggestion = next((each.options for each in found.suggested if not each.has_placeholders), None)
+        lines = f"{format_no_check_warning(rules)}. {reason}", *map(describe_suggested_check, suggested)
+        suggestion = next((each.options for each in suggested if not each.has_placeholders), None)
         return RulesAfterTrialRun(unchecked.rules, ("\n".join(lines), *unchecked.warnings), suggestion)
 
     async def _try_detected_checks(
@@ -165,7 +168,7 @@ class TrialRunner:
     ) -> _TrialOutcome | None:
         """Try each detected test command, and return the outcome of the first that works, or else the first failure.
 
-        Return None if no command could be tried.
+        The failure of a standard command comes before others. Return None if no command could be tried.
         """
         failed: list[_TrialOutcome] = []
         for each in found:
@@ -185,7 +188,8 @@ class TrialRunner:
             if (outcome := await self._run_trial_of_rules(tried, commit, own)).is_usable:
                 return outcome
             failed.append(outcome)
-        return next(iter(failed), None)
+        standard = {each.command for each in found if each.is_standard}
+        return min(failed, key=lambda each: each.rules.check not in standard, default=None)
 
     async def _offer_suggested_checks(
         self, confirm: ConfirmCallback, suggested: Sequence[SuggestedCheck], rules: TaskRules, commit: str, own: str

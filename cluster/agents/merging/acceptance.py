@@ -20,7 +20,7 @@ from cluster.runtime.clock import Clock
 from swoosh.state import RunKind, RunOutcome
 
 _OUTCOMES_ACCEPTED_AS_UNKNOWN = (RunOutcome.CANNOT_START, RunOutcome.TIMED_OUT)
-"""Work with such an outcome was accepted with a finding that says so, and a repetition would only block it."""
+"""Only a person can accept work with such an outcome, and a repetition would only block it."""
 
 
 class _RunKey(NamedTuple):

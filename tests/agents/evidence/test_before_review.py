@@ -120,6 +120,7 @@ async def test_an_acceptance_command_that_hangs_has_an_unknown_result(story):
     task = await story.task("parser")
     assert (task.failures, list(found(task))) == (0, ["acceptance_unknown"])
     assert outcomes(task) == {"acceptance_before": "not_run", "acceptance_after": "timed_out"}
+    assert "If you approve" in task.holds[0]
 
 
 async def test_ignored_sources_and_rewritten_files_are_named(story):

@@ -6,6 +6,7 @@ import pytest
 
 from chaos.bench.evidence_replay import Replay
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
+from cluster.agents.evidence.policy.file_roles import is_single_test
 from cluster.agents.evidence.policy.scripts import trace_commands
 from cluster.agents.policy.ecosystems.model import ProjectFiles
 from swoosh.state import TaskRules
@@ -79,3 +80,7 @@ async def test_the_work_of_a_plain_command_is_tested_only_if_it_changes_the_chec
     replay = Replay(await user.workspaces(), TaskRules(check="sh ci.sh"), EvidenceMode.IF_CHECK_CHANGED)
     evidence = await replay.examine(*user.sh("git rev-parse HEAD^ HEAD").split())
     assert bool(evidence.holds) == bool(evidence.runs) == is_tested
+
+
+def test_a_runner_among_the_tests_belongs_to_the_check():
+    assert not is_single_test("tests/runtests.py") and is_single_test("test/run.test.js")

@@ -172,3 +172,12 @@ async def test_a_failed_setup_for_an_unusual_layout_does_not_stop_an_unattended_
     atlas.commit({"server/go.mod": ""})
     tried = await start(atlas)
     assert not (tried.rules.check or tried.rules.setup) and "WITHOUT A CHECK" in tried.warnings[0]
+
+
+async def test_a_check_that_leaves_out_a_language_is_a_warning_for_the_report(atlas, tmp_path, monkeypatch):
+    script(tmp_path / "bin" / "go", "exit 1")
+    script(tmp_path / "bin" / "zig", "exit 0")
+    monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=os.pathsep)
+    atlas.git("rm", "Makefile")
+    atlas.commit({"build.zig": "", "server/go.mod": ""})
+    assert "`zig build test` does NOT run the tests found in server/go.mod" in (await start(atlas)).warnings[0]

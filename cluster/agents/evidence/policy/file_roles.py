@@ -57,6 +57,8 @@ def is_test_path(path: str) -> bool:
 
 def is_single_test(path: str) -> bool:
     """Return whether a script that the check executes is a test, as opposed to one that starts the tests."""
+    if basename(path).startswith("run") and not is_test_path(basename(path)):
+        return False
     is_program = is_source_file(path) and not path.endswith(".sh")
     return is_test_path(path) and (is_program or (is_test_path(dirname(path)) and is_test_path(basename(path))))
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from itertools import groupby
 
 from cluster.agents.policy.ecosystems.files import MANIFEST_FILE_PATTERNS, SHARED_LOCK_FILE_NAMES, TEST_DATA_PATTERNS
-from cluster.agents.policy.ecosystems.model import Ecosystem, ProjectFiles
+from cluster.agents.policy.ecosystems.model import Ecosystem, LanguageConventions, ProjectFiles
 from cluster.agents.policy.ecosystems.setups import PLAIN_FOLDER_PATTERN, build_setup_command, run_in_folder
 from cluster.agents.policy.ecosystems.table import ECOSYSTEMS, TASK_RUNNER_FILES
 from cluster.agents.policy.ecosystems.targets import TaskRunnerTarget, find_test_targets
@@ -75,7 +75,19 @@ def detect_check_commands(files: ProjectFiles, is_installed: Callable[[str], boo
 
     ``files`` also has the paths of folders. The list is empty if nothing suggests a command.
     """
-    return _detect_at_top_level(files, is_installed) or _detect_in_folders(files, is_installed)
+    at_top = _detect_at_top_level(files, is_installed)
+    if at_top and at_top[0].command in {each.command for each in find_test_targets(files)}:
+        return at_top
+    used = _list_used_ecosystems(files, is_installed)
+    in_folders = _detect_in_folders(
+        files, is_installed, {each.ecosystem.language for each in _find_test_suites(used, files)}
+    )
+    if not in_folders:
+        return at_top
+    combined, omitted = _combine_checks([*at_top[:1], *in_folders]), tuple(each.source for each in in_folders)
+    partial = [replace(each, omitted_suites=each.omitted_suites + omitted) for each in at_top]
+    fits = max(len(combined.command), len(combined.setup or "")) <= _COMMAND_CHARS_MAX
+    return [combined, *partial] if fits else partial
 
 
 def choose_setup_for_command(command: str, files: ProjectFiles) -> str | None:
@@ -94,8 +106,12 @@ def choose_setup_for_command(command: str, files: ProjectFiles) -> str | None:
 def _detect_at_top_level(files: ProjectFiles, is_installed: Callable[[str], bool]) -> list[DetectedCheckCommand]:
     used = _list_used_ecosystems(files, is_installed)
     suites = list(_find_test_suites(used, files))
-    # Projects of all languages have scripts named test_*.py.
-    languages = {each.ecosystem.language for each in suites if not matches_path_patterns(("test_*.py",), each.source)}
+    # Projects of all languages have scripts named test_*.py, but only those in Python declare packages for them.
+    languages = {
+        each.ecosystem.language
+        for each in suites
+        if each.ecosystem.setup or not matches_path_patterns(("test_*.py",), each.source)
+    }
     suites = [each for each in suites if each.ecosystem.language in languages] or suites
     is_standard = any(_find_file_indicating_tests(each, files) for each in used)
 
@@ -129,8 +145,10 @@ def _detect_at_top_level(files: ProjectFiles, is_installed: Callable[[str], bool
     return [_combine_checks([checks[0], *others.values()]), *alone] if others else alone
 
 
-def _detect_in_folders(files: ProjectFiles, is_installed: Callable[[str], bool]) -> list[DetectedCheckCommand]:
-    """Return one command that tests all projects in the repository's folders, such as backend/ and frontend/."""
+def _detect_in_folders(
+    files: ProjectFiles, is_installed: Callable[[str], bool], tested: set[LanguageConventions]
+) -> list[DetectedCheckCommand]:
+    """Return a command for each project in a folder, such as backend/, unless its language is ``tested`` already."""
     manifests = (path for path in files.contents if matches_path_patterns(MANIFEST_FILE_PATTERNS, path))
     parts = dict[str, DetectedCheckCommand]()
     for folder in sorted({path.rpartition("/")[0] for path in manifests}):
@@ -141,15 +159,15 @@ def _detect_in_folders(files: ProjectFiles, is_installed: Callable[[str], bool])
             or folder.partition("/")[0] in parts
         ):
             continue
-        if found := _detect_at_top_level(files.select_folder(folder), is_installed):
+        inside = files.select_folder(folder)
+        languages = {each.language for each in _list_used_ecosystems(inside, is_installed)}
+        if not languages <= tested and (found := _detect_at_top_level(inside, is_installed)):
             best = min(found, key=lambda each: (bool(each.missing), each.setup is None))
             setup = best.setup and run_in_folder(folder, best.setup)
             command, source = run_in_folder(folder, best.command), f"{folder}/{best.source}"
-            parts[folder] = DetectedCheckCommand(command, source, setup, best.missing)
-    if not parts:
-        return []
-    combined = _combine_checks(list(parts.values()))
-    return [combined] if max(len(combined.command), len(combined.setup or "")) <= _COMMAND_CHARS_MAX else []
+            omitted = tuple(f"{folder}/{each}" for each in best.omitted_suites)
+            parts[folder] = DetectedCheckCommand(command, source, setup, best.missing, omitted_suites=omitted)
+    return list(parts.values())
 
 
 def _combine_checks(parts: Sequence[DetectedCheckCommand]) -> DetectedCheckCommand:
@@ -159,6 +177,7 @@ def _combine_checks(parts: Sequence[DetectedCheckCommand]) -> DetectedCheckComma
         " && ".join(each.setup for each in parts if each.setup) or None,
         tuple(dict.fromkeys(name for each in parts for name in each.missing)),
         tuple(name for each in parts for name in each.ignored_locks),
+        tuple(name for each in parts for name in each.omitted_suites),
         is_standard=False,
     )
 

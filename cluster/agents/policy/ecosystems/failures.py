@@ -78,7 +78,9 @@ def classify_setup_failure(script: str, ended: CommandExit, output: str) -> Setu
     if _NETWORK_ERROR_PATTERN.search(output):
         return SetupFailureCause.NO_NETWORK
     is_explained = _PROJECT_ERROR_PATTERN.search(output) and not _ACCESS_DENIED_PATTERN.search(output)
-    return SetupFailureCause.PROJECT if is_explained or not _runs_package_manager(script) else SetupFailureCause.UNKNOWN
+    # A script of the project may call a package manager too, which then shows in its output.
+    may_download = _runs_package_manager(f"{script}\n{output}") or "://" in output
+    return SetupFailureCause.UNKNOWN if may_download and not is_explained else SetupFailureCause.PROJECT
 
 
 def _runs_package_manager(script: str) -> bool:

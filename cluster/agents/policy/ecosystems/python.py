@@ -15,13 +15,18 @@ from cluster.agents.policy.ecosystems.model import (
     ToolCache,
     prefix_subcommands_with_program,
 )
-from cluster.agents.policy.ecosystems.python_layouts import build_nox_layout, find_nox_session, list_python_layouts
+from cluster.agents.policy.ecosystems.python_layouts import (
+    TOP_LEVEL_TEST_PATTERN,
+    build_nox_layout,
+    find_nox_session,
+    list_python_layouts,
+)
 
 _PYPROJECT_TOML = "pyproject.toml"
 _MANIFEST_FILE_NAMES = (_PYPROJECT_TOML, "setup.py", "setup.cfg")
 _REQUIREMENTS_FILE_GLOBS = ("*requirements*.txt", "**/requirements/*.txt", "constraints*.txt")
 _TEST_REQUIREMENTS_FILE_PATTERN = re.compile(
-    r"requirements(?:[-_./](?:dev|development|local|tests?|testing))?\.txt|(?:dev|tests?)[-_/]requirements\.txt"
+    r"requirements(?:[-_./](?:dev|tests?|testing))?\.txt|(?:dev|tests?)[-_/]requirements\.txt"
 )
 _PYTEST_SECTION_BY_FILE = {_PYPROJECT_TOML: "[tool.pytest", "setup.cfg": "[tool:pytest]", "tox.ini": "[pytest]"}
 _BUILD_STEP_PATTERN = re.compile(
@@ -70,7 +75,7 @@ def find_pytest_config_file(files: ProjectFiles) -> str | None:
 
 
 def _find_file_indicating_pytest_tests(files: ProjectFiles) -> str | None:
-    tests = (path for path in sorted(files.paths) if re.fullmatch(r"(?:tests?/(?:\w+/)*)?test_\w+\.py", path))
+    tests = filter(TOP_LEVEL_TEST_PATTERN.fullmatch, sorted(files.paths))
     return find_pytest_config_file(files) or next(tests, None)
 
 
@@ -109,7 +114,10 @@ def _is_installable_package(files: ProjectFiles) -> bool:
 
 
 def _find_test_requirements_files(files: ProjectFiles) -> list[str]:
-    return sorted(filter(_TEST_REQUIREMENTS_FILE_PATTERN.fullmatch, files.paths))
+    for_developers = [
+        name for name in ("requirements/local.txt", "requirements/development.txt") if name in files.paths
+    ]
+    return sorted(filter(_TEST_REQUIREMENTS_FILE_PATTERN.fullmatch, files.paths)) or for_developers
 
 
 def _find_group_with_pytest(groups: Mapping[str, object]) -> str | None:

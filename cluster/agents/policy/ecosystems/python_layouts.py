@@ -8,6 +8,7 @@ from itertools import accumulate
 
 from cluster.agents.policy.ecosystems.model import LayoutMatch, ProjectFiles, ProjectLayout
 
+TOP_LEVEL_TEST_PATTERN = re.compile(r"(?:tests?/(?:\w+/)*)?test_\w+\.py")
 _TEST_MODULE_PATTERN = re.compile(r"(?:\w+/)*test\w*\.py")
 
 
@@ -37,10 +38,13 @@ def find_nox_session(files: ProjectFiles) -> LayoutMatch | None:
 
 def _find_django_tests(files: ProjectFiles) -> LayoutMatch | None:
     """Find a manage.py whose runner would discover tests. It succeeds if it finds none, which would be no check."""
-    if any("pytest-django" in text for text in files.contents.values()):  # Django's runner skips pytest's functions
-        return None
+    uses_pytest = any(re.search(r"pytest-django|\[(?:tool[.:])?pytest", text) for text in files.contents.values())
+    if uses_pytest or any(path.endswith(("conftest.py", "pytest.ini")) for path in files.paths):
+        return None  # Django's runner skips pytest's functions
     for script in sorted(filter(re.compile(r"(?:\w+/)?manage\.py").fullmatch, files.paths), key=len):
         folder = script.removesuffix("manage.py")
+        if folder and _has_top_level_tests(files):  # this is a library, with a site to try it
+            return None
         if _list_importable_test_modules(files.select_folder(folder.rstrip("/")) if folder else files):
             return LayoutMatch(script, folder.rstrip("/") or ".")
     return None
@@ -58,11 +62,15 @@ def _find_tests_beside_code(files: ProjectFiles) -> LayoutMatch | None:
         return None
     in_source_folder = (f"src/{each}" for each in _list_importable_test_modules(files.select_folder("src")))
     modules = [*_list_importable_test_modules(files), *in_source_folder]
-    if not modules or any(re.match(r"tests?/|test_", each) for each in modules):  # the plain command runs those
+    if not modules or _has_top_level_tests(files):
         return None
     # Pytest collects a file named tests.py only if it is an argument.
     paths = dict.fromkeys(each if each.endswith("tests.py") else each.partition("/")[0] for each in modules)
     return LayoutMatch(modules[0], shlex.join(paths))
+
+
+def _has_top_level_tests(files: ProjectFiles) -> bool:
+    return any(map(TOP_LEVEL_TEST_PATTERN.fullmatch, files.paths))
 
 
 def _list_importable_test_modules(files: ProjectFiles) -> list[str]:

@@ -23,7 +23,7 @@ def describe_detected_check(found: DetectedCheckCommand) -> Iterator[str]:
     how = "Change it with --check 'COMMAND', or --check '' for none."
     yield f"Check: `{found.command}`, found in {found.source}. {how}"
     if found.omitted_suites:
-        yield f"It does NOT run the tests that {format_name_list(found.omitted_suites)} shows."
+        yield format_partial_check_warning(found)
     if found.setup:
         yield f"Setup: `{found.setup}`, which it needs. Change it with --setup 'COMMAND', or --setup '' for none."
     if found.ignored_locks:
@@ -32,6 +32,14 @@ def describe_detected_check(found: DetectedCheckCommand) -> Iterator[str]:
             f"{format_name_list(found.ignored_locks)}. Delete the one that you do not use, "
             "or choose with --check and --setup."
         )
+
+
+def format_partial_check_warning(found: DetectedCheckCommand) -> str:
+    """Format the warning that a detected command leaves out some of the project's tests."""
+    return (
+        f"`{found.command}` does NOT run the tests found in {format_name_list(found.omitted_suites)}. "
+        "Name a command that runs all tests with --check."
+    )
 
 
 def explain_missing_check(detected: Sequence[DetectedCheckCommand], failure: str | None) -> str:

@@ -217,10 +217,10 @@ class SubmissionEvidence:
         """These are the reasons why only a person may approve the submission.
 
         A submission that weakens the check would do so for every later task. And only a person can do without an
-        acceptance command that cannot be started.
+        acceptance command that cannot be started or does not end.
         """
-        advice: dict[str, str] = {
-            FindingKind.CHECK_WEAKENED: "",
-            FindingKind.ACCEPTANCE_CANNOT_START: ". If you approve, it is merged without that command",
-        }
+        skipped = ". If you approve, it is merged without that command"
+        advice: dict[str, str] = {FindingKind.CHECK_WEAKENED: "", FindingKind.ACCEPTANCE_CANNOT_START: skipped}
+        if get_test_run_of_kind(self.runs, RunKind.ACCEPTANCE_AFTER).outcome == RunOutcome.TIMED_OUT:
+            advice[FindingKind.ACCEPTANCE_UNKNOWN] = skipped
         return tuple(format_finding(each) + advice[each.kind] for each in self.findings if each.kind in advice)

@@ -101,6 +101,19 @@ def test_an_application_is_also_tried_without_installing_it():
     assert first.setup.endswith("-r requirements.txt -e . pytest") and second.setup.endswith("requirements.txt pytest")
 
 
+@pytest.mark.parametrize(
+    "more", [{"demo/manage.py": ""}, {"manage.py": "", "conftest.py": ""}, {"demo/__init__.py": ""}]
+)
+def test_no_layout_replaces_the_main_suite_with_a_part(more):
+    found = all_found_in({"setup.py": "", "tests/test_all.py": "", "demo/test_one.py": "", **more})
+    assert {each.command.partition(" ")[2] for each in found} == {"-m pytest"}
+
+
+def test_a_folder_in_another_language_is_tested_too():
+    both, one = all_found_in({"package.json": JEST, "server/go.mod": "", "theme/package.json": JEST})
+    assert both.command == "npm test && (cd server && go test ./...)" and one.omitted_suites == ("server/go.mod",)
+
+
 def test_all_projects_in_folders_are_tested():
     (found,) = all_found_in({"services/api/go.mod": "", "web/package.json": JEST, "web/theme/package.json": JEST})
     assert found.command == "(cd services/api && go test ./...) && (cd web && npm test)"

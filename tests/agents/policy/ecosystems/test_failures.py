@@ -18,6 +18,7 @@ from cluster.agents.policy.runs import CommandEndCause, CommandExit
         ("uv lock", "pad was not found in the package registry\nhint: (401 Unauthorized)", "UNKNOWN"),
         ("python3 generate.py", "ModuleNotFoundError", "PROJECT"),
         ("make deps", "Could not resolve host", "NO_NETWORK"),
+        ("./bootstrap", "npm error code E429", "UNKNOWN"),
     ],
 )
 def test_the_cause_of_a_failed_setup(script, output, cause):
