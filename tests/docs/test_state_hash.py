@@ -11,7 +11,7 @@ import pytest
 
 from chaos.workload.solo import Solo, the_chart
 from chaos.workload.steer import agreement, drive
-
+from cluster.storage.project_loader import ProjectLoader
 from tests.docs.pages import DOCS
 from tests.helpers.desk import Desk
 from tests.helpers.terminal import listening
@@ -23,7 +23,7 @@ async def answer(solo: Solo, project: str) -> bytes:
     """What `GET /state` serves of a project, whole."""
     desk = Desk()
     desk.machine = solo.machine
-    desk.projects = desk.signer.projects
+    desk.projects = ProjectLoader(solo.machine, desk.clock)
     async with listening(desk) as url, aiohttp.request("GET", f"{url}/state?project={project}") as reply:
         return await reply.read()
 
