@@ -64,7 +64,8 @@ class GitHubCheckReader:
             elif (workflow := by_suite.get(run["check_suite"]["id"].number)) is None:
                 checks.append(_parse_check_run("job", run))
             elif workflow in workflows:
-                checks.append(_parse_job_as_check(self._failed_jobs.get(run["id"].number, run), workflow))
+                job = self._failed_jobs.get(run["id"].number, run) if run["conclusion"].text == "failure" else run
+                checks.append(_parse_job_as_check(job, workflow))
         return checks + _build_jobless_workflow_checks(workflows)
 
     async def _read_new_failed_jobs(self, runs: list[LenientJson], workflows: list[LenientJson]) -> None:
