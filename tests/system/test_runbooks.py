@@ -121,7 +121,7 @@ async def test_a_damaged_store_is_replaced_as_that_of_a_lost_machine(nemesis: Ne
     replaced = await lost.run("swoosh member replace", answer="y\n", options="--endpoint URL")
     assert "in its place? [y/N]" in replaced.stderr
     lost.quotes("swoosh health", "healthy")
-    await says(cluster, "faults left: 1")
+    await says(cluster, "fault tolerance: 1")
 
 
 async def test_a_certificate_expires(nemesis: Nemesis) -> None:
@@ -133,7 +133,7 @@ async def test_a_certificate_expires(nemesis: Nemesis) -> None:
     fault = await nemesis.begin_fault(FaultStep(do=FaultKind.CERTIFICATE, to=FaultTarget.FOLLOWER, days=-2))
     await says(nemesis.cluster, "cannot be reached", "certificate has expired")
     await Runbook("A certificate expires", nemesis.cluster, fault).run("swoosh certs renew")
-    await says(nemesis.cluster, "faults left: 1")
+    await says(nemesis.cluster, "fault tolerance: 1")
 
 
 async def test_a_clock_is_wrong(nemesis: Nemesis) -> None:
@@ -144,10 +144,10 @@ async def test_a_clock_is_wrong(nemesis: Nemesis) -> None:
     book.quotes("all clocks jumped 60 min ahead")
     asked = await book.run("swoosh clock accept", answer="y\n")
     assert "show the right time?" in asked.stderr
-    await says(nemesis.cluster, "faults left: 1")
+    await says(nemesis.cluster, "fault tolerance: 1")
     await nemesis.end_fault(fault)
     await book.run("swoosh clock accept", answer="y\n")
-    await says(nemesis.cluster, "faults left: 1")
+    await says(nemesis.cluster, "fault tolerance: 1")
 
 
 async def test_a_fault_becomes_a_line_of_the_table(nemesis: Nemesis) -> None:

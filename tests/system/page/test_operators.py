@@ -80,7 +80,7 @@ async def search(page):
     await shows(page, "#projects [role=status]", "31 projects")
     await page.get_by_label("Search projects by id").fill("07")
     await expect(page.locator("#projects [role=status]")).to_have_text("1 project")
-    await shows(page, "#projects", "paused")
+    await shows(page, "#projects", "the end of its pause")
 
 
 async def a_refusal_is_explained(page):
