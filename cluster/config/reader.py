@@ -141,7 +141,7 @@ def _find_key_errors(table: Mapping[str, Any], section: type[msgspec.Struct], pr
     for name, value in table.items():
         key = prefix + name
         if name not in fields:
-            yield f"unknown key {key}; known here: {', '.join(fields)}"
+            yield f"unknown key {key}; known here: {', '.join(fields)}{_suggest_table_for_key(name)}"
         elif is_config_section(kind := split_annotated_type(fields[name].type)[0]) and isinstance(value, dict):
             yield from _find_key_errors(value, kind, f"{key}.")
         else:
@@ -149,6 +149,31 @@ def _find_key_errors(table: Mapping[str, Any], section: type[msgspec.Struct], pr
                 msgspec.convert(value, fields[name].type)
             except msgspec.ValidationError as error:
                 yield f"{key}: {error}"
+
+
+def _suggest_table_for_key(name: str) -> str:
+    """Return a sentence that says where a misplaced key belongs, or no text unless exactly one table has such a key."""
+    tables = [table.name for table in list_config_tables() for key in table.keys if key.name.split(".")[-1] == name]
+    if len(tables) != 1:
+        return ""
+    return f". The key {name} belongs " + (f"under [{tables[0]}]" if tables[0] else "above the file's first [table]")
+
+
+def list_keys_needing_restart(running: ConfigFile, written: ConfigFile) -> list[str]:
+    """List the keys whose values in the file, ``written``, a running node cannot take without a restart."""
+    # A node learns from the log which members were added or removed, so only a changed address counts.
+    members = {name: written.members.get(name, address) for name, address in running.members.items()}
+    wanted = msgspec.structs.replace(written, members=members)
+    return list(_find_differing_keys(_merge_reloadable_keys(running, wanted), wanted))
+
+
+def _find_differing_keys(first: StructT, second: StructT, prefix: str = "") -> Iterator[str]:
+    for name in first.__struct_fields__:
+        one, other = getattr(first, name), getattr(second, name)
+        if isinstance(one, msgspec.Struct):
+            yield from _find_differing_keys(one, other, f"{prefix}{name}.")
+        elif one != other:
+            yield prefix + name
 
 
 def _merge_reloadable_keys(held: StructT, found: StructT) -> StructT:

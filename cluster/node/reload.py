@@ -9,6 +9,7 @@ import structlog
 
 from cluster import config
 from cluster.config import NodeConfig
+from cluster.config.reader import list_keys_needing_restart, read_config_file
 from cluster.runtime.clock import Clock
 from cluster.runtime.file_watch import FileWatch
 
@@ -29,5 +30,7 @@ def create_config_file_watch(
     def reload() -> None:
         if reconfigure(config.load_config(path, held=current_config())):
             _log.info("changed configuration taken")
+        if keys := list_keys_needing_restart(current_config().file, read_config_file(path, None).file):
+            _log.warning("configuration", notice=f"restart this node to apply the change of {', '.join(keys)}")
 
     return FileWatch(lambda: (path, *current_config().used), reload, clock, what="changed configuration")

@@ -232,6 +232,16 @@ def test_all_faults_are_reported_at_once(file: Path) -> None:
     ]
 
 
+@pytest.mark.parametrize(
+    ("key", "place"), [("project_cache_mib", "above the file's first [table]"), ("heartbeat_ms", "under [raft]")]
+)
+def test_a_key_in_the_wrong_table_is_told_where_it_belongs(file, key, place):
+    file.write_text(f"{file.read_text()}[log]\n{key} = 64\n")
+    with pytest.raises(Misconfigured) as found:
+        config.load_config(file, {})
+    assert str(found.value).endswith(f"The key {key} belongs {place}")
+
+
 def test_value_in_place_of_a_table_is_reported_despite_a_variable(file: Path) -> None:
     file.write_text("raft = 1\n" + file.read_text())
     with pytest.raises(Misconfigured, match="raft: Expected `object`, got `int`"):

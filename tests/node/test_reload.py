@@ -7,10 +7,12 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from structlog.testing import capture_logs
 
 from chaos.workload.solo import key_of
 from cluster import config
 from cluster.config import Misconfigured, NodeConfig
+from cluster.config.editing import set_toml_keys
 from cluster.node import reload
 from cluster.providers.issue_settings import IssueSettings
 from cluster.runtime.clock import ManualClock
@@ -73,6 +75,28 @@ def test_a_node_reports_a_changed_configuration_that_would_end_its_next_start(tm
         assert "htpp" in (node.health.reason or "")
         file.write_text(text)
         group.run_until(lambda: node.health.reason is None)
+
+
+@pytest.mark.parametrize(
+    ("table", "values", "keys"),
+    [
+        ("raft", {"heartbeat_ms": 51}, ["raft.heartbeat_ms"]),
+        ("members", {"node-1": "127.0.0.2:8201"}, ["members"]),
+        ("members", {"node-2": "127.0.0.1:8202"}, []),
+        ("kaching", {"url": "https://kaching.example"}, []),
+    ],
+)
+def test_the_log_names_the_changed_keys_that_need_a_restart(tmp_path, table, values, keys):
+    assert swoosh("init", tmp_path / "c", "--nodes", "1").exit_code == 0
+    file = tmp_path / "c" / "node-1" / "swoosh.toml"
+    running = config.load_config(file)
+    watch = reload.create_config_file_watch(file, lambda: running, lambda _: False, ManualClock())
+    file.write_text(set_toml_keys(file.read_text() + "[raft]\n[kaching]\n", table, values))
+    with capture_logs() as logged:
+        watch.reload_if_changed()
+        watch.reload_if_changed()
+    assert watch.reload_problem is None
+    assert [each["notice"] for each in logged] == [f"restart this node to apply the change of {key}" for key in keys]
 
 
 def test_a_directory_that_is_away_for_a_moment_changes_nothing(tmp_path: Path) -> None:
