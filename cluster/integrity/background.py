@@ -7,6 +7,7 @@ snapshot. A node stops if its replay gives other bytes than it has stored, becau
 from __future__ import annotations
 
 import argparse
+import os
 import sys
 from asyncio.subprocess import Process
 from contextlib import ExitStack
@@ -95,7 +96,7 @@ async def _run_in_child_process(target: Path, module: str, *arguments: str) -> t
     Return the process's exit code, its output and the end of its error output. The exit code is 1 if the process cannot
     be started.
     """
-    command = build_python_command(module, *arguments)
+    command = build_python_command(module, *arguments, "--parent", str(os.getpid()))
     child = ChildProcess(command, stdout=StdioTarget.PIPE, stderr=StdioTarget.PIPE, group=ProcessGroupMode.INHERITED)
     process: Process | None = None
     try:
@@ -127,8 +128,11 @@ def main(arguments: list[str]) -> int:
         nargs=1 + len(HistoryLimits._fields),
         help="where to keep the entries, and the limits",
     )
+    parser.add_argument("--parent", type=int, default=os.getppid(), help="the id of the process that wants the report")
     parsed = parser.parse_args(arguments)
     exit_when_parent_dies()
+    if os.getppid() != parsed.parent:  # at idle priority, the imports above take seconds
+        sys.exit("the node that asked for this check has ended")
     with ExitStack() as stack:
         target = stack.enter_context(open_snapshot_store(parsed.target))
         base: KeyValue | None = None

@@ -32,6 +32,12 @@ def test_a_helper_process_ends_when_its_node_is_killed() -> None:
     node.communicate(timeout=60)  # until all holders of the other end have closed it; the helper holds it while it runs
 
 
+def test_the_snapshot_check_does_not_begin_if_its_node_was_killed_during_its_start(tmp_path):
+    command = build_python_command("cluster.integrity.background", tmp_path, "--parent", str(os.getpid() + 1))
+    ended = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert (ended.returncode, ended.stderr) == (1, "the node that asked for this check has ended\n")
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has this priority")
 def test_a_program_run_when_idle_gives_way_from_its_first_line(tmp_path: Path) -> None:
     (tmp_path / "asks.py").write_text(
