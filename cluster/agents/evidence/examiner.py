@@ -15,12 +15,13 @@ from dataclasses import dataclass, replace
 
 from cluster.agents.evidence.interfaces import PreReviewTestRunner
 from cluster.agents.evidence.policy.conclusions import NOT_RUN_RESULT, SLOW_CHECK_SECONDS, EvidenceMode, RunResults
-from cluster.agents.evidence.policy.diff import ClassifiedDiff, FileCombination, join_check_commands
+from cluster.agents.evidence.policy.diff import ClassifiedDiff, FileCombination
 from cluster.agents.evidence.policy.file_roles import FileRole
 from cluster.agents.evidence.policy.reports import find_missing_tests
 from cluster.agents.evidence.policy.results import RunResult
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy import text
+from cluster.agents.policy.rules import join_check_commands
 from swoosh.state import RunKind, RunOutcome, TaskRules
 
 _CACHED_TREES_MAX = 64

@@ -127,10 +127,7 @@ class TrialRunner:
         self, rules: TaskRules, options: BoardRuleOptions, commit: str, own: str
     ) -> RulesAfterTrialRun:
         """Try the detected test commands, then the suggested ones that the user accepts, and keep the first to pass."""
-        found = await find_check_candidates(self.workspaces.home, own)
-        if not found.detected and own != commit:
-            with_work = await find_check_candidates(self.workspaces.home, commit)
-            found = CheckCandidates(with_work.detected, found.suggested)
+        found = await self._find_candidates(commit, own)
         if rules.setup or options.setup is not None:
             found = found.without_setups()
         outcome = await self._try_detected_checks(found.detected, rules, commit, own)
@@ -146,22 +143,41 @@ class TrialRunner:
             self.say(reason)
             if accepted := await self._offer_suggested_checks(self.confirm, suggested, rules, commit, own):
                 return await self._keep_rules(accepted, commit, own)
-        if standard := next((each for each in found.detected if each.is_standard), None):  # agents need its packages
+        await self._require_standard_setup(found.detected, outcome, commit, own)
+        if self.confirm and not suggested:
+            self.say(reason)
+        unchecked = await self._continue_without_check(rules, outcome, commit, own)
+        lines = f"{format_no_check_warning(rules)}. {reason}", *map(describe_suggested_check, suggested)
+        suggestion = next((each.options for each in suggested if not each.has_placeholders), None)
+        return RulesAfterTrialRun(unchecked.rules, ("\n".join(lines), *unchecked.warnings), suggestion)
+
+    async def _find_candidates(self, commit: str, own: str) -> CheckCandidates:
+        """Look for test commands on the user's branch. If it has none, the agents' work may have added tests."""
+        found = await find_check_candidates(self.workspaces.home, own)
+        if found.detected or own == commit:
+            return found
+        with_work = await find_check_candidates(self.workspaces.home, commit)
+        return CheckCandidates(with_work.detected, found.suggested)
+
+    async def _require_standard_setup(
+        self, detected: Sequence[DetectedCheckCommand], outcome: _TrialOutcome | None, commit: str, own: str
+    ) -> None:
+        """Raise SetupFailed if a project with a standard layout cannot be set up, since agents need its packages."""
+        if standard := next((each for each in detected if each.is_standard), None):
             if standard.missing:
                 raise SetupFailed(format_missing_programs_error(standard))
             if outcome and isinstance(outcome.trial, SetupFailed):
                 raise await self._explain_failed_setup(outcome, commit, own)
-        if self.confirm and not suggested:
-            self.say(reason)
+
+    async def _continue_without_check(
+        self, rules: TaskRules, outcome: _TrialOutcome | None, commit: str, own: str
+    ) -> RulesAfterTrialRun:
+        """Return rules without a check, unless the user objects. They keep a detected setup that has worked."""
         if self.confirm and not await self.confirm(f"Start the agents anyway? Then {format_no_check_warning(rules)}."):
             raise ValueError(NOT_STARTED_WITHOUT_CHECK)
         if outcome and isinstance(outcome.trial, TrialRunResult):
-            unchecked = RulesAfterTrialRun(replace(outcome.rules, check=""), outcome.trial.warnings[1:])
-        else:
-            unchecked = await self._keep_rules(await self._run_trial_of_rules(rules, commit, own), commit, own)
-        lines = f"{format_no_check_warning(rules)}. {reason}", *map(describe_suggested_check, suggested)
-        suggestion = next((each.options for each in suggested if not each.has_placeholders), None)
-        return RulesAfterTrialRun(unchecked.rules, ("\n".join(lines), *unchecked.warnings), suggestion)
+            return RulesAfterTrialRun(replace(outcome.rules, check=""), outcome.trial.warnings[1:])
+        return await self._keep_rules(await self._run_trial_of_rules(rules, commit, own), commit, own)
 
     async def _try_detected_checks(
         self, found: Sequence[DetectedCheckCommand], rules: TaskRules, commit: str, own: str

@@ -89,6 +89,11 @@ def is_inside_repository(path: str) -> bool:
     return not {"", ".", "..", ".git"} & set(_normalize_folder_path(path).lower().split("/"))
 
 
+def join_check_commands(rules: TaskRules) -> str:
+    """Return the shell text that a check runs, including its setup."""
+    return f"{rules.setup or ''}\n{rules.check}"
+
+
 def compute_reviewer_count(workers: int, approvals: int) -> int:
     """Return how many reviewers to start: one for each approval that a task needs, and enough to keep up with the
     workers.

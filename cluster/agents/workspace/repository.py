@@ -333,7 +333,7 @@ class GitRepository:
         if saved.head == saved.base:
             return []
         known = [saved.base, *filter(None, [pushed])]
-        with suppress(RemoteAccessRefused):  # finished work is handed in even so
+        with suppress(RemoteAccessRefused):  # finished work is submitted even so
             known.insert(0, await self.find_start_commit(rules))
         is_adopted = await self._git.resolve_revision(f"refs/swoosh/adopted/{saved.head}")
         found = await find_unpushed_user_commits(self._branches, saved.head, rules.base, known)

@@ -30,7 +30,7 @@ from cluster.agents.interfaces import (
 )
 from cluster.agents.policy.ecosystems.failures import ADVICE_BY_SETUP_FAILURE, SetupFailureCause, classify_setup_failure
 from cluster.agents.policy.ecosystems.setups import RecognizedSetupCommand, recognize_setup_command
-from cluster.agents.policy.rules import NOTIFY_URLS_VARIABLE
+from cluster.agents.policy.rules import NOTIFY_URLS_VARIABLE, join_check_commands
 from cluster.agents.policy.runs import CommandExit
 from cluster.agents.process import CommandOutputFile, run_command
 from cluster.agents.workspace import agent_settings, includes, ports, private
@@ -237,11 +237,11 @@ class GitWorkspace:
 
         Return whether the work changes dependencies.
         """
-        changes = await find_dependency_changes(self._source.git, self.base, saved.tree, _join_project_commands(rules))
+        changes = await find_dependency_changes(self._source.git, self.base, saved.tree, join_check_commands(rules))
         if not changes.manifests or (start := self.record.start) is None:
             return False
         with self._convert_to_repository_error("cannot be used"):
-            updated = await update_lock_files(self, changes, _join_project_commands(rules))
+            updated = await update_lock_files(self, changes, join_check_commands(rules))
             set_up, failure = dict(start.set_up), None
             if rules.setup and (updated or not changes.locks):
                 before = await write_working_files_as_tree(self._create_git_runner(), self.scratch_folder, self.base)
@@ -352,10 +352,10 @@ class GitWorkspace:
             resumed, tree = await self._resume_earlier_work(self._create_git_runner(downloads=True), earlier)
             if resumed and not resumed.conflicts and rules.setup:  # it may have changed only a manifest
                 changes = await find_dependency_changes(
-                    self._create_git_runner(), self.base, tree, _join_project_commands(rules)
+                    self._create_git_runner(), self.base, tree, join_check_commands(rules)
                 )
                 with suppress(SetupFailed):
-                    await update_lock_files(self, changes, _join_project_commands(rules))
+                    await update_lock_files(self, changes, join_check_commands(rules))
             try:
                 await self.run_checkout_hook_and_setup(rules)
             except SetupFailed:
@@ -449,10 +449,6 @@ class GitWorkspace:
                 else error
             )
             raise RepositoryError(f"the workspace {self.folder} {what}: {why}") from None
-
-
-def _join_project_commands(rules: TaskRules) -> str:
-    return f"{rules.setup or ''}\n{rules.check}"
 
 
 def _raise_if_failed(what: str, script: str, ended: CommandExit, output: CommandOutputFile) -> None:

@@ -21,6 +21,7 @@ from cluster.agents.policy.ecosystems.dependencies import find_added_packages
 from cluster.agents.policy.ecosystems.model import ProjectFiles
 from cluster.agents.policy.ecosystems.source_files import is_source_file
 from cluster.agents.policy.paths import matches_path_patterns
+from cluster.agents.policy.rules import join_check_commands
 from cluster.agents.policy.submissions.findings import build_finding_unless_no_subjects
 from cluster.agents.policy.submissions.gate_rules import CI_FILE_PATTERNS, FileChange, deletes_test_file
 from swoosh.state import BoardTask, Finding, FindingKind, TaskRules
@@ -170,11 +171,6 @@ class ClassifiedDiff:
                 is_run = each.old and (is_test_path(path) or path.endswith(".sh"))
                 if path in words or (is_run and matches_path_patterns(patterns, path)):
                     yield path
-
-
-def join_check_commands(rules: TaskRules) -> str:
-    """Return the shell text that a check runs."""
-    return f"{rules.setup or ''}\n{rules.check}"
 
 
 def _matches_file_hints(hints: Sequence[str], path: str) -> bool:

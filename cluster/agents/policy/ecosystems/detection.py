@@ -75,13 +75,12 @@ def detect_check_commands(files: ProjectFiles, is_installed: Callable[[str], boo
 
     ``files`` also has the paths of folders. The list is empty if nothing suggests a command.
     """
-    at_top = _detect_at_top_level(files, is_installed)
+    used = _list_used_ecosystems(files, is_installed)
+    at_top = _detect_at_top_level(files, used, is_installed)
     if at_top and at_top[0].command in {each.command for each in find_test_targets(files)}:
         return at_top
-    used = _list_used_ecosystems(files, is_installed)
-    in_folders = _detect_in_folders(
-        files, is_installed, {each.ecosystem.language for each in _find_test_suites(used, files)}
-    )
+    tested = {each.ecosystem.language for each in _find_test_suites(used, files)}
+    in_folders = _detect_in_folders(files, is_installed, tested)
     if not in_folders:
         return at_top
     combined, omitted = _combine_checks([*at_top[:1], *in_folders]), tuple(each.source for each in in_folders)
@@ -103,8 +102,9 @@ def choose_setup_for_command(command: str, files: ProjectFiles) -> str | None:
     return _join_setups([next(same) for _, same in groupby(rows, lambda each: each.language)], files)
 
 
-def _detect_at_top_level(files: ProjectFiles, is_installed: Callable[[str], bool]) -> list[DetectedCheckCommand]:
-    used = _list_used_ecosystems(files, is_installed)
+def _detect_at_top_level(
+    files: ProjectFiles, used: Sequence[Ecosystem], is_installed: Callable[[str], bool]
+) -> list[DetectedCheckCommand]:
     suites = list(_find_test_suites(used, files))
     # Projects of all languages have scripts named test_*.py, but only those in Python declare packages for them.
     languages = {
@@ -160,8 +160,8 @@ def _detect_in_folders(
         ):
             continue
         inside = files.select_folder(folder)
-        languages = {each.language for each in _list_used_ecosystems(inside, is_installed)}
-        if not languages <= tested and (found := _detect_at_top_level(inside, is_installed)):
+        used = _list_used_ecosystems(inside, is_installed)
+        if {each.language for each in used} - tested and (found := _detect_at_top_level(inside, used, is_installed)):
             best = min(found, key=lambda each: (bool(each.missing), each.setup is None))
             setup = best.setup and run_in_folder(folder, best.setup)
             command, source = run_in_folder(folder, best.command), f"{folder}/{best.source}"
