@@ -843,7 +843,9 @@ paths:
       security: [{}]
       parameters: [{name: page, in: path, required: true, schema: {type: string}}]
       responses:
-        "200": {description: The page, content: {text/markdown: {schema: {type: string}}}}
+        "200":
+          description: The page, or a text file to which a page links
+          content: {text/markdown: {schema: {type: string}}, text/plain: {schema: {type: string}}}
         "301": {$ref: "#/components/responses/PageMoved"}
         "401": {$ref: "#/components/responses/Unsigned"}
         "404": {$ref: "#/components/responses/Refused"}
@@ -860,7 +862,9 @@ paths:
         - {name: folder, in: path, required: true, schema: {type: string}}
         - {name: page, in: path, required: true, schema: {type: string}}
       responses:
-        "200": {description: The page, content: {text/markdown: {schema: {type: string}}}}
+        "200":
+          description: The page, or a text file to which a page links
+          content: {text/markdown: {schema: {type: string}}, text/plain: {schema: {type: string}}}
         "301": {$ref: "#/components/responses/PageMoved"}
         "401": {$ref: "#/components/responses/Unsigned"}
         "404": {$ref: "#/components/responses/Refused"}

@@ -21,7 +21,9 @@ from swoosh.outcome import Code
 routes = web.RouteTableDef()
 
 STATIC_FOLDER = files("cluster.http").joinpath("static")
-MEDIA_TYPES = page_files.MEDIA_TYPE_BY_EXTENSION | {"md": "text/markdown", "txt": "text/plain"}
+_MANUAL_MEDIA_TYPES = {"md": "text/markdown"} | dict.fromkeys(("txt", "json", "py", "yaml"), "text/plain")
+"""The manual consists of its pages, and of the text files to which they link, such as test vectors."""
+MEDIA_TYPES = page_files.MEDIA_TYPE_BY_EXTENSION | _MANUAL_MEDIA_TYPES
 STATIC_FILES = {
     f"/page/{file.name}": file.read_bytes() for file in STATIC_FOLDER.iterdir() if file.name != "index.html"
 }
@@ -36,7 +38,8 @@ The list is empty if there is no manual, and a node still runs in that case.
 MANUAL_FILES = {
     f"/{path.relative_to(manual).as_posix()}": path.read_bytes()
     for manual in _MANUAL_DIRS
-    for path in (manual / "llms.txt", *(manual / "docs").rglob("*.md"))
+    for path in (manual / "llms.txt", *manual.glob("docs/*"), *manual.glob("docs/reference/*"))
+    if path.suffix[1:] in _MANUAL_MEDIA_TYPES
 }
 REDIRECTS = {f"/docs/{old}": f"/docs/{new}" for old, new in MOVED_PAGES.items()}
 PAGE_PATHS = frozenset({"/", *STATIC_FILES, *MANUAL_FILES, *REDIRECTS})

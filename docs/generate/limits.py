@@ -1,10 +1,10 @@
-"""Generates the reference of limits: all of swoosh/limits.py, and those of the agent layer that users notice."""
+"""Generates the reference of limits: all of swoosh/limits.py, and the others that users notice."""
 
 from __future__ import annotations
 
 import inspect
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from cluster.agents.changes.files import PAGE_FILE_BYTES_MAX
 from cluster.agents.evidence.policy.conclusions import SLOW_CHECK_SECONDS
@@ -25,6 +25,7 @@ from cluster.agents.workspace.ports import PORTS_PER_WORKSPACE
 from cluster.agents.workspace.prepared import CACHED_SETUP_RESULTS_MAX
 from cluster.agents.workspace.resources import FREE_DISK_BYTES_MIN
 from cluster.agents.workspace.workspace import SETUP_TIMEOUT_SECONDS
+from cluster.http.request import ListenerLimits
 from docs.generate.markdown import render_page, render_table
 from swoosh import limits
 from swoosh.regions.board.fields import LEASE_MS_MAX, TASK_ID_CHARS_MAX
@@ -79,10 +80,28 @@ _AGENT_LIMITS = (
 )
 
 
+_LISTENER = ListenerLimits()
+_HTTP_LIMITS = (
+    ("time to send a request's headers", _LISTENER.head, _SECONDS),
+    ("time to send its body", _LISTENER.body, _SECONDS),
+    ("time that a request waits for the cluster", _LISTENER.answer, _SECONDS),
+    ("time that a client may leave a response unread", _LISTENER.unread, _SECONDS),
+    ("time that a connection may be idle", _LISTENER.idle, _SECONDS),
+    ("open connections of a node", _LISTENER.connections, _COUNT),
+    ("event streams among them", _LISTENER.watchers, _COUNT),
+)
+
+
 def render_limits_page() -> str:
-    """List the limits of coding agents, and then those of nodes."""
-    rows = ((subject, _format_amount(amount, units)) for subject, amount, units in _AGENT_LIMITS)
-    return render_page(_INTRODUCTION, render_table(("limit", "value"), rows), _NODES, *_render_node_limits())
+    """List the limits of coding agents, of HTTP connections, and of nodes."""
+    agents, http = _render_limits_table(_AGENT_LIMITS), _render_limits_table(_HTTP_LIMITS)
+    return render_page(_INTRODUCTION, agents, "## HTTP connections\n", http, _NODES, *_render_node_limits())
+
+
+def _render_limits_table(rows: Iterable[tuple[str, float, dict[str, int]]]) -> str:
+    return render_table(
+        ("limit", "value"), ((subject, _format_amount(amount, units)) for subject, amount, units in rows)
+    )
 
 
 def _format_amount(amount: float, units: dict[str, int]) -> str:

@@ -49,6 +49,12 @@ async def test_programs_read_the_docs_as_they_are(ask: Caller) -> None:
     assert shown.headers["Content-Type"] == "text/markdown; charset=utf-8" and "\n# Facts\n" in shown.text
 
 
+async def test_the_files_that_the_author_of_a_client_needs_are_served_as_text(ask):
+    for name in ("openapi.yaml", "reference/signing-vectors.json", "reference/state_hash.py"):
+        reply = await ask.get(f"/docs/{name}")
+        assert (reply.status, reply.headers["Content-Type"]) == (200, "text/plain; charset=utf-8"), name
+
+
 async def test_every_page_that_a_release_has_served_resolves_without_a_token(serve: Serve) -> None:
     ask = await serve(Desk(read_tokens=("first",)))
     for name in recorded("manual")["pages"]:

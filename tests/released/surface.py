@@ -356,7 +356,7 @@ def codes() -> Part:
 
 def manual() -> Part:
     """The pages of the manual that a node serves or redirects."""
-    return {"pages": [path.removeprefix("/docs/") for path in PAGE_PATHS if path.startswith("/docs/")]}
+    return {"pages": [path.removeprefix("/docs/") for path in PAGE_PATHS if path.endswith(".md")]}
 
 
 # --- recording --------------------------------------------------------------------------------------------------------

@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 
 from chaos.live import BackgroundProgram, find_free_base_port
+from cluster.http.page import MANUAL_FILES
 from tests.system.conftest import Start
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -83,7 +84,7 @@ def test_both_distributions_carry_the_license(built: Path) -> None:
 def test_the_wheel_carries_the_page_and_the_docs(built: Path) -> None:
     [wheel] = built.glob("*.whl")
     with zipfile.ZipFile(wheel) as archive:
-        carried = {"static/index.html", "manual/llms.txt", "manual/docs/clients.md", "manual/docs/reference/facts.md"}
+        carried = {"static/index.html", *(f"manual{path}" for path in MANUAL_FILES)}
         assert {f"cluster/http/{name}" for name in carried} <= set(archive.namelist())
 
 
