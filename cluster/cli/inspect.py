@@ -439,6 +439,9 @@ def print_cluster_status(found: ClusterHealthSurvey, *, as_json: bool = False) -
     if found.overall_health is ClusterHealth.NO_LEADER:
         missing = f": {', '.join(found.unreachable_members)} cannot be reached" if found.unreachable_members else " yet"
         print_message(f"NO MAJORITY{missing}. Nothing can be written until a majority of the members is connected.")
+    if found.overall_health is ClusterHealth.UNREACHABLE:
+        click.echo("leader: unknown, because no member responds")
+        return
     click.echo(f"leader: {found.leader or 'no leader'}")
     click.echo(f"fault tolerance: {found.fault_tolerance}")
     click.echo(f"agree: {agreement or 'no node has verified its state yet'}")

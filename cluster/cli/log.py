@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from itertools import chain, pairwise, takewhile
@@ -27,6 +28,8 @@ from swoosh.proposal import CLUSTER
 if TYPE_CHECKING:
     from cluster.storage.archive import ArchivingCluster
 
+_HEADINGS = f"{'SEQ':>6} {'INDEX':>8} {'TIME':<32} {'TRANSITION':<36} {'STATE-HASH':<12} {'SIGNER':<12} WINDOW, SUMMARY"
+
 
 @click.command(epilog="Example: swoosh log --task parser --follow")
 @project_option
@@ -49,9 +52,9 @@ def log(
 ) -> None:
     """Show a project's history, with one line for each accepted transition.
 
-    Each has its sequence number, log index and time, and ends with who did what. `swoosh state --at` takes the index or
-    the time, and shows the project after this transition. The JSON output has the whole record, and `signer_name`,
-    `tasks` and `summary`.
+    Each has its sequence number, log index, time, name, state hash, signer and window, and ends with who did what.
+    `swoosh state --at` takes the index or the time, and shows the project after this transition. The JSON output has
+    the whole record, and `signer_name`, `tasks` and `summary`.
 
     With --archive, it exits with 1 if a record is missing or altered. `swoosh verify --archive` checks more.
     """
@@ -64,6 +67,8 @@ def log(
         elif task and not follow and task not in (await Board(client, project).excerpt(task)).shown:
             exit_with_error(f"there is no task {task}; `swoosh tasks --all` lists them")
         printer = _LogPrinter(Board(client, project), start, task, archive, as_json=connection.is_json_output)
+        if sys.stdout.isatty() and not connection.is_json_output:  # scripts expect only records
+            click.echo(_HEADINGS)
         await printer.print_new_records()
         if follow:
             async for _ in client.watch(project, after=RESYNC_EVENT_ID):

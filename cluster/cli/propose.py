@@ -23,10 +23,8 @@ from swoosh.client import Accepted, Client, Key, Outcome, Refused, Rejected, Unk
 from swoosh.client.client import OnStale
 from swoosh.outcome import CLUSTER_CONDITION_CODES, Code, GuardOutcome
 from swoosh.proposal import CLUSTER
+from swoosh.rewording import reword_reason
 from swoosh.text import replace_unprintable
-
-_REWORDED_REASONS = {"the project has no assets that could be ill": "the project has no assets to check"}
-"""Maps reasons of released guards, which are hashed and cannot change, to the text that is shown."""
 
 
 def _add_proposal_content_options(command: Any) -> Any:
@@ -303,7 +301,7 @@ def _build_outcome_row(name: str, outcome: Outcome) -> tuple[str, str, str]:
             lacking = [guard.name for guard in outcome.guard_outcomes if not guard.ok]
             near = " (one guard away)" if len(lacking) == 1 else ""
             by = f"{outcome.code} {', '.join(lacking)}".strip()
-            return name, f"refused{near}", f"{by}: {outcome.reasons[0] if outcome.reasons else ''}"
+            return name, f"refused{near}", f"{by}: {reword_reason(outcome.reasons[0]) if outcome.reasons else ''}"
         case Unknown():
             return name, "unknown", outcome.reason
 
@@ -341,8 +339,7 @@ def _get_state_hash_from_dry_run(outcome: Outcome) -> str | None:
 
 def _print_guard_outcomes(outcomes: Iterable[GuardOutcome]) -> None:
     rows = [
-        (each.name, "ok" if each.ok else "REFUSED", "; ".join(_REWORDED_REASONS.get(why, why) for why in each.reasons))
-        for each in outcomes
+        (each.name, "ok" if each.ok else "REFUSED", "; ".join(map(reword_reason, each.reasons))) for each in outcomes
     ]
     if rows:
         print_table(("GUARD", "VERDICT", "REASON"), rows)
@@ -352,7 +349,7 @@ def _print_refusal(refused: Refused) -> None:
     """Print the refusal, its reasons, and what to do next."""
     print_message(f"refused {refused.code}" + (f" by guard {refused.failing_guard}" if refused.failing_guard else ""))
     for reason in refused.reasons:
-        print_message(f"  {reason}")
+        print_message(f"  {reword_reason(reason)}")
     if refused.help:
         print_message(f"Next: {refused.help}")
     if refused.state_hash:

@@ -23,6 +23,7 @@ from cluster.agents.actions.tasks import (
     RetryTaskAction,
     StopTaskAction,
 )
+from cluster.agents.policy.status.task_wording import describe_task_state
 from cluster.agents.policy.tasks.dropping import list_all_waiting_dependents
 from cluster.agents.policy.text import format_name_list, to_one_line
 from cluster.cli.acting import find_task_or_exit, perform_board_action_or_exit
@@ -283,7 +284,7 @@ def _edit_task_in_editor(name: str, task: BoardTask) -> tuple[str, str]:
     The first line of the edited file is the title, as in a commit message.
     """
     if task.state not in (TaskState.OPEN, TaskState.STUCK):
-        exit_with_error(f"task {name} is {task.state}; only an open or stuck task can be edited")
+        exit_with_error(f"task {name} is {describe_task_state(task.state)}; only an open or stuck task can be edited")
     written = click.edit(f"{to_one_line(task.title)}\n\n{task.text}\n", extension=".md")
     if written is None:
         exit_with_error("the file was not saved, so the task was not changed")

@@ -14,7 +14,7 @@ from cluster.agents.home import RepositoryHome
 from cluster.agents.policy.plans import goals
 from cluster.agents.policy.scheduling.routing import PresentWorkerPools
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.status.queue_status import format_elapsed_time, format_task_check_history, get_running_check
+from cluster.agents.policy.status.queue_status import format_task_check_history, get_running_check
 from cluster.agents.policy.tasks.revert import build_first_revert_id
 from cluster.agents.policy.text import to_one_line
 from cluster.cli import answers, council_tasks, steering, task_diff, task_logs, verdicts
@@ -41,7 +41,10 @@ from swoosh.state import AttemptRole, BoardTask, TaskState
 
 @click.group()
 def task() -> None:
-    """Add, inspect, steer or review one task."""
+    """Add, inspect, steer or review one task.
+
+    To list the tasks, use `swoosh tasks`.
+    """
 
 
 @task.command(epilog="Example: swoosh task show parser")
@@ -86,8 +89,8 @@ def show(connection: CommandConnection, project: str, task: str) -> None:
         *_format_attempts(task, found, home),
         *format_task_check_history(found, lambda check: describe_output_location(home, check)),
     ]
-    by, now = f" by {to_one_line(found.agent)}" if found.agent else "", get_unix_time_ms()
-    state = f"{found.state}{by} for {format_elapsed_time(now - found.since_ms)}"
+    now = get_unix_time_ms()
+    state = task_wording.format_task_state_line(found, now)
     details = list(
         task_wording.format_task_details(
             task, seen, get_running_check(queue, now), PresentWorkerPools.from_announced_pools(pools, now)

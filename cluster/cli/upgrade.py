@@ -25,7 +25,7 @@ from swoosh.chart import Chart, find_removed_phases
 from swoosh.hlc import duration_text
 
 POLL_INTERVAL_SECONDS = 1.0
-UPGRADE_COLUMNS = ("NODE", "VERSION", "IN FORCE", "HAS THE NEW CHART", "MISSING")
+UPGRADE_COLUMNS = ("NODE", "VERSION", "ACTIVE CHART", "HAS THE NEW CHART", "MISSING")
 
 
 @click.group()

@@ -31,7 +31,7 @@ class OldResults(Inputs, frozen=True):
 
 @guard
 def results_expired(c: Context) -> Verdict:
-    """Reads the policy in force, the finished tasks and the time; refuses a task whose plan has not been over for the
+    """Reads the current policy, the finished tasks and the time; refuses a task whose plan has not been over for the
     whole period, and tasks that are not archived although the policy wants that."""
     policy = retention.get_retention_policy(c.registry.cluster, c.regions)
     if not policy.period_ms:

@@ -141,7 +141,7 @@ class LastRemoved(Inputs, frozen=True):
 
 @guard
 def records_expired(c: Context) -> Verdict:
-    """Reads the policy in force and the time; refuses records that are too new, already removed, too many for one
+    """Reads the current policy and the time; refuses records that are too new, already removed, too many for one
     step, or not archived although the policy wants that."""
     sent, policy = c.inputs, retention.get_retention_policy(c.registry.cluster, c.regions)
     first = c.regions.retention.removed.seq + 1 if c.regions.retention.removed else 1

@@ -301,6 +301,11 @@ def test_status_shows_a_silent_node_as_the_leader_reports_it(capsys: pytest.Capt
     assert "is unavailable" in err
 
 
+def test_status_claims_nothing_about_a_cluster_that_it_cannot_reach(capsys):
+    print_cluster_status(surveyed(silent=3))
+    assert capsys.readouterr().out == "leader: unknown, because no member responds\n"
+
+
 def test_a_worker_that_was_stopped_has_not_failed(made: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def work(*_: object, **__: object) -> None:
         signal.raise_signal(signal.SIGTERM)

@@ -67,7 +67,7 @@ async def test_each_attempt_is_shown_with_its_usage_and_transcript(step, home):
         ("Review of attempt 2 by bo: question after ", "; usage unknown; Is it real?"),
         (f"  transcript: {logs / 'parser.2.bo.log'}", ""),
         ("", ""),
-        ("DONE by ada for ", ""),
+        ("DONE (in review) for ", "; ada worked on it"),
         ("Only a person can approve it: a likely secret", ""),
         ("Cause: the reviewer bo asks: Is it real?", ""),
         ("Look at this: a test is deleted", ""),
@@ -77,6 +77,8 @@ async def test_each_attempt_is_shown_with_its_usage_and_transcript(step, home):
     ]
     for line, (beginning, end) in zip(lines[-len(expected) :], expected, strict=True):
         assert line.startswith(beginning) and line.endswith(end), lines
+    assert "in review: swoosh task diff parser" in (await typed("tasks")).stdout
+    assert "task parser is in review; only" in (await typed("task", "stop", "parser")).stderr
     running = (await typed("task", "show", "lexer")).stdout
     assert f"Attempt 1 by ada: running\n  transcript: {logs / 'lexer.1.log'}\n" in running
 

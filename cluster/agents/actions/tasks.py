@@ -14,6 +14,7 @@ from cluster.agents.actions.base import (
     require_step_accepted,
 )
 from cluster.agents.policy.status.result import FOLLOW_UP_SOURCE_PREFIX, list_review_concerns
+from cluster.agents.policy.status.task_wording import describe_task_state
 from cluster.agents.policy.tasks.dropping import (
     format_dropped_dependency_warning,
     list_all_waiting_dependents,
@@ -76,7 +77,8 @@ class AddFollowUpTask(BoardAction, frozen=True):
             raise ActionError(describe_removed_task_refusal(self.task, merged))
         if merged.state != TaskState.MERGED:
             raise ActionError(
-                f"task {self.task} is {merged.state}, and not merged; send it a message, or reject its work"
+                f"task {self.task} is {describe_task_state(merged.state)}, and not merged; "
+                "send it a message, or reject its work"
             )
         digits = compute_hex_digest("follow-up", f"{self.task}\n{text}".encode(errors="replace"))[:_ID_DIGITS]
         name, title = (

@@ -140,7 +140,7 @@ class IssueSync:
         self._own_place: str | None = None
         self._other_authors: set[str] = set()
         self._passes, self._allowance = 0, ForgeWriteRateLimit()
-        self._trouble: Exception | None = None
+        self._last_error: Exception | None = None
         self._news_at = self._paused_until = clock.monotonic()
         self._bell, self._is_idle = WakeupSignal(), asyncio.Event()
         self._is_idle.set()
@@ -158,8 +158,8 @@ class IssueSync:
 
     def list_notices(self) -> list[UserNotice]:
         """Return the notices that say why all issues, or single ones, are not being synced now."""
-        if self._trouble:
-            return [UserNotice(NoticeKind.ISSUES, f"issues are not followed for now: {self._trouble}")]
+        if self._last_error:
+            return [UserNotice(NoticeKind.ISSUES, f"issues are not followed for now: {self._last_error}")]
         errors = {each.number: failure.error for each in self._followed.values() for failure in each.failures.values()}
         if not errors:
             return []
@@ -170,7 +170,7 @@ class IssueSync:
 
     async def _watch_board_changes(self) -> None:
         while True:
-            with suppress(ClientError):  # the next pass meets the same trouble, and says it
+            with suppress(ClientError):  # the next pass gets the same error, and reports it
                 async for _ in self._board.changes(*_IGNORED_TRANSITIONS):
                     self._news_at = self._clock.monotonic()
                     self._bell.wake()
@@ -197,13 +197,13 @@ class IssueSync:
         except (ForgeError, ClientError) as error:
             if isinstance(error, ForgeUnusable):
                 self._paused_until = self._clock.monotonic() + error.wait_seconds
-            if type(self._trouble) is not type(error):
+            if type(self._last_error) is not type(error):
                 self._say(f"issues are not followed for now: {error}")
-            self._trouble = error
+            self._last_error = error
         else:
-            if self._trouble:
+            if self._last_error:
                 self._say("issues are followed again")
-            self._trouble = None
+            self._last_error = None
         finally:
             self._is_idle.set()
 
@@ -220,7 +220,7 @@ class IssueSync:
         try:
             await work(issue)
         except _CommentClaimedByOtherHelper:
-            if before:  # nothing shows that the trouble is over
+            if before:  # nothing shows that the error is gone
                 before.until = self._clock.monotonic() + before.seconds
         except ForgeError as error:
             if not before and self._should_report_error(error):

@@ -4,12 +4,7 @@ from __future__ import annotations
 
 from swoosh.client import Outcome, Refused, Unknown
 from swoosh.outcome import Code
-
-_REWORDED_REASONS = {
-    " has been handed in;": " is already submitted;",
-    " is DONE; its work follows its present text, so stop or reject it first": " is in review; reject it, then edit it",
-}
-"""The reason of a released guard is hashed, so it can be reworded only where it is shown."""
+from swoosh.rewording import reword_reason
 
 
 def is_refused_by_old_statechart(outcome: Outcome) -> bool:
@@ -30,8 +25,5 @@ def explain_unaccepted_step(outcome: Refused | Unknown) -> str:
             "swoosh upgrade activate"
         )
     if isinstance(outcome, Refused) and outcome.failing_guard:
-        text = "; ".join(outcome.reasons)
-        for released, shown in _REWORDED_REASONS.items():
-            text = text.replace(released, shown)
-        return text
+        return "; ".join(map(reword_reason, outcome.reasons))
     return f"{outcome}{f'. {outcome.help}' if isinstance(outcome, Refused) and outcome.help else ''}"

@@ -26,6 +26,7 @@ from cluster.agents.policy.merging.target import (
     list_attempt_start_branches,
 )
 from cluster.agents.policy.refusals import explain_unaccepted_step
+from cluster.agents.policy.status.task_wording import describe_task_state
 from cluster.agents.policy.tasks import revert as policy
 from cluster.agents.policy.tasks.unmerged_dependencies import (
     get_pull_request_commit_range,
@@ -204,7 +205,8 @@ class TaskReverter:
             )
             return RevertResult(RevertState.QUEUED, revert_id, message_text)
         message_text = (
-            f"Task {revert_id} is to revert {name}, and is {revert.state}; see `swoosh task show {revert_id}`."
+            f"Task {revert_id} is to revert {name}, and is {describe_task_state(revert.state)}; "
+            f"see `swoosh task show {revert_id}`."
         )
         return RevertResult(RevertState.LEFT_TO_AGENTS, revert_id, message_text)
 
@@ -328,7 +330,9 @@ def _require_merged_task(name: str, board: BoardSnapshot) -> None:
         raise ValueError(describe_removed_task(name, task) + advice)
     if task.state != TaskState.MERGED:
         advice = "" if task.is_finished else f"; `swoosh task drop {name}` keeps it from being merged"
-        raise ValueError(f"task {name} is {task.state}, and only a merged task can be reverted{advice}")
+        raise ValueError(
+            f"task {name} is {describe_task_state(task.state)}, and only a merged task can be reverted{advice}"
+        )
 
 
 def _list_commit_subjects(commits: list[HistoryCommit]) -> list[str]:

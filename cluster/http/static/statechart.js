@@ -20,8 +20,6 @@ const TASKS_SHOWN = 280;
 const EACH_SHOWN = 40; // of one state
 const STATES = ["STUCK", "CLAIMED", "DONE", "ACCEPTED", "OPEN", "MERGED", "DROPPED"];
 const REFUSED_READ = 50;
-// The reasons of released guards are hashed and cannot change, so they are reworded here.
-const REWORDED = new Map([["the project has no assets that could be ill", "the project has no assets to check"]]);
 const REFUSED_SHOWN = 5;
 const LOST_RACE = "task_ready"; // another agent was faster: nothing is wrong
 const WIDE = 500; // pixels
@@ -201,7 +199,7 @@ function leadsOn(step, boxes) {
 function stepDetails(step) {
   const lacking = [
     ...step.held,
-    ...step.guards.filter((guard) => guard.ok === false).flatMap((guard) => guard.reasons),
+    ...step.guards.filter((guard) => guard.ok === false).flatMap((guard) => guard.reasons.map(reword)),
   ];
   const possible = step.guards.some((guard) => guard.ok === null) ? "depends on the proposal" : "possible now";
   const inputs = step.inputs.length ? `, with ${step.inputs.join(", ")}` : "";
@@ -221,8 +219,14 @@ function stepDetails(step) {
 }
 
 function guardItem(guard) {
-  const reasons = guard.reasons.map((reason) => REWORDED.get(reason) ?? reason);
-  return verdict(guard.ok, guard.name, reasons);
+  return verdict(guard.ok, guard.name, guard.reasons.map(reword));
+}
+
+/** Does what swoosh/rewording.py does, for the guards that this page can evaluate without a proposal. */
+function reword(reason) {
+  return reason
+    .replace("no assets that could be ill", "no assets to check")
+    .replace("an effect receiver provides assets here", "this cluster has a provisioner for assets");
 }
 
 function verdict(ok, name, reasons) {

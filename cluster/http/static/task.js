@@ -33,7 +33,7 @@ const TABS = {
   overview: { title: "Overview", draw: overview },
   plan: { title: "Plan", draw: (page) => page.plan.draw(), applies: hasPlan },
   changes: { title: "Changes", draw: changes, applies: (view) => !hasPlan(view) },
-  attempts: { title: "Attempts", draw: attempts, count: (view) => view.attempts.length },
+  attempts: { title: "Attempts", draw: attempts, count: countAttempts },
   verdicts: { title: "Verdicts", draw: verdicts, count: (view) => view.verdicts.length },
   checks: { title: "Checks", draw: checks, count: (view) => view.checks.length, applies: (view) => !hasPlan(view) },
   receipt: { title: "Receipt", draw: receipt, applies: (view) => view.card.state === "MERGED" },
@@ -239,12 +239,12 @@ function isHeld({ view, submission }) {
 /** What the user must see on every tab. */
 function alerts(page) {
   const { view, submission } = page;
-  const isHandedIn = ["DONE", "ACCEPTED", "MERGED"].includes(view.card.state);
+  const isSubmitted = ["DONE", "ACCEPTED", "MERGED"].includes(view.card.state);
   return [
     page.question.card(),
     isHeld(page) && pointedOut("Only a person can approve this.", submission.holds),
     isHeld(page) && submission.unpushed && pointedOut("Not pushed.", [submission.unpushed]),
-    isHandedIn && submission && findings(submission.findings),
+    isSubmitted && submission && findings(submission.findings),
     !page.canAct && readOnly(view),
   ];
 }
@@ -277,6 +277,11 @@ function readOnly(view) {
     element("p", {}, where),
     view.need?.command && element("p", {}, "In a terminal: ", element("code", {}, view.need.command)),
   );
+}
+
+/** The tab also lists the reviews, which are not attempts. */
+function countAttempts(view) {
+  return view.attempts.filter((each) => each.role !== "review").length;
 }
 
 function tabBar(page) {

@@ -89,7 +89,7 @@ def _describe_reason_to_keep_task(name: str, task: BoardTask, board: Tasks, answ
 
 @guard
 def tasks_expired(c: Context) -> Verdict:
-    """Reads the policy in force, the tasks and the time; refuses a task that has not been finished for the whole
+    """Reads the current policy, the tasks and the time; refuses a task that has not been finished for the whole
     period or is still needed, and tasks that are not archived although the policy wants that."""
     board, policy = c.regions.tasks, retention.get_retention_policy(c.registry.cluster, c.regions)
     if not policy.period_ms:

@@ -219,7 +219,7 @@ def list_claimable_tasks(board: BoardSnapshot, workers: PresentWorkerPools | Non
     untried = [name for name in ready if name not in asleep or not _has_given_up_since_last_merge(tasks[name], now)]
     if untried or any(_iter_next_merge_candidates(board, now)):
         return sorted(untried, key=lambda name: _get_unblock_merge_count(tasks[name]))
-    return ready  # nothing can help them any more: from now on, giving up costs a try
+    return ready  # nothing can help them any more: from now on, giving up is a failed attempt
 
 
 def _exclude_tasks(names: list[str], left_out: set[str]) -> list[str]:

@@ -16,7 +16,7 @@ from cluster.agents.policy.scheduling.routing import (
     format_label_phrase,
     format_start_worker_command,
 )
-from cluster.agents.policy.status.queue_status import explain_why_not_merged
+from cluster.agents.policy.status.queue_status import explain_why_not_merged, format_elapsed_time
 from cluster.agents.policy.status.result import format_submission_evidence
 from cluster.agents.policy.status.task_status import (
     AgentAwaitingAnswer,
@@ -353,6 +353,20 @@ def _format_git_diff_command(task: BoardTask, target: str) -> str:
 # --- tables and details -----------------------------------------------------------------------------------------------
 
 
+def describe_task_state(state: str) -> str:
+    """Return the word for a state in a sentence such as "task parser is ...". DONE would sound like finished."""
+    return "in review" if state == TaskState.DONE else state
+
+
+def format_task_state_line(task: BoardTask, now_ms: int) -> str:
+    """Say which state a task is in and since when, and which agent has it or had it last."""
+    agent, elapsed = to_one_line(task.agent), format_elapsed_time(now_ms - task.since_ms)
+    if task.state == TaskState.CLAIMED:
+        return f"{task.state} by {agent} for {elapsed}"
+    state = f"{task.state} (in review)" if task.state == TaskState.DONE else task.state
+    return f"{state} for {elapsed}" + (f"; {agent} worked on it" if agent else "")
+
+
 def format_task_summary(
     name: str, board: BoardSnapshot, running: RunningCheck | None = None, workers: PresentWorkerPools | None = None
 ) -> str:
@@ -365,8 +379,8 @@ def format_task_summary(
             note = to_short_line(task.note)
         case GoalPlanned(added):
             note = f"planned as {format_count_with_noun(len(added), 'task')}"
-        case InReview() if task.commit:
-            note = f"look: {format_diff_command(name)}"
+        case InReview():
+            note = f"in review: {format_diff_command(name)}" if task.commit else "in review"
         case MergedStatus(is_reverted=True):
             note = "reverted"
         case MergedStatus(is_altered=True):
