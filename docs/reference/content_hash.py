@@ -18,10 +18,10 @@ def entry(root: bytes, path: bytes) -> bytes:
 
 def paths(root: bytes) -> list[bytes]:
     found = []
-    for folder, folders, files in os.walk(root):
+    for folder, folders, files in os.walk(root, onerror=lambda error: sys.exit(str(error))):
         links = [name for name in folders if os.path.islink(os.path.join(folder, name))]
         folders[:] = [name for name in folders if name not in links and name != b".git"]
-        found += [os.path.relpath(os.path.join(folder, name), root) for name in files + links]
+        found += [os.path.relpath(os.path.join(folder, name), root) for name in files + links if name != b".git"]
     return sorted(found)
 
 

@@ -19,6 +19,8 @@ def root(entries, depth=0):
 
 
 answer = json.load(sys.stdin)
+if "region_hashes" not in answer:
+    sys.exit(f"this is not a state: {answer}")
 regions = {name: answer["projection"][name] for name in answer["region_hashes"]}
 for path in answer["collections"]:
     region, field = path.split(".")

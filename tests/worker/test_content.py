@@ -108,6 +108,14 @@ async def test_the_script_of_the_reference_page_finds_the_hash_of_a_checkout(tmp
         [sys.executable, str(SCRIPT), str(repository.path)], capture_output=True, text=True, check=True
     )
     assert done.stdout.strip() == found
+    (repository.path / ".git").rename(tmp_path / "git")
+    (repository.path / ".git").write_text("gitdir: ../git\n")  # as in a worktree
+    assert subprocess.check_output([sys.executable, SCRIPT, repository.path], text=True).strip() == found
+
+
+def test_the_script_prints_no_hash_for_a_missing_folder(tmp_path):
+    done = subprocess.run([sys.executable, SCRIPT, tmp_path / "none"], capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout) == (1, "") and "No such file" in done.stderr
 
 
 # --- what is kept -----------------------------------------------------------------------------------------------------
