@@ -148,7 +148,14 @@ def _find_key_errors(table: Mapping[str, Any], section: type[msgspec.Struct], pr
             try:
                 msgspec.convert(value, fields[name].type)
             except msgspec.ValidationError as error:
-                yield f"{key}: {error}"
+                yield from _explain_invalid_value(key, value, kind, error)
+
+
+def _explain_invalid_value(key: str, value: object, kind: object, error: msgspec.ValidationError) -> list[str]:
+    """Name the wrong entries of a table of strings, which msgspec does not. Describe other values by ``error``."""
+    entries = value if kind == dict[str, str] and isinstance(value, dict) else {}
+    wrong = [name for name, entry in entries.items() if not isinstance(entry, str)]
+    return [f"{key}.{name}: expected a string{_suggest_table_for_key(name)}" for name in wrong] or [f"{key}: {error}"]
 
 
 def _suggest_table_for_key(name: str) -> str:

@@ -235,8 +235,9 @@ def test_all_faults_are_reported_at_once(file: Path) -> None:
 @pytest.mark.parametrize(
     ("key", "place"), [("project_cache_mib", "above the file's first [table]"), ("heartbeat_ms", "under [raft]")]
 )
-def test_a_key_in_the_wrong_table_is_told_where_it_belongs(file, key, place):
-    file.write_text(f"{file.read_text()}[log]\n{key} = 64\n")
+@pytest.mark.parametrize("table", ["[http]\n", "[members]\n"])
+def test_the_error_about_a_key_in_the_wrong_table_says_where_it_belongs(file, table, key, place):
+    file.write_text(file.read_text().replace(table, f"{table}{key} = 64\n"))
     with pytest.raises(Misconfigured) as found:
         config.load_config(file, {})
     assert str(found.value).endswith(f"The key {key} belongs {place}")

@@ -83,7 +83,7 @@ def test_a_node_reports_a_changed_configuration_that_would_end_its_next_start(tm
         ("raft", {"heartbeat_ms": 51}, ["raft.heartbeat_ms"]),
         ("members", {"node-1": "127.0.0.2:8201"}, ["members"]),
         ("members", {"node-2": "127.0.0.1:8202"}, []),
-        ("kaching", {"url": "https://kaching.example"}, []),
+        ("", {"project_cache_mib": 99}, []),
     ],
 )
 def test_the_log_names_the_changed_keys_that_need_a_restart(tmp_path, table, values, keys):
@@ -91,7 +91,7 @@ def test_the_log_names_the_changed_keys_that_need_a_restart(tmp_path, table, val
     file = tmp_path / "c" / "node-1" / "swoosh.toml"
     running = config.load_config(file)
     watch = reload.create_config_file_watch(file, lambda: running, lambda _: False, ManualClock())
-    file.write_text(set_toml_keys(file.read_text() + "[raft]\n[kaching]\n", table, values))
+    file.write_text(set_toml_keys(file.read_text() + "[raft]\n", table, values))
     with capture_logs() as logged:
         watch.reload_if_changed()
         watch.reload_if_changed()
