@@ -11,6 +11,7 @@ import cluster.runtime.signals  # noqa: F401  (it takes them)
 # isort: split
 import atexit
 import gc
+import io
 import sys
 from importlib import import_module
 from importlib.util import find_spec, resolve_name
@@ -197,4 +198,6 @@ def _print_full_help(ctx: click.Context, _: click.Parameter, is_given: bool) -> 
 def main() -> None:
     """SWOOSH is a deterministic orchestrator for teams of AI agents, replicated with Raft, and a drop-in replacement
     for WHOOSH. It also runs coding agents on your git repository."""
+    if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.encoding.lower() != "utf-8":
+        sys.stdout.reconfigure(errors="backslashreplace")  # users' and agents' text may have any character
     atexit.register(gc.freeze)  # collecting the garbage of a process that ends takes a fifth of a short command

@@ -27,8 +27,8 @@ output_option = click.option(
 
 
 def print_json(document: Any) -> None:
-    """Print a document as JSON."""
-    click.echo(msgspec.json.format(msgspec.json.encode(document), indent=2).decode())
+    """Print a document as JSON, which is UTF-8 in every locale."""
+    click.echo(msgspec.json.format(msgspec.json.encode(document), indent=2))
 
 
 def print_table(columns: Sequence[str], rows: Iterable[Sequence[Any]], *, title: str | None = None) -> None:
