@@ -126,7 +126,7 @@ def plan_capacity(
     steps_per_task: int,
     output: str,
 ) -> None:
-    """Estimate the load that one cluster can carry, how many clusters you need, and their disk space."""
+    """Estimate how many clusters and how much disk space your load needs."""
     if retention_days is not None and math.isnan(retention_days):
         raise click.BadParameter("expected a number of days", param_hint="--retention-days")
     planned = measured * TARGET_UTILIZATION

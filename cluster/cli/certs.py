@@ -30,7 +30,7 @@ _node_directories_argument = click.argument("homes", nargs=-1, required=True, ty
 
 @click.group()
 def certs() -> None:
-    """List and renew the TLS certificates that nodes use among themselves, and replace their authority."""
+    """Manage the TLS certificates that nodes use among themselves."""
 
 
 certs.add_command(replace_authority)

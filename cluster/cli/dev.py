@@ -32,6 +32,7 @@ SWOOSH is ready, with three nodes and the helper. Ctrl-C stops it.
   Page       {first}/
   Endpoints  {endpoints}
   Data       {folder} ({fate})
+  Manual     {first}/docs/README.md
 
 Every program on this machine may use WHOOSH's routes without a token.
 In another terminal, create a project with a signed step, read it on a route of WHOOSH, and kill the leader:

@@ -173,7 +173,7 @@ class MemberTrustReport(msgspec.Struct, frozen=True):
 def replace_authority(
     connection: CommandConnection, directory: Path, stopped: tuple[str, ...], wait: float, yes: bool
 ) -> None:
-    """Give the cluster a new certificate authority while it serves.
+    """Replace the certificate authority without an outage.
 
     DIRECTORY is the one that `swoosh init` made; without --endpoint, the nodes that it lists are asked. In each of
     three steps, the command changes files in the nodes' directories, and waits until the nodes use them. Copy them to

@@ -158,7 +158,9 @@ def _describe_time_gap(gap: dict[str, int]) -> str:
 def set(
     connection: CommandConnection, period: int, project: str | None, archive: bool | None, allow_short: bool, yes: bool
 ) -> ProposalToSign:
-    """Remove records, idempotency keys and finished tasks from the nodes once they are older than PERIOD.
+    """Set how long the nodes keep old data.
+
+    They remove records, idempotency keys and finished tasks once those are older than PERIOD.
 
     PERIOD is a number with a unit (y, w, d, h, min or s), such as 90d. `forever` keeps everything, and is the default.
     A request that is retried after the period is a new request. See docs/operations.md#retention.

@@ -23,7 +23,6 @@ from cluster.agents.actions.tasks import (
     RetryTaskAction,
     StopTaskAction,
 )
-from cluster.agents.policy.status.task_wording import describe_task_state
 from cluster.agents.policy.tasks.dropping import list_all_waiting_dependents
 from cluster.agents.policy.text import format_name_list, to_one_line
 from cluster.cli.acting import find_task_or_exit, perform_board_action_or_exit
@@ -36,6 +35,7 @@ from cluster.cli.project_options import project_option
 from swoosh import limits
 from swoosh.client import Board, Key
 from swoosh.client.tasks import BoardSnapshot
+from swoosh.rewording import REJECT_ADVICE
 from swoosh.state import PRIORITY_LOWEST, BoardTask, TaskState
 
 OMIT_HINT_OPTIONS_ADVICE = "leave out --priority, --label, --file and --acceptance"
@@ -250,7 +250,7 @@ def edit(
     files: tuple[str, ...],
     acceptance: str | None,
 ) -> None:
-    """Change a task's title, text, priority, labels, files or acceptance command.
+    """Change a task's text, priority or other fields.
 
     Without an option, this opens title and text in your editor. Title, text and acceptance command can be changed only
     while the task is open or stuck, so stop a task that an agent works on first. Labels and files replace the earlier
@@ -283,8 +283,10 @@ def _edit_task_in_editor(name: str, task: BoardTask) -> tuple[str, str]:
 
     The first line of the edited file is the title, as in a commit message.
     """
+    if task.state == TaskState.DONE:
+        exit_with_error(f"task {name} is in review; {REJECT_ADVICE}")
     if task.state not in (TaskState.OPEN, TaskState.STUCK):
-        exit_with_error(f"task {name} is {describe_task_state(task.state)}; only an open or stuck task can be edited")
+        exit_with_error(f"task {name} is {task.state}; only an open or stuck task can be edited")
     written = click.edit(f"{to_one_line(task.title)}\n\n{task.text}\n", extension=".md")
     if written is None:
         exit_with_error("the file was not saved, so the task was not changed")

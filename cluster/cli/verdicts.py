@@ -66,7 +66,8 @@ def approve(connection: CommandConnection, project: str, key: Key, task: str, re
     work = _resolve_submission_to_judge(task, found, commit)
     perform_board_action_or_exit(connection, project, key, ApproveSubmission(task, work, reason))
     added = ", ".join(each.id for each in get_pending_proposal(found))
-    print_message(to_one_line(f"approve: {task}, {work}" + f", with the tasks {added}" * bool(added)))
+    then = f"These tasks are added: {added}" if added else f"`swoosh task show {task}` says what happens next."
+    print_message(to_one_line(f"Approved {task} ({work}). {then}"))
     unused = {each.id: each.acceptance for each in get_pending_proposal(found) if each.acceptance}
     for line in explain_unused_acceptance_commands(unused):
         print_message(line)
@@ -122,7 +123,7 @@ def reject(
         )
     action = RejectSubmission.from_line_comments(task, work, reason, comments)
     perform_board_action_or_exit(connection, project, key, action, until_upgraded="put your comments into the reason")
-    print_message(to_one_line(f"reject: {task}, {work}"))
+    print_message(to_one_line(f"Rejected {task} ({work}). Its next attempt gets your reason."))
 
 
 @click.command("allow-push", epilog="Example: swoosh task allow-push parser")
@@ -140,7 +141,7 @@ def allow_push(connection: CommandConnection, project: str, key: Key, task: str,
     """
     work = _resolve_submission_to_judge(task, find_task_or_exit(connection, project, task), commit)
     perform_board_action_or_exit(connection, project, key, AllowPush(task, work))
-    print_message(to_one_line(f"allow-push: {task}, {work}"))
+    print_message(to_one_line(f"Allowed the push of {task} ({work}). It still needs your approval."))
 
 
 def _find_council_task_to_judge(

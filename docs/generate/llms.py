@@ -14,7 +14,7 @@ _INTRODUCTION = """\
 
 Each page is Markdown. A node serves this list as `/llms.txt`, the pages below `/docs/`, and its HTTP API as
 `/openapi.json`. A refusal always says what to do next. After a timeout the outcome is unknown: repeat the request with
-the same `idem_key`.
+the same `idem_key`. Links to pictures, and to files outside `docs/`, work only in the repository.
 """
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.http.responses import STATUS
-from docs.generate.markdown import anchor, render_page
+from docs.generate.markdown import anchor, escape_plain_text, render_page
 from swoosh.outcome import ADVICE, Code
 
 RUNBOOKS = {
@@ -45,4 +45,4 @@ def render_codes_page() -> str:
 def _render_advice(code: Code) -> str:
     """Say what a caller should do, and link to the remedy for operators."""
     runbook = f" [{RUNBOOKS[code]}](../troubleshooting.md#{anchor(RUNBOOKS[code])})" if code in RUNBOOKS else ""
-    return f"- `{code.value}` ({int(STATUS[code])}): {ADVICE[code].do}{runbook}"
+    return f"- `{code.value}` ({int(STATUS[code])}): {escape_plain_text(ADVICE[code].do)}{runbook}"

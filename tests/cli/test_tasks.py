@@ -1,13 +1,17 @@
 """``swoosh tasks`` and ``swoosh task``."""
 
+import asyncio
 import os
 import subprocess
 import sys
+from types import SimpleNamespace
 
 import pytest
+from click.testing import CliRunner
 
 from cluster.agents.interfaces import AgentIdentity
 from cluster.agents.names import try_lock_agent_name
+from cluster.cli import main
 from swoosh.hashing import digest
 from tests.cli.boards import WORK, home, new_repository, step
 from tests.cli.conftest import key_file
@@ -26,6 +30,20 @@ async def test_a_task_that_is_done_again_shows_its_new_commit(operator):
     operator.desk.merges_and_does_again("parser", "1" * 40)
     done = await operator.run("task", "show", "parser")
     assert "...1111111" in done.stdout, done.output
+
+
+async def test_text_that_the_locale_cannot_encode_is_escaped_except_in_json(operator, step, home):
+    step("TASK_RETURNED", outcome="question", reason="Grüße ✓?")
+    invoke = CliRunner(charset="latin-1").invoke
+    assert "Grüße \\u2713?" in (await asyncio.to_thread(invoke, main, ["tasks"])).stdout
+    assert "Grüße ✓?".encode() in (await asyncio.to_thread(invoke, main, ["tasks", "-o", "json"])).stdout_bytes
+
+
+async def test_the_log_has_headings_only_in_a_terminal(operator, step, home, monkeypatch):
+    records = (await typed("log")).stdout
+    monkeypatch.setattr("cluster.cli.log.sys", SimpleNamespace(stdout=SimpleNamespace(isatty=lambda: True)))
+    headings, _, rest = (await typed("log")).stdout.partition("\n")
+    assert rest == records and headings.index("TRANSITION") == records.splitlines()[-1].index("TASK_")
 
 
 async def test_a_question_is_shown_with_its_command_and_answered(operator, step, home):
@@ -78,7 +96,9 @@ async def test_each_attempt_is_shown_with_its_usage_and_transcript(step, home):
     for line, (beginning, end) in zip(lines[-len(expected) :], expected, strict=True):
         assert line.startswith(beginning) and line.endswith(end), lines
     assert "in review: swoosh task diff parser" in (await typed("tasks")).stdout
-    assert "task parser is in review; only" in (await typed("task", "stop", "parser")).stderr
+    for words in (["stop"], ["edit"], ["edit", "--title", "Parse"], ["edit", "--title", "Parse", "--label", "a"]):
+        refusal = (await typed("task", *words, "parser")).stderr
+        assert "task parser is in review; to have its work changed, use `swoosh task reject`" in refusal
     running = (await typed("task", "show", "lexer")).stdout
     assert f"Attempt 1 by ada: running\n  transcript: {logs / 'lexer.1.log'}\n" in running
 

@@ -30,4 +30,7 @@ def test_the_checklist_of_the_manual_is_done_read_taken_and_audited(machine):
     type_first_block("review.md", "Take the work")
     subjects = ada.sh("git log --reverse --format=%s").splitlines()
     assert subjects == ["Begin", "Read headings", "Write the parser", "Describe it"]
-    assert "3 changes verified" in type_first_block("review.md", "Audit the history")
+    assert "3 taken changes verified" in type_first_block("review.md", "Audit the history")
+
+    type_first_block("start.md", "Clean up")
+    assert ada.sh("git for-each-ref --format='%(refname)'").split() == ["refs/heads/main", "refs/swoosh/receipts"]

@@ -134,7 +134,7 @@ def test_a_person_approves_a_commit_and_fewer_approvals_accept_what_is_done(
     other = swoosh("task", "approve", "parser", "--commit", "f" * 40, cwd=top)
     assert other.returncode == 1 and "the verdict is about ffff" in other.stderr
     advice = re.search(r"swoosh (task approve parser --commit (\w+))", swoosh("task", "show", "parser", cwd=top).stdout)
-    assert advice and f"approve: parser, {advice[2]}" in swoosh(*advice[1].split(), cwd=top).stderr
+    assert advice and f"Approved parser ({advice[2]}" in swoosh(*advice[1].split(), cwd=top).stderr
     assert start("agent", "--once", "--", "touch", "docs", cwd=top).wait() == 0
     assert first.interrupt() == 0
     up("--approvals", 0).wait_for_log_pattern("docs is merged")

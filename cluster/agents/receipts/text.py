@@ -264,7 +264,9 @@ def _format_summary(result: AuditResult) -> str:
     verified, parts = [*merges, *changes], []
     if verified:
         projects = [to_short_line(each) for each in dict.fromkeys(each.project for each in verified)]
-        counts = [_format_count(len(some), thing) for some, thing in ((merges, "merge"), (changes, "change")) if some]
+        counts = [
+            _format_count(len(some), thing) for some, thing in ((merges, "merge"), (changes, "taken change")) if some
+        ]
         parts.append(f"{' and '.join(counts)} verified (project {format_name_list(projects, 5)})")
     if unfinished := sum(each.checked_at is None for each in merges):
         parts.append(f"{unfinished} of them in a batch whose checked tree is not in this history")

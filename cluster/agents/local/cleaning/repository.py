@@ -64,7 +64,7 @@ async def list_repository_cleanup_items(
         progress = _TaskCompletion(set(), has_unfinished=True)
     else:
         if home.cluster_file.exists():
-            say("No cluster answers, so only merged tasks count as finished. While it runs, dropped ones count too.")
+            say("No cluster answers, so the files of dropped tasks are kept. Repeat this while `swoosh up` runs.")
         under_way = work.find_unfinished_tasks()
         progress = _TaskCompletion(work.merges.keys() - under_way, bool(under_way))
     finished = progress.finished - {

@@ -81,5 +81,6 @@ def format_size_and_test_results(result: UntakenWorkSummary) -> Iterator[str]:
         yield f"           {format_count_with_noun(result.unchecked, 'task')} merged without a check"
     if result.untested > result.unchecked:
         yield (
-            f"           {format_count_with_noun(result.untested, 'task')} not fully tested, so findings may be missing"
+            f"           {format_count_with_noun(result.untested, 'task')} not fully tested before the review, "
+            "so findings may be missing; see docs/review.md#read-the-result"
         )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from cluster.agents.policy.status.task_wording import describe_task_state
 from cluster.agents.policy.tasks.revert import get_reverted_task_id
 from cluster.agents.policy.text import format_name_list, to_one_line
 from swoosh.state import BoardTask, MergeQueue, TaskRules, TaskState
@@ -45,7 +46,8 @@ def select_merges_to_take(
         if name not in tasks:
             raise ValueError(f"there is no task {to_one_line(name)}; `swoosh take --dry-run` lists what you can take")
         if name not in offered and tasks[name].state != TaskState.MERGED and not tasks[name].goal:
-            raise ValueError(f"task {name} is {tasks[name].state}, not merged; see `swoosh task show {name}`")
+            state = describe_task_state(tasks[name].state)
+            raise ValueError(f"task {name} is {state}, not merged; see `swoosh task show {name}`")
     for name in offered:  # reverted work is taken without its revert only if it is named
         if (reverted := get_reverted_task_id(tasks[name])) in needs and reverted not in named:
             needs[reverted].append(name)
