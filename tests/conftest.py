@@ -30,6 +30,9 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 sys.dont_write_bytecode = False
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 
+# Options for this run must not reach the pytest of the sample projects that tests create.
+os.environ.pop("PYTEST_ADDOPTS", None)
+
 # Programs that `make test-tools` installs from conda-forge, unless the machine has them.
 for tool in ("go", "etcd"):
     os.environ["PATH"] += os.pathsep + str(Path.home() / ".cache" / "swoosh-test-tools" / tool / "bin")
