@@ -36,8 +36,9 @@ from cluster.raft.replica import Replica
 from cluster.raft.skew import ClockSkewMonitor
 from cluster.runtime.file_watch import FileWatch
 from cluster.storage import backup, layout
+from cluster.storage.charts import packaged_chart
 from cluster.storage.kv import ColumnFamily, KeyValue, KeyValueBatch, MemoryKeyValue
-from swoosh import machine, parts, reducer
+from swoosh import catalog, machine, parts, reducer
 from swoosh.hashing import digest
 from swoosh.machine import Machine, StateOverlay
 from swoosh.outcome import Code, build_not_admitted_response
@@ -61,6 +62,19 @@ class Mutant:
 def wrap(owner: Any, name: str, make: Callable[[Any], Any]) -> None:
     """Put ``make(original)`` in the place of a function."""
     setattr(owner, name, make(getattr(owner, name)))
+
+
+def wrap_rule(name: str, make: Callable[[Any], Any]) -> None:
+    """Put ``make(original)`` in the place of a guard or an effect.
+
+    Retired rules keep their names in the catalog, but no simulation would run a bug in them, so they are refused.
+    """
+    chart = packaged_chart()
+    transitions = (*chart.project.transitions.values(), *chart.cluster.transitions.values())
+    if not any(name in (each.effect, *each.judged_by) for each in transitions):
+        raise LookupError(f"statechart.yaml does not use {name}; plant the bug in the rule that has replaced it")
+    rules = catalog.GUARDS if name in catalog.GUARDS else catalog.EFFECTS
+    rules[name] = make(rules[name])
 
 
 # --- durability -------------------------------------------------------------------------------------------------------

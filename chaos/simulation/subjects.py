@@ -60,8 +60,9 @@ OPERATIONS = Subject(
     operation_mutants.MUTANTS,
     operation_run.EXPECTED,
 )
+ALL_MUTANTS = {**NODES.mutants, **AGENTS.mutants, **COUNCILS.mutants, **MEMBERS.mutants, **OPERATIONS.mutants}
 
 
 def plant(name: str) -> None:
     """Put a bug of any kind into this process, for good."""
-    {**NODES.mutants, **AGENTS.mutants, **COUNCILS.mutants, **MEMBERS.mutants, **OPERATIONS.mutants}[name].plant()
+    ALL_MUTANTS[name].plant()

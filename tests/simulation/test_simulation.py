@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from pathlib import Path
 
 import msgspec
@@ -11,6 +13,7 @@ from chaos.simulation import board
 from chaos.simulation import plan as plans
 from chaos.simulation import shrink as shrinking
 from chaos.simulation.chance import Chance
+from chaos.simulation.mutants import wrap_rule
 from chaos.simulation.plan import Http, Plan, Step
 from chaos.simulation.retention.checks import ERASED_TEXTS, REMOVED_RECORDS
 from chaos.simulation.run import Result, run
@@ -109,6 +112,17 @@ def test_a_plan_shrinks_to_the_steps_that_matter() -> None:
     assert [step.to for step in smallest.steps] == ["n17", "n48"]
     assert smallest.http == Http()
     assert result.kind == "divergence"
+
+
+@pytest.mark.system
+def test_each_planted_bug_replaces_code_that_still_exists():
+    script = "from chaos.simulation import subjects\nfor name in subjects.ALL_MUTANTS: subjects.plant(name)"
+    subprocess.run([sys.executable, "-c", script], check=True)
+
+
+def test_no_bug_can_be_planted_in_a_retired_rule():
+    with pytest.raises(LookupError, match="does not use finish_task_with_evidence;"):
+        wrap_rule("finish_task_with_evidence", lambda original: original)
 
 
 def test_each_planted_bug_names_a_test_that_exists() -> None:

@@ -7,7 +7,7 @@ from typing import Any
 
 from chaos.simulation.agents.council_checks import CouncilRule
 from chaos.simulation.agents.truth import Guarantee
-from chaos.simulation.mutants import Mutant, wrap
+from chaos.simulation.mutants import Mutant, wrap, wrap_rule
 from cluster.agents.councils.policy import cycle
 from cluster.agents.policy.scheduling import members
 from swoosh import catalog
@@ -15,12 +15,8 @@ from swoosh.board_council import BoardCouncil, ClaimObstacle
 from swoosh.regions.board import verdicts
 
 
-def _replace_guard(name: str, make: Callable[[Any], Any]) -> None:
-    catalog.GUARDS[name] = make(catalog.GUARDS[name])
-
-
 def _let_anybody_claim() -> None:
-    _replace_guard("council_allows_claim", lambda _: lambda _c: catalog.passed("it was not looked at"))
+    wrap_rule("council_allows_claim", lambda _: lambda _c: catalog.passed("it was not looked at"))
 
 
 def _ignore_the_work_window() -> None:
@@ -43,7 +39,7 @@ def _refuse_results_outside_work() -> None:
         refusal = catalog.refused("results are taken only in WORK")
         return lambda c: original(c) if c.regions.execution.phase == "WORK" or c.inputs.proposal else refusal
 
-    _replace_guard("proposal_fits", make)
+    wrap_rule("proposal_fits", make)
 
 
 def _refuse_verdicts_outside_review() -> None:
@@ -51,7 +47,7 @@ def _refuse_verdicts_outside_review() -> None:
         refusal = catalog.refused("verdicts are taken only in REVIEW")
         return lambda c: original(c) if c.regions.execution.phase == "REVIEW" or "operator" in c.roles else refusal
 
-    _replace_guard("judge_seated", make)
+    wrap_rule("judge_seated", make)
 
 
 def _wait_for_stuck_tasks() -> None:
@@ -59,7 +55,7 @@ def _wait_for_stuck_tasks() -> None:
 
 
 def _keep_the_old_plan() -> None:
-    _replace_guard("members_replaced", lambda _: lambda _c: catalog.refused("only an operator can drop the plan"))
+    wrap_rule("members_replaced", lambda _: lambda _c: catalog.refused("only an operator can drop the plan"))
 
 
 def _let_every_member_review() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -13,7 +14,7 @@ from msgspec import structs
 
 from chaos.simulation.agents import forge_bugs, history_bugs, pushes
 from chaos.simulation.agents.truth import Guarantee
-from chaos.simulation.mutants import Mutant, wrap
+from chaos.simulation.mutants import Mutant, wrap, wrap_rule
 from cluster.agents.evidence import examiner
 from cluster.agents.evidence.policy.conclusions import NOT_RUN_RESULT
 from cluster.agents.local.plan_sync import PlanSync
@@ -59,7 +60,7 @@ def _always(owner: Any, name: str, result: object) -> Callable[[], None]:
 
 
 def _without_guard(name: str) -> Callable[[], None]:
-    return partial(catalog.GUARDS.__setitem__, name, lambda _: catalog.passed("it was not looked at"))
+    return partial(wrap_rule, name, lambda _: lambda _c: catalog.passed("it was not looked at"))
 
 
 def _ignore_a_lost_claim() -> None:
@@ -331,9 +332,7 @@ def _reword_begun_work() -> None:
 
 
 def _accept_each_plan() -> None:
-    original = catalog.EFFECTS["finish_task_with_evidence"]
-
-    def finish_task(c: catalog.Context) -> Mapping[str, Any]:
+    def finish_task(original: Any, c: catalog.Context) -> Mapping[str, Any]:
         board, name = original(c)["tasks"], c.inputs.task
         task = board.entries[name]
         if submissions.PLAN_HOLD_REASON not in (task.holds or ()):
@@ -341,7 +340,7 @@ def _accept_each_plan() -> None:
         board = replace_tasks(board, [(name, structs.replace(task, state="ACCEPTED"))])
         return {"tasks": goals.add_planned_tasks(board, name, task.goal.proposal, c.now_ms, by_operator=False)}
 
-    catalog.EFFECTS["finish_task_with_evidence"] = finish_task
+    wrap_rule("finish_task_with_evidence_v2", lambda original: partial(finish_task, original))
 
 
 def _lose_a_proposed_task() -> None:
@@ -349,7 +348,10 @@ def _lose_a_proposed_task() -> None:
 
 
 def _keep_the_faults_back() -> None:
-    wrap(planning_prompt, "build_planning_prompt", lambda original: lambda *more: original(*more[:-1], ()))
+    def without_faults(original: Any, *given: object) -> Any:
+        return original(**inspect.signature(original).bind(*given).arguments | {"faults": ()})
+
+    wrap(planning_prompt, "build_planning_prompt", lambda original: partial(without_faults, original))
 
 
 def _correct_for_ever() -> None:
@@ -400,7 +402,7 @@ MUTANTS = {
         ),
         (
             "replace-ignored-files",
-            282,
+            26,
             "the gate lets a link replace data/",
             _always(gate_rules, "_find_paths_overwriting_ignored_files", ()),
         ),
@@ -413,10 +415,10 @@ MUTANTS = {
     ),
     **_of(
         Guarantee.TESTED_FIRST,
-        ("review-failing-work", 33, "work that fails its own check is submitted", _review_failing_work),
+        ("review-failing-work", 9, "work that fails its own check is submitted", _review_failing_work),
         (
             "keep-the-output-back",
-            33,
+            9,
             "the agent is not told why",
             _always(examiner, "_build_examination_failure", examiner.FailureCausedByWork("no")),
         ),

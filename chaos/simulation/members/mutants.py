@@ -9,7 +9,7 @@ from typing import Any
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from chaos.simulation.mutants import Mutant, wrap
+from chaos.simulation.mutants import Mutant, wrap, wrap_rule
 from cluster.http import peer_app
 from cluster.node.address_book import PeerAddressBook
 from cluster.node.catch_up import CommittedLogFetcher, FetchedEntries
@@ -36,7 +36,7 @@ STORY = "tests/core/test_scenarios.py::test_story[member_change]"
 
 
 def _instead(owner: Any, name: str, replacement: Any) -> Callable[[], None]:
-    return partial(setattr, owner, name, replacement)
+    return partial(wrap, owner, name, lambda _: replacement)
 
 
 def _nothing(*_: object) -> None: ...
@@ -84,13 +84,11 @@ def _keep_the_seal() -> None:
 
 
 def _reuse_names() -> None:
-    sound = GUARDS["next_members_sound"]
-
-    def forgetful(c: Context) -> Any:
+    def forgetful(sound: Any, c: Context) -> Any:
         cluster = replace(c.registry.cluster, members=replace(c.registry.cluster.members, retired=UNSET))
         return sound(c._replace(registry=c.registry._replace(cluster=cluster)))
 
-    GUARDS["next_members_sound"] = forgetful
+    wrap_rule("next_members_sound", lambda sound: partial(forgetful, sound))
 
 
 def _skip_keys(revoked: bool) -> None:

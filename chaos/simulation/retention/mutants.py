@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
 
-from chaos.simulation.mutants import Mutant, wrap
+from chaos.simulation.mutants import Mutant, wrap, wrap_rule
 from chaos.simulation.process import CURRENT
 from cluster.integrity.replay import LogReplay
 from cluster.node.cleanup import ErasureCleanup
 from cluster.providers.remover import ExpiredDataRemover
 from cluster.storage.store import Store
-from swoosh import catalog, limits, reducer, retention
+from swoosh import limits, reducer, retention
 from swoosh.hlc import ZERO_HLC
 
 
@@ -32,8 +33,10 @@ def _remove_less_on_one_node() -> None:
 
 
 def _erase_less_on_one_node() -> None:
-    original = catalog.EFFECTS["erase_project"]
-    catalog.EFFECTS["erase_project"] = lambda c: {**original(c), **({"meta": c.regions.meta} if _is_odd_node() else {})}
+    def make(original: Any) -> Any:
+        return lambda c: {**original(c), **({"meta": c.regions.meta} if _is_odd_node() else {})}
+
+    wrap_rule("erase_project", make)
 
 
 def _replay_without_the_period() -> None:
@@ -60,13 +63,11 @@ def _forget_all_keys_with_a_removal() -> None:
 
 
 def _take_old_bytes() -> None:
-    original = catalog.EFFECTS["remove_records"]
-
-    def remove_records(c: Any) -> Any:
+    def remove_records(original: Any, c: Any) -> Any:
         kept = original(c)["retention"]
         return {"retention": replace(kept, removed=replace(kept.removed, hlc=str(ZERO_HLC)))}
 
-    catalog.EFFECTS["remove_records"] = remove_records
+    wrap_rule("remove_records", lambda original: partial(remove_records, original))
 
 
 def _halve_the_period() -> None:
