@@ -4,10 +4,13 @@ It has the package `pad` for both, and for Python also pytest and Ruff, packed a
 npm it has `base` too.
 """
 
+import base64
+import hashlib
 import io
 import json
 import tarfile
 import zipfile
+from functools import partial
 from importlib.metadata import distribution
 
 from aiohttp import web
@@ -30,13 +33,17 @@ def package_source(folder):
     for name in ("pad", "base"):
         _tarball(folder, name)
     application = web.Application()
-    application.add_routes([web.get("/{name:pad|base}", _about), web.static("/wheels", folder, show_index=True)])
+    application.router.add_get("/{name:pad|base}", partial(_about, folder))
+    application.router.add_static("/wheels", folder, show_index=True)
     return application
 
 
-async def _about(request):
+async def _about(folder, request):
+    """Describe a package as npm's registry does. npm looks a tarball up in its cache by the field `integrity`."""
     name = request.match_info["name"]
-    version = {"name": name, "version": "1.0.0", "dist": {"tarball": str(request.url.with_path(f"/wheels/{name}.tgz"))}}
+    digest = base64.b64encode(hashlib.sha512((folder / f"{name}.tgz").read_bytes()).digest()).decode()
+    dist = {"tarball": str(request.url.with_path(f"/wheels/{name}.tgz")), "integrity": f"sha512-{digest}"}
+    version = {"name": name, "version": "1.0.0", "dist": dist}
     return web.json_response({"name": name, "dist-tags": {"latest": "1.0.0"}, "versions": {"1.0.0": version}})
 
 
