@@ -16,7 +16,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from types import ModuleType
 from typing import TYPE_CHECKING
 
 import click
@@ -181,7 +180,7 @@ def check_startup_requirements(settings: NodeConfig, clock: Clock) -> None:
     settings.load_caller_certificate(clock)
     settings.load_node_key()
     if settings.file.traces.url:
-        _import_tracing_module()
+        _require_tracing_packages()
 
 
 def replace_store_for_rejoin(settings: NodeConfig, genesis: Genesis, chart: Chart, *, confirmed: bool) -> None:
@@ -331,24 +330,22 @@ def _open_trace_exporter(settings: NodeConfig, key: NodeKey, clock: Clock) -> It
     if not settings.file.traces.url:
         yield None
         return
-    tracing = _import_tracing_module()
-    collector = tracing.to_collector(settings.file.traces.url)
-    with closing(tracing.Traces(settings.node_id, key.principal, clock, collector)) as traces:
-        yield traces
+    _require_tracing_packages()
+    from cluster.telemetry import traces
+
+    exporter = traces.create_otlp_exporter(settings.file.traces.url)
+    with closing(traces.TransitionTracer(settings.node_id, key.principal, clock, exporter)) as tracer:
+        yield tracer
 
 
-def _import_tracing_module() -> ModuleType:
-    """Import and return the module that sends OpenTelemetry spans.
-
-    Raise Misconfigured if the package extra ``otel`` is not installed.
-    """
+def _require_tracing_packages() -> None:
+    """Raise Misconfigured if the package extra ``otel`` is not installed."""
     try:
-        from cluster.telemetry import traces
+        from cluster.telemetry import traces  # noqa: F401
     except ImportError:
         raise Misconfigured(
             "traces.url needs the extra `otel`; install SWOOSH again as `swoosh[otel]`, with pip, pipx or uv tool"
         ) from None
-    return traces
 
 
 def _open_history_or_delete_if_disabled(settings: NodeConfig) -> History | None:

@@ -31,7 +31,7 @@ class Collector:
     async def take(self, request: web.Request) -> web.Response:
         await self.answers.wait()
         for resource in ExportTraceServiceRequest.FromString(await request.read()).resource_spans:
-            attributes = {each.load_key: each.value.string_value for each in resource.resource.attributes}
+            attributes = {each.key: each.value.string_value for each in resource.resource.attributes}
             for scope in resource.scope_spans:
                 self.spans += [(attributes["service.instance.id"], span) for span in scope.spans]
         return web.Response(content_type="application/x-protobuf")
@@ -49,7 +49,7 @@ async def collector() -> AsyncIterator[Collector]:
 
 def text(span: Span, name: str) -> str:
     """An attribute of a span."""
-    return str(next(each.value.string_value for each in span.attributes if each.load_key == name))
+    return str(next(each.value.string_value for each in span.attributes if each.key == name))
 
 
 class Traced(HttpTransport):
@@ -62,7 +62,6 @@ class Traced(HttpTransport):
         return await super().request(method, url, headers=headers, body=body, timeout=timeout)
 
 
-@pytest.mark.extended
 async def test_a_transition_through_any_node_is_one_span_of_its_callers_trace(
     found: Found, collector: Collector
 ) -> None:
