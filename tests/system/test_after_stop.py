@@ -39,6 +39,7 @@ def tasks(ada, top=None):
     return set(json.loads(ada.sh("swoosh tasks -o json", top))["tasks"])
 
 
+@pytest.mark.extended
 def test_the_command_in_the_report_works_and_the_next_report_knows_it(ada):
     ada.tries(f"{ada.up} --agent claude --count 1 --approvals 0 --sandbox off --until-done")
     (need,) = json.loads(ada.sh("swoosh report -o json"))["needs_you"]

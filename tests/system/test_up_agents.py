@@ -37,6 +37,7 @@ def is_alive(pid):
     return False
 
 
+@pytest.mark.extended
 def test_one_command_leads_to_merged_work(user):
     done = user.types(*user.up, "--until-done")
     assert done.returncode == 0, done.stderr
