@@ -69,9 +69,7 @@ def wrap_rule(name: str, make: Callable[[Any], Any]) -> None:
 
     Retired rules keep their names in the catalog, but no simulation would run a bug in them, so they are refused.
     """
-    chart = packaged_chart()
-    transitions = (*chart.project.transitions.values(), *chart.cluster.transitions.values())
-    if not any(name in (each.effect, *each.judged_by) for each in transitions):
+    if not any(name in (each.effect, *each.judged_by) for each in packaged_chart().iter_transitions()):
         raise LookupError(f"statechart.yaml does not use {name}; plant the bug in the rule that has replaced it")
     rules = catalog.GUARDS if name in catalog.GUARDS else catalog.EFFECTS
     rules[name] = make(rules[name])

@@ -84,7 +84,8 @@ def test_both_distributions_carry_the_license(built: Path) -> None:
 def test_the_wheel_carries_the_page_and_the_docs(built: Path) -> None:
     [wheel] = built.glob("*.whl")
     with zipfile.ZipFile(wheel) as archive:
-        carried = {"static/index.html", *(f"manual{path}" for path in MANUAL_FILES)}
+        carried = {"static/index.html", "manual/llms.txt", "manual/docs/clients.md", "manual/docs/reference/facts.md"}
+        carried |= {f"manual{path}" for path in MANUAL_FILES}
         assert {f"cluster/http/{name}" for name in carried} <= set(archive.namelist())
 
 
