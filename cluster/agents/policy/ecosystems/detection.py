@@ -76,10 +76,11 @@ def detect_check_commands(files: ProjectFiles, is_installed: Callable[[str], boo
     ``files`` also has the paths of folders. The list is empty if nothing suggests a command.
     """
     used = _list_used_ecosystems(files, is_installed)
-    at_top = _detect_at_top_level(files, used, is_installed)
+    suites = list(_find_test_suites(used, files))
+    at_top = _detect_at_top_level(files, used, suites, is_installed)
     if at_top and at_top[0].command in {each.command for each in find_test_targets(files)}:
         return at_top
-    tested = {each.ecosystem.language for each in _find_test_suites(used, files)}
+    tested = {each.ecosystem.language for each in suites}
     in_folders = _detect_in_folders(files, is_installed, tested)
     if not in_folders:
         return at_top
@@ -103,9 +104,8 @@ def choose_setup_for_command(command: str, files: ProjectFiles) -> str | None:
 
 
 def _detect_at_top_level(
-    files: ProjectFiles, used: Sequence[Ecosystem], is_installed: Callable[[str], bool]
+    files: ProjectFiles, used: Sequence[Ecosystem], suites: Sequence[_TestSuite], is_installed: Callable[[str], bool]
 ) -> list[DetectedCheckCommand]:
-    suites = list(_find_test_suites(used, files))
     # Projects of all languages have scripts named test_*.py, but only those in Python declare packages for them.
     languages = {
         each.ecosystem.language
@@ -161,7 +161,9 @@ def _detect_in_folders(
             continue
         inside = files.select_folder(folder)
         used = _list_used_ecosystems(inside, is_installed)
-        if {each.language for each in used} - tested and (found := _detect_at_top_level(inside, used, is_installed)):
+        if {each.language for each in used} <= tested:
+            continue
+        if found := _detect_at_top_level(inside, used, list(_find_test_suites(used, inside)), is_installed):
             best = min(found, key=lambda each: (bool(each.missing), each.setup is None))
             setup = best.setup and run_in_folder(folder, best.setup)
             command, source = run_in_folder(folder, best.command), f"{folder}/{best.source}"
