@@ -218,13 +218,14 @@ PLACES = (
     Place(
         thing="outbound HTTP",
         names=r"aiohttp\.(?:ClientSession|request)|urllib\.request|http\.client",
+        # Stand-ins are callers, not nodes.
         homes=(
             "cluster/network/outbound.py",
             "swoosh/client/",
             "cluster/agents/forges/transport.py",
             "cluster/standins/agent.py",
             "cluster/from_whoosh/simulated.py",
-        ),  # stand-ins are callers, no nodes
+        ),
         advice="go through cluster/network/outbound.py, which knows whether the license allows it",
     ),
     Place(

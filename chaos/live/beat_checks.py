@@ -1,8 +1,8 @@
 """Checks that transitions kept to their windows, by comparing the records with the beats that were really sent.
 
-The check is independent of the product: it uses the phases as Pulse kept them (`Span`), not the frames that arrived,
-the facts made of them, or the code that judged by them. Jitter, loss, disorder and elections may close an open window,
-but nothing may open a closed one. Every record must show that its window guard ran, and which facts it used.
+The check is independent of the product: it uses the phases as Pulse kept them (`BeatPhase`), not the frames that
+arrived, the facts made of them, or the code that judged by them. Jitter, loss, disorder and elections may close an open
+window, but nothing may open a closed one. Every record must show that its window guard ran, and which facts it used.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Networks whose links can be cut and slowed one direction at a time.
 
 `Namespaces` gives every node a network of its own: a namespace, a virtual cable and a bridge, with the kernel's own
-routes and queues. It needs root. `Proxies` works without root, with one loopback TCP proxy per directed link.
+routes and queues. It needs root. `LinkProxies` works without root, with one loopback TCP proxy per directed link.
 
 Only links between nodes are changed, not those of callers: an isolated node can still be asked, and must give correct
 answers.

@@ -214,9 +214,8 @@ def _equip(plan: Plan, cluster: LiveCluster, tools: Tools) -> None:
         except UnsupportedOnMachine as reason:
             print(f"  syncs cannot fail here: {reason}", flush=True)
     for node, environment in cluster.environment.items():
-        if (
-            plan.fault_kinds & FILE_SYSTEM_FAULTS
-        ):  # a disk of a run is smaller than what a node wants to have left, and is to be filled
+        if plan.fault_kinds & FILE_SYSTEM_FAULTS:
+            # A run's disk is smaller than a node's usual reserve, and the run is meant to fill it.
             environment["SWOOSH_DISK_FREE_MIN_MIB"] = "0"
         if FaultKind.CLOCK in plan.fault_kinds:
             environment["SWOOSH_CLOCK_OFFSET_FILE"] = str(tools.clock_file(node))

@@ -245,7 +245,7 @@ class PeerLinks(Transport):
 
 
 def stop_current(code: ExitCode, reason: str, facts: dict[str, object]) -> NoReturn:
-    """For `exits.set_stop`: `exits.fatal` in a simulated process ends that process."""
+    """For `exits.set_stop_handler`: `exits.exit_fatally` in a simulated process ends that process."""
     process = CURRENT.get()
     if process is None:
         raise AssertionError(f"a fatal fault outside of every node: {code.name} {reason} {facts}")
@@ -257,7 +257,7 @@ def stop_current(code: ExitCode, reason: str, facts: dict[str, object]) -> NoRet
 
 
 def restart_current(reason: str, facts: dict[str, object]) -> NoReturn:
-    """For `exits.set_restart`: `exits.restart` ends a simulated process, and a new one takes its place."""
+    """Handle `exits.restart_process`: end the simulated process, so that a new one takes its place."""
     process = CURRENT.get()
     if process is None:
         raise AssertionError(f"a restart outside of every node: {reason} {facts}")

@@ -73,9 +73,8 @@ class ForgeCredentials:
         """
         self.tokens.add(token)
         for name, value in list(os.environ.items()) if self.is_guarding else ():
-            if self.contains_token(value) and not name.startswith(
-                "GIT_CONFIG_"
-            ):  # git fails if one of those is missing
+            # Git fails if one of the GIT_CONFIG_ variables is missing.
+            if self.contains_token(value) and not name.startswith("GIT_CONFIG_"):
                 del os.environ[name]
 
     def contains_token(self, text: str) -> bool:

@@ -323,7 +323,7 @@ class Workspace(Protocol):
         """Delete the workspace.
 
         Raises:
-            RepositoryError: part of it is left. ``Repository.recover`` tries again.
+            RepositoryError: part of it is left. ``Repository.recover_abandoned_workspaces`` tries again.
         """
         ...
 

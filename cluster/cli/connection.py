@@ -193,9 +193,8 @@ def add_connection_options(command: CommandFunction) -> CommandFunction:
             exit_with_error(str(error))
         is_given = click.get_current_context().get_parameter_source("timeout") is not ParameterSource.DEFAULT
         result = command(CommandConnection(endpoints, output, timeout, token, nodes, is_given), **arguments)
-        if (
-            nodes and nodes.are_temporary_nodes_in_use and arguments.get("key") and not nodes.home.is_swoosh_up_running
-        ):  # only changes need a key
+        # Only changes need a key.
+        if nodes and nodes.are_temporary_nodes_in_use and arguments.get("key") and not nodes.home.is_swoosh_up_running:
             print_message("`swoosh up` is not running. Agents and merges go on when you start it.")
         return result
 

@@ -128,9 +128,8 @@ def review_council_tasks(
     with suppress(click.exceptions.Exit):
         for number, task in enumerate(waiting, 1):
             click.echo(f"\n({number} of {len(waiting)}) {format_council_task(task)}")
-            choices = [PromptChoice.APPROVE] * bool(
-                task.evidence
-            )  # a task that missed the plan's deadline has no result
+            # A task that missed the plan's deadline has no result.
+            choices = [PromptChoice.APPROVE] * bool(task.evidence)
             match prompt_for_choice(task.id, *choices, PromptChoice.REJECT, PromptChoice.SKIP, PromptChoice.QUIT):
                 case PromptChoice.APPROVE:
                     verdicts.append(CouncilVerdict(task.id, task.result_id, "approve"))

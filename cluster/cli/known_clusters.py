@@ -65,9 +65,8 @@ def find_default_key_file(ctx: click.Context) -> Path | None:
     found = get_selected_cluster(ctx)
     dev: ClusterMembershipFile | None = ctx.meta.get(_DEV)
     if dev and not found.endpoints:
-        given = (
-            ctx.params.get("endpoints") or _read_endpoints_variable().replace(",", " ").split()
-        )  # which may not be parsed yet
+        # The option may not be parsed yet.
+        given = ctx.params.get("endpoints") or _read_endpoints_variable().replace(",", " ").split()
         found = (
             dev if given and {*map(_normalize_endpoint, given)} <= {*map(_normalize_endpoint, dev.endpoints)} else found
         )

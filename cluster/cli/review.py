@@ -277,9 +277,10 @@ class ReviewSession:
                 action = DropTaskAction(name, dependents=dependents)
             else:
                 continue
+            # Both steps also undo newer work.
             if _build_prompt_deduplication_key(name, self.fetch_board().tasks[name]) != _build_prompt_deduplication_key(
                 name, task
-            ):  # both steps also undo newer work
+            ):
                 print_message(f"Somebody has dealt with {name} meanwhile, so it is left as it is.")
                 return
             if self._try_perform_action(action):

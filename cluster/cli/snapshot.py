@@ -151,9 +151,8 @@ async def download_backup(url: str, order: bytes, file: Path) -> None:
         )
         async with answer:
             if answer.status != HTTPStatus.OK:
-                answers.parse_read_response(
-                    build_http_reply(answer, await answer.read()), dict[str, Any]
-                )  # raises what the node refused
+                # This raises the node's refusal.
+                answers.parse_read_response(build_http_reply(answer, await answer.read()), dict[str, Any])
             with (
                 exit_on_storage_error(),
                 backup.open_backup_for_writing(file) as archive,

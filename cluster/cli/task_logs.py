@@ -146,9 +146,8 @@ async def _print_transcript(
     waits_for_next = follow and task.state == TaskState.OPEN and not printer.reviewer
     number = attempt or max(task.claims + waits_for_next, 1)
     while True:
-        is_there = number <= task.claims and printer.print_new_entries(
-            number
-        )  # after the board, so that no end is missed
+        # The entries are read after the board, so that no end is missed.
+        is_there = number <= task.claims and printer.print_new_entries(number)
         why = "" if is_there else explain_missing_transcript(printer.home, task, number, printer.reviewer)
         if not follow or not (
             _may_attempt_still_begin(task, number, printer.reviewer)

@@ -296,9 +296,8 @@ class ShadowComparison:
                 is_young = now_ms - waiting[0].at_ms < self._patience_ms
                 if after.refusal and is_young and find_differences(name, here, there):
                     break  # the request before it may come from another node a moment later
-                if (
-                    _measure_state_distance(waiting[0], here, after.regions) > ZERO_STATE_DISTANCE
-                ):  # it leads away from what WHOOSH holds
+                if _measure_state_distance(waiting[0], here, after.regions) > ZERO_STATE_DISTANCE:
+                    # The step leads away from what WHOOSH holds.
                     if is_young:
                         break  # WHOOSH may still be at it
                     is_overdue = True

@@ -164,9 +164,8 @@ def derive_task_name(theirs: str) -> str:
     is percent-encoded, and an overlong name is shortened.
     """
     name = theirs if lenient.is_valid_name(theirs) else quote(theirs)
-    return (
-        name if len(name) <= limits.NAME_CHARS_MAX else lenient.derive_project_id(theirs)
-    )  # cut, with a hash of the whole
+    # A long name is cut, and gets a hash of the whole.
+    return name if len(name) <= limits.NAME_CHARS_MAX else lenient.derive_project_id(theirs)
 
 
 def _list_role_names(council: Mapping[str, Any], kind: str) -> tuple[str, ...]:

@@ -131,9 +131,8 @@ def _find_issues_without_task(sources: Sequence[str], held: MigrationProjectData
     """
     known = {task.normalized_issue_address for task in held.tasks}
     for key, source in {legacy.normalize_issue_address(each): each for each in sources}.items():
-        if (
-            key in known or source.startswith("git+") or not _ISSUE_ADDRESS_PATTERN.search(key)
-        ):  # git+ is a commit of a worker
+        # A source with git+ is a commit of a worker.
+        if key in known or source.startswith("git+") or not _ISSUE_ADDRESS_PATTERN.search(key):
             continue
         has_issues = any(each.startswith(f"{key}/") for each in (*known, *sources) if each != source)
         if not has_issues and normalize_repository_address(source) != normalize_repository_address(
@@ -176,9 +175,8 @@ async def _execute_migration_step(step: MigrationStep, ask: RequestSender, resul
         if answer.status < 300
         else f"refused: {_read_response_field(answer, 'error')[:200] or f'status {answer.status}'}"
     )
-    if _read_response_field(
-        answer, "finished_at"
-    ):  # the cluster has had the task, and has removed it after the retention period
+    if _read_response_field(answer, "finished_at"):
+        # The cluster has had the task, and has removed it after the retention period.
         return
     if step.adds is not None and results[step] == "done" and (added := _read_response_field(answer, "task_id")):
         for later in _plan_claim_and_result_steps(step.project, step.adds, step.adds._replace(id=added, status="open")):

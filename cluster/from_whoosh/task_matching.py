@@ -42,10 +42,8 @@ def match_tasks_across_systems(
         for task, other in candidates(key):
             found.setdefault(task.id, other)
     taken = {each.id for each in found.values()}
-    for key in (
-        _format_number_and_title,
-        _get_task_title,
-    ):  # several tasks may share these, so each is paired only once
+    # Several tasks may share these keys, so each is paired only once.
+    for key in (_format_number_and_title, _get_task_title):
         for task, other in candidates(key):
             if task.id not in found and other.id not in taken:
                 found[task.id] = other

@@ -89,7 +89,7 @@ class HttpConnectionHandler(web.RequestHandler):
 def build_connection_handler_factory(runner: web.AppRunner, **options: Any) -> Callable[[], HttpConnectionHandler]:
     """Return a function that creates an ``HttpConnectionHandler`` for each connection to the application of ``runner``.
 
-    Pass that function to `open_port`. ``options`` are passed to aiohttp's request handler.
+    Pass that function to `open_listening_port`. ``options`` are passed to aiohttp's request handler.
     """
     server, loop = runner.server, asyncio.get_running_loop()
     assert server is not None, "await runner.setup() first"

@@ -19,7 +19,7 @@ class ReadThrottle:
 
     def __init__(self) -> None:
         self._passed = 0
-        """How many reads have gone on since `_next_iteration` last ran. It is scheduled while this is not 0."""
+        """How many reads have gone on since `_release_waiting_reads` last ran. It is scheduled while this is not 0."""
         self._waiting: deque[asyncio.Future[None]] = deque()
 
     async def wait(self) -> None:

@@ -153,7 +153,7 @@ class SamplingWatcher(ReaderEventQueue):
         self._has_begun = False
 
     def add_events(self, events: Iterable[TransitionEvent]) -> None:
-        if self._project != ALL_PROJECTS_WILDCARD:  # `Watchers` fills the shared one
+        if self._project != ALL_PROJECTS_WILDCARD:  # `WatcherRegistry` fills the shared one
             self._recent.add_events(events)
 
     def on_leader_changed(self, event: bytes) -> None:

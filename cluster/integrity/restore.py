@@ -228,9 +228,8 @@ def create_restored_stores(
     """
     with closing(RocksKeyValue.open(earlier.store)) as database:
         if earlier.history.list_parts():
-            update_history(
-                earlier.history.directory, None, database, None
-            )  # each node's first check removes what is too much for it
+            # Each node's first check removes what is too much for it.
+            update_history(earlier.history.directory, None, database, None)
         at = convert_to_new_cluster(database, genesis, chart, now_us)
     for settings in nodes:
         shutil.copytree(earlier.store, settings.store_path)

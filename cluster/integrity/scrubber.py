@@ -137,9 +137,8 @@ class StoreScrubber:
 
         Raise ``CorruptDataError`` if stored data differs from what was written.
         """
-        for family in sorted(
-            ColumnFamily, key=lambda each: each is not ColumnFamily.HEAD
-        ):  # heads tell how much there is to read
+        # Heads tell how much there is to read.
+        for family in sorted(ColumnFamily, key=lambda each: each is not ColumnFamily.HEAD):
             self.reading = family.value
             yield from self._verify_column_family(family)
         for project_id in self._machine.project_ids():

@@ -25,7 +25,7 @@ async def open_listening_port(
 
 
 async def open_listening_sockets(host: str, port: int) -> list[socket.socket]:
-    """Open the sockets that `open_port` would listen on, for a caller that accepts connections itself.
+    """Open the sockets that `open_listening_port` would listen on, for a caller that accepts connections itself.
 
     Raise OSError if the address cannot be bound.
     """

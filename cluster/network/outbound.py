@@ -7,8 +7,8 @@ keep failing. If a system answers that it is busy, it gets no calls until the pa
 report their own addresses, so the configuration has address patterns that apply to agents only. An agent must match a
 pattern unless it was discovered through `whoosh.discover`.
 
-Code that uses another protocol than HTTP calls `OutboundGateway.permit` before it connects, and again before it sends.
-When the license's grace period ends, requests in flight are dropped and no connection stays open.
+Code that uses another protocol than HTTP calls `OutboundGateway.raise_if_blocked` before it connects, and again before
+it sends. When the license's grace period ends, requests in flight are dropped and no connection stays open.
 
 This module must never follow a redirect, keep a cookie, or read proxy settings from the environment.
 

@@ -40,7 +40,7 @@ VOTE_TIMEOUT_SECONDS = 2.0
 _log = structlog.get_logger(__name__)
 
 VoteSender = Callable[[str, SubmittedVote | None, float], Awaitable[TallyResult]]
-"""Sends a vote on a project's council to the leader, as `Submitter.tally_votes` does."""
+"""Sends a vote on a project's council to the leader, as `ProposalSubmitter.send_vote_and_get_tally` does."""
 
 
 def build_council_inputs(registry: SharedRegistry, roles: tuple[str, ...], formation: Formation) -> dict[str, Any]:

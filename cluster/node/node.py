@@ -275,9 +275,8 @@ class Node:
         )
         health.is_removed = lambda: self.greetings.is_removed
         health.warnings += [
-            lambda: (
-                self.raft.clock_problem or gate.describe_license_problem()
-            ),  # a wrong clock lets every license look expired
+            # A wrong clock lets every license look expired.
+            lambda: self.raft.clock_problem or gate.describe_license_problem(),
             lambda: None if self.certificate is None else self.certificate.describe_certificate_problem(),
             lambda: (
                 find_signing_key_problem(self._key.principal, self.machine.registry, self.config)

@@ -1,10 +1,10 @@
 """Checks that every member's build has the statechart that the log activates.
 
 Nodes that apply the same entry with different statecharts reach different states. Two rules prevent that. A node whose
-build lacks the active statechart stores entries and votes, but applies nothing (`Raft.suspend`). And a leader does not
-append a command that activates a statechart which some member lacks. The command carries a list of the members that
-support the statechart, and a guard checks that list. This module checks that the list is true, by what each member
-reported about its build when its Raft link came up.
+build lacks the active statechart stores entries and votes, but applies nothing (`suspend_applying_and_serving`). And a
+leader does not append a command that activates a statechart which some member lacks. The command carries a list of the
+members that support the statechart, and a guard checks that list. This module checks that the list is true, by what
+each member reported about its build when its Raft link came up.
 
 This module cannot detect a build that applies other rules under the same statechart, so new rules need a new
 statechart.
@@ -39,8 +39,8 @@ def encode_supported_charts(chart: Chart) -> str:
 
     The newest come first, and as many are listed as fit.
 
-    The text goes into the existing field `Hello.reducer_version`, which the first release fills with "1". A new field
-    is not possible, because that release refuses a `Hello` with fields that it does not know.
+    The text goes into the existing field `PeerHello.reducer_version`, which the first release fills with "1". A new
+    field is not possible, because that release refuses a `PeerHello` with fields that it does not know.
     """
     return " ".join(
         _shorten_hash(each.hash) for each in chart.list_all_charts()[: NAME_CHARS_MAX // (_SHORT_HASH_DIGITS + 1)]
@@ -50,7 +50,7 @@ def encode_supported_charts(chart: Chart) -> str:
 def member_supports_chart(hello: PeerHello, chart_hash: str) -> bool:
     """Return whether the build of the member that sent ``hello`` has the statechart with ``chart_hash``.
 
-    A node of the first release has only one statechart, and names it in `Hello.chart_hash`.
+    A node of the first release has only one statechart, and names it in `PeerHello.chart_hash`.
     """
     return hello.chart_hash == chart_hash or _shorten_hash(chart_hash) in hello.reducer_version.split()
 

@@ -352,9 +352,8 @@ class ProposalQueue:
 
         Return None if nothing that waits may enter the log, or if more items are about to arrive.
         """
-        if (
-            self._should_wait_for_unread_requests()
-        ):  # `enqueue`, `set_unread_requests` or Raft's timer brings the next tick
+        if self._should_wait_for_unread_requests():
+            # `enqueue`, `set_unread_requests` or Raft's timer brings the next tick.
             return None
         place = Place(self._raft.last_index + 1, term, stamp_us)
         layer = self._machine.pending.create_top_overlay()

@@ -69,9 +69,8 @@ class RoundRobinRanker:
 
         A large item waits for the next round, even if its caller has sent nothing else.
         """
-        if len(self._newest) > REMEMBERED_CALLERS_MAX + len(
-            self.waiting
-        ):  # newcomers alone raise no rank, and overtake the others
+        if len(self._newest) > REMEMBERED_CALLERS_MAX + len(self.waiting):
+            # Newcomers alone raise no rank, and overtake the others.
             self.record_served_rank(self.current_round + 1)
         self._newest[caller] = rank = (
             max(self.peek_next_rank(caller), self.current_round + 1) if is_large else self.peek_next_rank(caller)

@@ -95,9 +95,8 @@ class TurnScheduler:
         sent = proposal.parse_proposal(item.sent, item.trusted)
         line, project = self._lines.get(sent.project), self._machine.project(sent.project)
         if line is not None and sent.idem_key not in line.places and project and project.state_hash == sent.head:
-            await wait_for_future_or_deadline(
-                self._clock, deadline, line.over
-            )  # a newcomer must not overtake the one that has its turn
+            # A newcomer must not overtake the one that has its turn.
+            await wait_for_future_or_deadline(self._clock, deadline, line.over)
         [answer] = await self._submit([item], deadline)
         if isinstance(answer, Refused) and answer.code is Code.STALE_STATE:
             has_turn = await self._wait_for_turn(sent.project, sent.idem_key, deadline)

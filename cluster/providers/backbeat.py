@@ -359,9 +359,8 @@ class _BeatInbox:
 def compute_beat_sort_key(message: BeatFrame | facts.BeatFact | BarReport | facts.BarReportFact) -> tuple[int, int]:
     """Return a key that orders frames by beat and phase, and bar reports by their last beat."""
     if isinstance(message, BeatFrame | facts.BeatFact):
-        rank = (
-            BEAT_PHASES.index(message.phase) if message.phase in BEAT_PHASES else -1
-        )  # the phases of other providers are not checked
+        # The phases of other providers are not checked.
+        rank = BEAT_PHASES.index(message.phase) if message.phase in BEAT_PHASES else -1
         return message.beat_index, rank
     return message.to_beat, 0
 

@@ -6,7 +6,7 @@ that revision, the check uses the older handshake: it calls `initialize`, uses a
 ends that session. A missing answer, an overload or a missing token says nothing about the server's generation.
 
 Nothing is kept between checks, so a replaced server is seen as it is now. A server's responses are limited in size and
-may be malformed. The result is a `ServerInfo`, or an error that does not quote the server, because the server's text
+may be malformed. The result is a `McpServerInfo`, or an error that does not quote the server, because the server's text
 might repeat the token that was sent.
 """
 

@@ -331,9 +331,8 @@ class Outbox:
                 limit = 1 if backlog.undelivered is not None else min(round_limit, PROJECT_RECORDS_PER_ROUND)
                 records = self._records.read(project, self._get_last_delivered_seq(project), limit)
                 backlog.since_us = records[0].stamp_us
-                self._backlogs[project] = self._backlogs.pop(
-                    project
-                )  # to the end, so that the others come first next time
+                # Move the project to the end, so that the others come first next time.
+                self._backlogs[project] = self._backlogs.pop(project)
                 selected += records
         return selected
 

@@ -4,8 +4,8 @@ A provider watches an outside system, or acts on it, while its node is the leade
 
 Guards read only committed facts (Brief §17). So every observation becomes a signed fact, and every consequence of an
 outside system's answer becomes a signed proposal. Both go through the log as usual. A provider is started when its node
-becomes the leader, and cancelled when the node stops leading. It receives a `Leadership`, which gives it the committed
-state and lets it sign and submit in the current term.
+becomes the leader, and cancelled when the node stops leading. It receives a `LeaderTermContext`, which gives it the
+committed state and lets it sign and submit in the current term.
 
 A provider must never block the event loop, change the state machine directly, keep anything that the next leader would
 miss, or contact outside systems other than through `cluster.network.outbound`. A provider that raises an exception is

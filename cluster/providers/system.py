@@ -1,8 +1,8 @@
 """Defines the base for the settings of outside systems. Each such system has a table in `swoosh.toml`.
 
-A system has one module in this package and one field of ``File`` in cluster/config/file.py. That module has the class
-of the system's table, which validates the settings and creates the providers, and all other code that is specific to
-the system.
+A system has one module in this package and one field of ``ConfigFile`` in cluster/config/file.py. That module has the
+class of the system's table, which validates the settings and creates the providers, and all other code that is specific
+to the system.
 """
 
 from __future__ import annotations

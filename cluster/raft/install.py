@@ -111,7 +111,7 @@ class SnapshotInstaller:
         self._wanted: tuple[str, int] | None = None
         self._requested = WakeupSignal()
         self._discarded = asyncio.Event()
-        """Clear while somebody waits for `discard_partial`."""
+        """Clear while somebody waits for `discard_partial_download`."""
         self._discarded.set()
         self._bad_donors: set[str] = set()
         """Donors whose files were not what they had offered."""

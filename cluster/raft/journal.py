@@ -132,7 +132,7 @@ class Journal(pysyncobj.journal.Journal):
         self._dirty = self._promises = self._sync_witness = False
         self._write: PendingJournalWrite | None = None
         self.on_written: Callable[[], None] = lambda: None
-        """Called on the event loop when a slow barrier may be done; then call `begin_barrier` again."""
+        """Called on the event loop when a slow barrier may be done; then call `begin_syncing_changes` again."""
         self._term, self._vote, self._commit = meta.term, meta.vote, meta.commit
         self._first: RaftEntry | None = None
         self._tail: list[RaftEntry] = []

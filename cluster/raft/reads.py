@@ -286,9 +286,8 @@ class ReadIndexCoordinator:
     # --- the other members --------------------------------------------------------------------------------------------
 
     def _on_confirmation_request(self, peer: str, message: RaftMessage) -> None:
-        if (
-            message["t"] == self._core.raftCurrentTerm and not self._journal.is_rejoining
-        ):  # it may have forgotten a term
+        # A node that is rejoining may have forgotten a term.
+        if message["t"] == self._core.raftCurrentTerm and not self._journal.is_rejoining:
             self._send_raw(peer, {"type": "ri_ok", "id": message["id"], "t": message["t"]})
 
     def _queue_read_for_leader(self, answer: ReadCallback, deadline: float) -> None:

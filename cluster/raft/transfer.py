@@ -55,9 +55,8 @@ class LeadershipTransfer:
         over: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         attempt = self.start(to, over)
         self._request_tick()
-        if not await wait_for_future_or_deadline(
-            self._clock, attempt.until, over
-        ):  # no tick comes while this node waits for its disk
+        # No tick comes while this node waits for its disk.
+        if not await wait_for_future_or_deadline(self._clock, attempt.until, over):
             self.stop()
         if not self._core.is_leader():
             return True

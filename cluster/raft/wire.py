@@ -1,7 +1,7 @@
 """Defines the Raft protocol between two nodes: the framing, the hello, and the list of allowed messages.
 
-A frame is a 4-byte big-endian length and one msgpack document. The first frame in each direction is a `Hello`, and the
-second is a `welcome`. Every later frame is a message of the table `MESSAGE_LAYOUTS`. Bytes from a peer reach the
+A frame is a 4-byte big-endian length and one msgpack document. The first frame in each direction is a `PeerHello`, and
+the second is a `welcome`. Every later frame is a message of the table `MESSAGE_LAYOUTS`. Bytes from a peer reach the
 consensus core only as a dictionary that `check_message` has accepted: a known type, exactly its keys, and values of the
 right type and range.
 

@@ -153,7 +153,7 @@ class MemberTlsContext(ssl.SSLContext):
 
 
 class PeerPortTlsContext(MemberTlsContext):
-    """Marks the TLS context of the peer port. `peer_port.peer_id` recognises requests to the peer port by this type."""
+    """Marks the TLS context of the peer port. `peer_port.identify_peer` recognises its requests by this type."""
 
 
 def create_server_context(credentials: NodeTlsCredentials) -> PeerPortTlsContext:

@@ -107,9 +107,8 @@ _PEM_BODY_PATTERN = f"-----{_PEM_LINE_BREAK_PATTERN}[A-Za-z0-9+/=]{{40}}[^-]{{0,
 _PEM_ENCRYPTION_HEADERS_PATTERN = (
     f"-----{_PEM_LINE_BREAK_PATTERN}Proc-Type: 4,ENCRYPTED{_PEM_LINE_BREAK_PATTERN}DEK-Info: [A-Z0-9-]{{3,20}},"
 )
-_PGP_HEADER_LINES_PATTERN = (
-    rf"[^\n\\]{{1,200}}{_PEM_LINE_BREAK_PATTERN}" * 3
-)  # headers, as far as there are any; they may hold a hyphen
+# The headers, if there are any. They may contain a hyphen.
+_PGP_HEADER_LINES_PATTERN = rf"[^\n\\]{{1,200}}{_PEM_LINE_BREAK_PATTERN}" * 3
 
 BUILT_IN_RULES = (
     SecretRule(

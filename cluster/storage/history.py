@@ -194,9 +194,8 @@ class History:
                 if total <= size and part.end_position.stamp_us >= since_us:
                     return
                 total -= part.size
-                (
-                    part.path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)
-                ).unlink()  # first: without it, an interrupted removal leaves no part
+                # The state goes first, so that what an interrupted removal leaves does not count as a part.
+                (part.path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)).unlink()
                 shutil.rmtree(part.path)
 
     def remove_parts_before(self, index: int) -> None:

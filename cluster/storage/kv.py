@@ -58,7 +58,8 @@ _BLOCK_CACHE_BYTES = 16 * _MIB
 _MANIFEST_BYTES_MAX = 4 * _MIB
 """RocksDB begins a new list of its files when the list is longer than this, which is enough for a terabyte."""
 MANIFEST_REPLACEMENT_BYTES = 4 * _MANIFEST_BYTES_MAX
-"""Holds the bytes of disk space that `retire_manifest` needs temporarily while it replaces RocksDB's MANIFEST file."""
+"""Holds the bytes of disk space that `start_new_manifest` needs temporarily while it replaces RocksDB's MANIFEST
+file."""
 _TABLE_NUMBER_REGEX = re.compile(r"^ *(\d+):", re.MULTILINE)
 """Matches the number of each table file in the text of RocksDB's property ``rocksdb.sstables``."""
 _FILES_PER_COMPACTION = 4

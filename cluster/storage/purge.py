@@ -10,7 +10,7 @@ Checkpoints do not have this file. So a node cleans up again after it has instal
 snapshot, because the snapshot's source may not have finished its own cleanup. Every step may be interrupted and
 repeated.
 
-`MemoryPurger` is the version for tests and the simulator. A store in memory keeps no deleted rows.
+`MemoryErasurePurger` is the version for tests and the simulator. A store in memory keeps no deleted rows.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ class DiskErasurePurger:
 
         The caller must ensure that no snapshot check is running.
         """
-        with suppress(OSError):  # `remove_leftovers` tries again, and raises it
+        with suppress(OSError):  # `remove_leftover_files` tries again, and raises it
             await self._run_in_thread(partial(self._history.remove_parts_before, erased_at))
 
     async def compact_erased_projects(self, projects: Sequence[str], require_room: Callable[[int], None]) -> None:

@@ -136,7 +136,7 @@ class Store:
         """Write the first state into an empty store, and sync it. Call this only once for each store.
 
         Args:
-            rows: the rows of every project that exists at the start, from ``genesis.initial_rows``.
+            rows: the rows of every project that exists at the start, from ``genesis.build_initial_rows``.
             position: the position of that state; ``INITIAL_POSITION`` for a new cluster.
             meta: documents kept beside the state; ``genesis`` is needed to verify the store by itself.
         """

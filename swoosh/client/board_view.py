@@ -117,9 +117,8 @@ class BoardCache:
             except Rejected as error:
                 if error.code == Code.UNKNOWN_PROJECT:
                     raise
-        changes = await _fetch_board_via_state_route(
-            client, project
-        )  # if the refusal had another reason, this raises it again
+        # If the refusal had another reason, this raises it again.
+        changes = await _fetch_board_via_state_route(client, project)
         self._reads_without_route = (self._reads_without_route or READS_BEFORE_BOARD_ROUTE_RETRY + 1) - 1
         return changes
 

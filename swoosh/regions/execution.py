@@ -177,9 +177,8 @@ def _move_finished_tasks_to_results(c: Context, *, delivered: bool) -> CouncilRe
     """
     execution, cycle = c.regions.execution, c.regions.cycle
     assert execution.plan is not None, "every phase in which a plan can end has one"
-    results = _rename_clashing_finished_tasks(
-        c.regions.results, execution.tasks
-    )  # if an older statechart has locked the plan
+    # Names can clash if an older statechart has locked the plan.
+    results = _rename_clashing_finished_tasks(c.regions.results, execution.tasks)
     finished = (
         (name, FinishedTask(task, cycle, execution.plan.plan_hash, delivered, c.now_ms))
         for name, task in execution.tasks.entries()

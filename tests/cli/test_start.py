@@ -97,9 +97,8 @@ async def test_task_ids_are_completed_with_a_harmless_title(url):
 def test_without_a_node_completion_is_silent_and_asks_nobody(monkeypatch):
     with socket.create_server(("127.0.0.1", 0)) as listener:
         url = f"http://127.0.0.1:{listener.getsockname()[1]}"
-    monkeypatch.setattr(
-        "cluster.cli.connection.is_closed_local_port", lambda each: each == url
-    )  # another test may take the port
+    # Another test may take the port.
+    monkeypatch.setattr("cluster.cli.connection.is_closed_local_port", lambda each: each == url)
     monkeypatch.setattr("cluster.cli.connection.Client", None)
     done = swoosh(prog_name="swoosh", env=completing("swoosh", "task", "show", "--endpoint", url, "p"))
     assert (done.exit_code, done.output.strip()) == (0, "")

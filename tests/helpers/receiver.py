@@ -81,7 +81,7 @@ class Site:
 
 
 class Way:
-    """From one node to the receiver: as `Outside`."""
+    """From one node to the receiver: as `OutboundGateway`."""
 
     def __init__(
         self, site: Site, rules: OutboundRules, clock: Clock, later: Callable[[float, Callable[[], None]], Any]

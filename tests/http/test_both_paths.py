@@ -209,9 +209,8 @@ async def observe(node, sent, *, has_fast_path):
         patch.setattr(Metrics, "record_proposal_outcome", lambda _, answer, seconds: seen.append(answer))
         patch.setattr(RefusalLog, "record_refusal", lambda _, *refusal: seen.append(refusal))
         patch.setattr(Metrics, "count_refusal", lambda _, code: seen.append(code))
-        patch.setattr(
-            listener, "LINGER_SECONDS", listener.DISABLED_TIMEOUT_SECONDS
-        )  # aiohttp measures it on the real clock
+        # This time is measured by aiohttp, on the real clock.
+        patch.setattr(listener, "LINGER_SECONDS", listener.DISABLED_TIMEOUT_SECONDS)
         if not has_fast_path:
             patch.setattr(listener, "parse_request_head", lambda _: None)
         async with port_of(desk) as port:

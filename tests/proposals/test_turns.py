@@ -63,10 +63,8 @@ def test_steps_that_name_no_state_share_ordinary_messages_which_any_release_read
     asked = [group.call(follower, follower.node.submitter.submit([item], until, in_turn=True)) for item in items]
     group.run_until(lambda: all(each.done() for each in asked))
     assert all(isinstance(each.result()[0], Accepted) for each in asked)
-    assert messages == [
-        (SUBMIT_CALL, 1),
-        (SUBMIT_CALL, AGENTS - 1),
-    ]  # the first comes from a caller that is not busy yet
+    # The first comes from a caller that is not busy yet.
+    assert messages == [(SUBMIT_CALL, 1), (SUBMIT_CALL, AGENTS - 1)]
 
 
 def test_a_step_that_can_be_stale_keeps_its_claim_to_a_turn():

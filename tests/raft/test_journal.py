@@ -234,9 +234,8 @@ steps = st.lists(
 
 
 @settings(max_examples=150, deadline=None)
-@example(
-    steps=[("add", 5), ("barrier", 0), ("cut", 3), ("add", 2)]
-)  # a slice of entries on disk and entries not synced yet
+# A slice of entries on disk and entries not synced yet.
+@example(steps=[("add", 5), ("barrier", 0), ("cut", 3), ("add", 2)])
 @given(steps=steps)
 def test_the_journal_behaves_like_a_list_and_keeps_synced_entries_after_a_crash(steps: list[tuple[str, int]]) -> None:
     """Compares the journal with two lists: the log, and the log at the last barrier."""

@@ -13,7 +13,7 @@ from cluster.storage.kv import KeyValue, MemoryKeyValue, RocksKeyValue
 
 @pytest.fixture(autouse=True)
 def stops_are_raised() -> Iterator[None]:
-    """A node that would stop raises `exits.Stopped`."""
+    """A node that would stop raises `exits.FatalExit`."""
     with exits.raise_instead_of_exiting():
         yield
 

@@ -136,8 +136,7 @@ def test_the_commands_lead_to_merged_work_and_a_cluster(
 @pytest.mark.timeout(5 * DEADLINE)
 def test_the_first_command_runs_the_sample_in_a_fresh_clone(home: Path, terminal: Terminal) -> None:
     run("git", "clone", "--quiet", ROOT, home / "source")
-    run(
-        "env", "-u", "UV_CONSTRAINT", "make", "venv", cwd=home / "source"
-    )  # the terminal has no network to install from
+    # The terminal has no network to install from.
+    run("env", "-u", "UV_CONSTRAINT", "make", "venv", cwd=home / "source")
     demo = terminal(f"cd ~/source; {DEMO}")
     demo.wait_for_log_pattern("The sample is finished: 6 tasks", 4 * DEADLINE)

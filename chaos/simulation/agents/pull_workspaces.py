@@ -99,7 +99,7 @@ class Earlier(NamedTuple):
 
 
 def with_dependencies(objects: Objects, base: str, work: Sequence[PullRequestCommitRange]) -> str:
-    """One commit on top of ``base`` with this work. Raises DependenciesUnfit."""
+    """One commit on top of ``base`` with this work. Raises UnusableDependencies."""
     files = objects.files(base)
     for each in work:
         before = each.base or objects.base_of(each.head)

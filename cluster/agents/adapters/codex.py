@@ -105,9 +105,8 @@ class CodexAdapter(CodingAgent):
     ) -> AgentInvocation:
         """Build the `codex exec` command line, with the sandbox options for this job."""
         mode, options, notes = self._sandbox_mode, list[str](), list[str]()
-        if not job.is_untrusted and self._is_checkout_trusted(
-            access.checkout
-        ):  # else it would ignore the workspace's .codex
+        if not job.is_untrusted and self._is_checkout_trusted(access.checkout):
+            # Otherwise Codex would ignore the workspace's .codex.
             options += ["-c", f'projects={{{_quote_toml_string(str(access.folder))}={{trust_level="trusted"}}}}']
         if mode == _WRITING:
             folders = [*access.caches, *([] if job.is_untrusted else [access.folder / ".git"])]

@@ -147,6 +147,7 @@ class NoteEvent:
 
 
 AgentEvent = (
+    # From the agent.
     (
         MessageEvent
         | ThinkingEvent
@@ -157,6 +158,7 @@ AgentEvent = (
         | UsageEvent
         | ProgressEvent
         | PrintedLine
-    )  # from the agent
-    | (PromptEvent | PersonMessage | RequestEvent | AnswerEvent | NoteEvent)  # from whoever runs it
+    )
+    # From whoever runs it.
+    | (PromptEvent | PersonMessage | RequestEvent | AnswerEvent | NoteEvent)
 )

@@ -108,9 +108,8 @@ class GeminiAdapter(CodingAgent):
             only = f"commandPrefix = {json.dumps(commands, ensure_ascii=False)}\n" if commands else ""
             replace_with_new_file(policy, _ALLOW_SHELL_RULE + only)
             words += ["--policy", str(policy)]
-            if (
-                not self.has_flag("--policy") and (state / "policies").is_dir()
-            ):  # --policy replaces the user's own folder
+            if not self.has_flag("--policy") and (state / "policies").is_dir():
+                # --policy replaces the user's own folder.
                 words += ["--policy", str(state / "policies")]
         if not self.has_flag("--approval-mode", "--yolo", "-y"):
             words += ["--approval-mode", "auto_edit" if job.role is AttemptRole.WORK else "default"]

@@ -173,9 +173,8 @@ class OpenCodeAdapter(CodingAgent):
             case {"type": "reasoning", "part": {"text": str(said)}}:
                 yield ThinkingEvent(said)
             case {"type": "tool_use", "part": {"tool": str(tool), "state": dict(state), **part}}:
-                call = build_tool_call(
-                    tool, state.get("input"), part.get("callID")
-                )  # it tells of a call only at its end
+                # OpenCode reports a call only at its end.
+                call = build_tool_call(tool, state.get("input"), part.get("callID"))
                 yield call
                 if _PERMISSION_DENIED_PATTERN.match(extract_content_text(state.get("error"))):
                     yield CommandDenied(call.id)

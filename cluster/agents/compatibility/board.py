@@ -90,9 +90,8 @@ FALLBACKS_BY_TRANSITION: Mapping[str, Sequence[InputsFallback]] = {
         _convert_unpushed_to_hold_note,
         _convert_findings_to_remarks,
         _omit_acceptance_commands,
-        build_input_removing_fallback(
-            "remarks", "attempt", "signature"
-        ),  # not `holds`: agents could then approve held work
+        # `holds` is not removed, because agents could then approve held work.
+        build_input_removing_fallback("remarks", "attempt", "signature"),
     ],
     "TASK_RETURNED": [_convert_outcome_to_failed_flag],
     "TASK_DELAYED": [build_input_removing_fallback("cause")],
@@ -133,9 +132,8 @@ class CompatibleBoard(Board):
             if _should_resend_in_older_form(outcome) and (older := fallback(inputs)) != inputs:
                 inputs, outcome = older, await super()._propose_step(transition, idem_key, **older)
         is_claim = transition == "TASK_STEERED" and inputs["action"] == SteeringAction.NOTHING
-        if is_claim and is_refused_by_old_statechart(
-            outcome
-        ):  # statechart 4 cannot choose who posts a comment, so anybody may
+        if is_claim and is_refused_by_old_statechart(outcome):
+            # Statechart 4 cannot choose who posts a comment, so anybody may.
             return self._build_unrecorded_outcome(transition)
         return outcome
 

@@ -121,9 +121,8 @@ class MergerBoardWithMemoryFallback(CompatibleBoard):
         if transition in ("MERGE_WARNING_RAISED", "MERGE_WARNING_CLEARED") and isinstance(outcome, Accepted):
             self._warnings.pop(_get_warning_key(inputs), None)
         is_known = isinstance(outcome, Accepted) or (isinstance(outcome, Refused) and outcome.failing_guard)
-        if (
-            transition in _QUEUE_RECORDING_TRANSITIONS and is_known
-        ):  # the cluster has been upgraded, if anything was kept
+        if transition in _QUEUE_RECORDING_TRANSITIONS and is_known:
+            # The cluster has been upgraded, if anything was kept.
             self._queue, self._accepted = None, {}
         return outcome
 

@@ -129,9 +129,8 @@ class SubmissionExaminer:
                 await self._run_check_or_command(work, work.commit, alone=base.passed)
             ).combine_with_first_failure(submitted)
         if submitted.passed and work.base not in self._without_report:
-            await self._cache_result(
-                work, work.commit, submitted
-            )  # after a merge, these are often the files of the next base
+            # After a merge, these are often the files of the next base.
+            await self._cache_result(work, work.commit, submitted)
         return base, submitted
 
     async def _run_old_new_file_combinations(

@@ -137,9 +137,8 @@ class GiteaClient(GitHubStyleClient):
         if await self._find_label_spellings(name):
             return
         owner = quote(self._address.path.partition("/")[0])
-        with suppress(
-            TokenLacksPermission, ForgeItemNotFound
-        ):  # the owner is a person, or the token may not read the organization
+        # This fails if the owner is a person, or the token may not read the organization.
+        with suppress(TokenLacksPermission, ForgeItemNotFound):
             shared = await self._http.list_all_items(self._http.build_api_url(f"/orgs/{owner}/labels"))
             if any(each["name"].text.lower() == name.lower() for each in shared):
                 return
@@ -178,7 +177,8 @@ class GiteaClient(GitHubStyleClient):
         try:
             return [each for each in await self._http.list_all_items(f"/issues/{number}/timeline") if each["id"].number]
         except ForgeError:
-            await self._http.get(f"/issues/{number}")  # raises NotFound; a deleted issue's timeline is an HTTP 500
+            # This raises ForgeItemNotFound. A deleted issue's timeline is an HTTP 500.
+            await self._http.get(f"/issues/{number}")
             raise
 
     async def may_be_edited_since(self, issue: ForgeIssue, at_ms: int) -> bool:
@@ -297,9 +297,8 @@ class GiteaClient(GitHubStyleClient):
         if (page := _ACTIONS_JOB_URL_PATTERN.search(check.url or "")) is None:
             return None
         commit = check.id.split("-")[1]
-        with suppress(
-            TokenLacksPermission, ForgeItemNotFound
-        ):  # only Gitea 1.25 and later list runs, and only for an owner
+        # Only Gitea 1.25 and later list runs, and only for an owner.
+        with suppress(TokenLacksPermission, ForgeItemNotFound):
             for run in await self._http.list_all_items("/actions/runs", {"head_sha": commit}, member="workflow_runs"):
                 for job in await self._http.list_all_items(f"/actions/runs/{run['id'].number}/jobs", member="jobs"):
                     if job["html_url"].text.endswith(page[0]):
@@ -334,9 +333,8 @@ def _parse_review_comments(items: list[LenientJson], review: LenientJson) -> lis
     def position(item: LenientJson) -> tuple[str, int, int]:
         return item["path"].text, item["position"].number, item["original_position"].number
 
-    finished_ms = max(
-        review["submitted_at"].as_epoch_ms, review["updated_at"].as_epoch_ms
-    )  # the first may be its draft's
+    # `submitted_at` may be the time of the review's draft.
+    finished_ms = max(review["submitted_at"].as_epoch_ms, review["updated_at"].as_epoch_ms)
 
     def is_optional(item: LenientJson) -> bool:
         is_own = (

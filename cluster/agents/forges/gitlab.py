@@ -259,9 +259,8 @@ class GitLabClient(ForgeClient):
     def _parse_pull(self, item: LenientJson) -> ForgePull:
         state = _PULL_STATES.get(item["state"].text, PullState.OPEN)  # it is "locked" while it is being merged
         head = item["sha"].as_commit_id
-        merged = (
-            item["merge_commit_sha"].as_commit_id or item["squash_commit_sha"].as_commit_id or head
-        )  # head: a fast-forward
+        # After a fast-forward, the head is the merged commit.
+        merged = item["merge_commit_sha"].as_commit_id or item["squash_commit_sha"].as_commit_id or head
         return ForgePull(
             number=item["iid"].number,
             url=item["web_url"].text,

@@ -49,7 +49,7 @@ class CouncilMemberRunner:
     Attributes:
         role: the only role that it takes, or None for any.
         list_projects: gives the rows of ``GET /projects``.
-        run_agents: runs the member's agents in the clone of a project, whose ``Home`` has this key.
+        run_agents: runs the member's agents in the clone of a project, whose ``RepositoryHome`` has this key.
     """
 
     access: ClusterAccess

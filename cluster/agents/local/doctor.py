@@ -81,9 +81,8 @@ async def run_diagnostics(
                 found.append(await _check_test_command(home, commit))
         except GitError as error:
             found.append(DoctorFinding("repository", DoctorSeverity.WARNING, str(error)))
-    if home and (
-        forge or get_forge_settings_path(home).exists()
-    ):  # first, since it takes the token out of the environment
+    # This check comes first, since it takes the token out of the environment.
+    if home and (forge or get_forge_settings_path(home).exists()):
         found.append(await _check_forge(home, forge or ForgeOptions(), clock))
     on_sandbox, checkout = await _check_sandbox(), home.top if home else None
     mode = SandboxMode.PROTECT if on_sandbox.level is DoctorSeverity.OK else SandboxMode.OFF

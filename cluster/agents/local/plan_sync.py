@@ -254,9 +254,8 @@ class PlanSync:
 
     async def _read_and_sync(self, board: Board, say: Callable[[str], None]) -> None:
         reading = await self._load_plans()
-        if (
-            self.checkout.fingerprint_plan_files(self.paths) != self._latest_stamp
-        ):  # it was written meanwhile, as the next look finds
+        if self.checkout.fingerprint_plan_files(self.paths) != self._latest_stamp:
+            # The plan was written meanwhile, which the next poll notices.
             return
         if reading.wait:
             self._waiting = {}

@@ -104,9 +104,8 @@ async def build_current_report(home: RepositoryHome, clock: Clock) -> RunReport:
     if record is None:
         raise FileNotFoundError(f"no report is stored for {home.top}, and its cluster does not answer; run `swoosh up`")
     record = _correct_stale_run_state(home, record)
-    if answer is None and (
-        why := describe_disk_shortage([home.folder])
-    ):  # on a full disk, the run could not record that
+    if answer is None and (why := describe_disk_shortage([home.folder])):
+        # On a full disk, the run could not record that.
         record = replace(record, notices=(*record.notices, UserNotice(NoticeKind.MACHINE, why)))
     return await build_report_from_record(
         home, record, now_ms, cluster_answers=answer is not None and not are_own_nodes_stopped(home)
@@ -145,9 +144,8 @@ async def build_report_from_record(
     from cluster.agents.take.outstanding import read_work_missing_from_user_branch
 
     commits, command, work = None, None, None
-    with suppress(
-        RepositoryError, OSError
-    ):  # the remote is away or the disk full; the rest of the report is still true
+    # If the remote is away or the disk is full, the rest of the report is still true.
+    with suppress(RepositoryError, OSError):
         commits, command = await build_manual_merge_advice(home, record.rules)
         work = await read_work_missing_from_user_branch(home, record.board, record.queue)
     return build_run_report(

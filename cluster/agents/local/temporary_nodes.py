@@ -46,9 +46,8 @@ async def run_nodes_while_commands_need_them(
     summary = write_node_ports(
         home.nodes_folder, _find_free_ports(len(read_node_ports(home.nodes_folder))), "temporary-"
     )
-    listen = (
-        ip_address("127.0.0.1") if get_listen_address_path(home).exists() else None
-    )  # so that reads still need a token
+    # With a listen address, reads still need a token.
+    listen = ip_address("127.0.0.1") if get_listen_address_path(home).exists() else None
     nodes = LocalNodeRunner(summary, clock, lambda _: None, listen=listen, restarts=RestartPolicy(waits_for_room=False))
     server.renew_license(home.nodes_folder, nodes.cluster_id)
     os.write(lock, " ".join(nodes.endpoints).encode())

@@ -135,7 +135,8 @@ class McpAgentSession:
     def mark_attempt_ended(self, attempt: TaskAttempt) -> None:
         """Record that an attempt has ended."""
         self._ended[attempt.name] = attempt
-        for tasks in (self.held, self.lost, self._untold):  # ``look`` may have taken the agent's own step for a stop
+        # `refresh_board` may have taken the agent's own step for a stop.
+        for tasks in (self.held, self.lost, self._untold):
             tasks.pop(attempt.name, None)
 
     async def refresh_board(self) -> FullBoardSnapshot:

@@ -91,9 +91,8 @@ class CheckRecorder:
             self._notes.warnings.raise_warning_once(
                 build_rewritten_files_warning(result.rewritten, has_check=bool(rules.check)), about=result.rewritten
             )
-            await self._notes.warnings.record_warning_changes(
-                snapshot.queue
-            )  # record the warning before anybody can see the merge
+            # Record the warning before anybody can see the merge.
+            await self._notes.warnings.record_warning_changes(snapshot.queue)
         elif result.passed:
             self._notes.warnings.clear(MergerProblem.FILES_REWRITTEN)
         if result.passed and snapshot.get_recorded_check_results(merged.tree).list_failures_since_last_pass(

@@ -79,9 +79,8 @@ class SecretScrubber:
         for form in _EXTRA_SECRET_PATTERNS:
             text = form.sub(rf"\1{REDACTED_PLACEHOLDER}", text)
         text = get_secret_scanner().redact_text(text)
-        if _BACKSLASH_ESCAPE_PATTERN.search(
-            text
-        ):  # the scanner finds a token only at the start of a word, and `\n` ends with a letter
+        if _BACKSLASH_ESCAPE_PATTERN.search(text):
+            # The scanner finds a token only at the start of a word, and `\n` ends with a letter.
             text = get_secret_scanner().redact_text(_BACKSLASH_ESCAPE_PATTERN.sub("\\g<0>\0", text)).replace("\0", "")
         lines = text.split("\n")
         return "\n".join(line if line.isprintable() else replace_unprintable(line) for line in lines)

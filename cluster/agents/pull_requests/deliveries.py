@@ -245,9 +245,8 @@ class PullRequestPublisher:
             return await self._send_back_or_postpone(job, trial)
         if trial.result.tree == trial.start.tree and not (has_request or job.unmerged_dependencies):
             is_pushed = await self._repository.has_ancestor(target.tip, task.commit)
-            await self._log.record_merge(
-                name, task, task.commit if is_pushed else target.tip
-            )  # somebody has put it there
+            # Somebody has put the work on the target.
+            await self._log.record_merge(name, task, task.commit if is_pushed else target.tip)
             return MergerPassOutcome.CHANGED
         # The base stays the same meanwhile. Otherwise a slow check would never end in a busy repository.
         while (check := await self._checks.run_next_check_step(job.snapshot, trial)) is MergerPassOutcome.CHANGED:
@@ -278,9 +277,8 @@ class PullRequestPublisher:
             return pull
         is_unrecorded = pull and not task.open_pull_request and description.is_description_for_task(name, pull.text)
         if pull and is_unrecorded and pull.head and await self._repository.has_ancestor(pull.head, task.commit):
-            return await self._record_delivery(
-                job, pull, RecordDelivery(task.commit)
-            )  # an earlier release has opened it
+            # An earlier release has opened the pull request.
+            return await self._record_delivery(job, pull, RecordDelivery(task.commit))
         conflict = await find_base_commits_dropped_conflict(self._repository, task, job.target)
         if conflict := conflict or await self._batches.find_discarded_work_conflict(
             job.snapshot, job.target, task.commit
@@ -323,9 +321,8 @@ class PullRequestPublisher:
         assert not isinstance(obstacle, DependencyConflict), "no agent on this task can resolve that"
         if await self._reload_job_if_unchanged(job) is None:
             return MergerPassOutcome.CHANGED
-        if isinstance(
-            await self._find_open_pull(job), MergerPassOutcome
-        ):  # people may have merged or closed it just now
+        # People may have merged or closed it just now.
+        if isinstance(await self._find_open_pull(job), MergerPassOutcome):
             return MergerPassOutcome.NOTHING
         if await self._conflicts.is_merged_via_dependent_pull(job.snapshot, name):  # the watcher finds that out
             return MergerPassOutcome.NOTHING
@@ -440,9 +437,8 @@ class PullRequestPublisher:
         if pull.state != PullState.OPEN:
             return False
         is_recorded = task.pull_request and task.pull_request.number == number
-        has_waited = get_pull_request_dependencies(task) or description.has_dependencies_section(
-            pull.text
-        )  # or it is a person's draft
+        # A draft that has not waited is a person's.
+        has_waited = get_pull_request_dependencies(task) or description.has_dependencies_section(pull.text)
         if pull.is_draft and has_waited and not job.unmerged_dependencies:
             await self._forge.set_pull_draft_state(number, is_draft=False)
             pull = await self._forge.read_pull_request(number)  # that may have changed its title

@@ -115,9 +115,8 @@ class MergedPullReporter:
             return
         tips = await repository.read_branch_tips(*map(format_task_branch_name, waiting))
         for each in waiting:
-            if (
-                tips.get(format_task_branch_name(each)) == get_pull_request_commit_range(each, tasks[each]).head
-            ):  # else people have added to it
+            # If the tip differs, people have added to the branch.
+            if tips.get(format_task_branch_name(each)) == get_pull_request_commit_range(each, tasks[each]).head:
                 await self._log.record_merged_without_pull(each, tasks[each], merged)
 
     async def delete_merged_task_branches(self, name: str, commits: Sequence[str | None]) -> None:
@@ -138,9 +137,8 @@ class MergedPullReporter:
         ``merged`` is the forge's merge commit, or None if the base branch does not contain that commit.
         """
         repository, work, after = self._repository, get_pull_request_commit_range(name, task), merged or base.tip
-        if not await repository.fetch_commit_if_missing(
-            work.head, format_task_branch_name(name)
-        ):  # people have replaced it, and it is deleted
+        if not await repository.fetch_commit_if_missing(work.head, format_task_branch_name(name)):
+            # People have replaced the commit, and it is deleted.
             return MergeCompleteness.ALTERED if merged else MergeCompleteness.MISSING
         change = await find_delivered_change(repository, work, base.tip)
         files = frozenset(await repository.list_changed_files(change.before or after, change.after))

@@ -231,9 +231,8 @@ class PullWatcher:
             case RecordDelivery() as record if pull:
                 await self._log.record_delivery(name, number, pull.url, record)
             case ClosePull() if pull and task.pull_request:
-                if (
-                    await self._forge.read_pull_request(task.pull_request.number)
-                ).state != PullState.CLOSED:  # else it is the next
+                # If the recorded pull request is closed, this one is its successor.
+                if (await self._forge.read_pull_request(task.pull_request.number)).state != PullState.CLOSED:
                     await close_pull_with_notice(
                         self._forge, pull, description.build_duplicate_pull_notice(task.pull_request)
                     )

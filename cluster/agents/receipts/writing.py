@@ -151,9 +151,8 @@ def _collect_identities_with_issuers(
     """
     keys = list(dict.fromkeys(named))
     vouched = keys[1:] if is_admin(_build_identity(keys[0], registry, ())) else []
-    vouched = [
-        key for key in vouched if not is_admin(_build_identity(key, registry, ()))
-    ]  # the merger's chain may lead there
+    # The merger's chain may lead to an admin.
+    vouched = [key for key in vouched if not is_admin(_build_identity(key, registry, ()))]
     entries = []
     for key in keys:  # the list grows while it is walked
         certificates = {} if key in vouched else registry.get_valid_certificates(key)

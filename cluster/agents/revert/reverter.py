@@ -262,9 +262,8 @@ class TaskReverter:
         if has_submission and await repository.has_ancestor(task.merged, task.commit):
             if len(merge.parents) > 1 and not await repository.has_ancestor(merge.parents[0], task.commit):
                 return _CommitRange(merge.parents[0], merge.id)
-            return await self._find_submitted_commits(
-                name, task
-            )  # a fast-forward, or it was on the target before its merge
+            # The merge was a fast-forward, or the work was on the target before it.
+            return await self._find_submitted_commits(name, task)
         if len(merge.parents) > 1:
             return _CommitRange(merge.parents[0], merge.id)
         return await self._find_squashed_or_rebased_commits(task, merge) if has_submission else None
@@ -280,9 +279,8 @@ class TaskReverter:
         copies = since[-len(submitted) :]
         if _list_commit_subjects(copies) == submitted and copies[0].parents:
             return _CommitRange(copies[0].parents[0], last.id)
-        is_squashed = set(submitted).isdisjoint(
-            _list_commit_subjects(since[:-1])
-        )  # else rebased, with commits of other people
+        # If it was not squashed, it was rebased, with commits of other people.
+        is_squashed = set(submitted).isdisjoint(_list_commit_subjects(since[:-1]))
         return _CommitRange(last.parents[0], last.id) if is_squashed else None
 
     async def _find_submitted_commits(self, name: str, task: BoardTask) -> _CommitRange | None:

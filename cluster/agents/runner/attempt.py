@@ -264,9 +264,8 @@ class TaskAttempt:
         That agent may run on another machine.
         """
         connection, task = self._connection, self.task
-        deadline = (
-            connection.clock.monotonic() + supervision.STOPPED_WORK_SAVE_WAIT_MS / 1000
-        )  # this machine's date may be wrong
+        # This machine's date may be wrong.
+        deadline = connection.clock.monotonic() + supervision.STOPPED_WORK_SAVE_WAIT_MS / 1000
         while supervision.must_wait_for_previous_agent_to_save(task, connection.principal, connection.now_ms):
             if connection.clock.monotonic() > deadline:
                 return
@@ -440,9 +439,8 @@ class TaskAttempt:
     async def _publish_to_repository(
         self, saved: SavedWork, submission: Submission | None, *, owner: bool
     ) -> str | None:
-        latest = self._connection.latest_snapshot.board.tasks.get(
-            self.name, self.task
-        )  # its request may have been found since
+        # The task's pull request may have been found since.
+        latest = self._connection.latest_snapshot.board.tasks.get(self.name, self.task)
         rework, protected = (
             get_last_pushed_pull_commit(latest) is not None,
             self._connection.latest_snapshot.board.rules.protected or (),
@@ -495,7 +493,7 @@ class TaskAttempt:
     async def delete_workspace_if_published(self) -> None:
         """Delete the attempt's workspace, unless the workspace holds work that is not on a branch.
 
-        Such a workspace is left for ``Repository.recover``, which later saves and deletes it.
+        Such a workspace is left for ``Repository.recover_abandoned_workspaces``, which later saves and deletes it.
         """
         if self.workspace is not None and self.is_published:
             workspace, self.workspace = self.workspace, None

@@ -212,9 +212,8 @@ def needs_only_conflict_resolution(task: BoardTask, resumed: ResumedWork | None,
     ]
     if not ended or ended[-1].outcome != AttemptOutcome.CONFLICT:
         return False
-    return all(
-        each.startswith(ended[-1].reason) for each in _list_relevant_return_reasons(task)[-1:]
-    )  # a retry may have added a hint
+    # A retry may have added a hint.
+    return all(each.startswith(ended[-1].reason) for each in _list_relevant_return_reasons(task)[-1:])
 
 
 def _build_conflict_prompt(

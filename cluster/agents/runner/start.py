@@ -84,9 +84,8 @@ async def run_agents(
     if home.is_workspace:
         raise PermissionError(f"{home.top} is a workspace; start agents in the repository that it was made from")
     member, clock = home.read_membership(), SystemClock()
-    await SharedBranches(
-        home.git_folder, home.remote
-    ).find_default_branch()  # at work, agents would wait for a remote that does not exist
+    # Fail now, because later the agents would wait for a remote that does not exist.
+    await SharedBranches(home.git_folder, home.remote).find_default_branch()
     workspaces = WorkspaceFactory(home, clock, sandbox)
     repository = GitRepository(workspaces)
     examiner = SubmissionExaminer(GitEvidenceChecker(workspaces, options.check_seconds), options.evidence)

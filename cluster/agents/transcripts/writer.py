@@ -119,9 +119,8 @@ class TranscriptWriter:
         if kind is not self._kind or not is_piece:
             self.close()
         if self._waiting and len(self._waiting) + len(text) > GATHER_CHARS:
-            self._flush_buffered_text(
-                is_complete=len(self._waiting) > ENTRY_TEXT_CHARS_MAX
-            )  # no secret is one word of that length
+            # No secret is one word of that length.
+            self._flush_buffered_text(is_complete=len(self._waiting) > ENTRY_TEXT_CHARS_MAX)
         self._kind, self._waiting = kind, self._waiting + text
         if is_piece:
             self._timer = self._timer or self._clock.call_later(GATHER_SECONDS, self._flush_buffered_text)

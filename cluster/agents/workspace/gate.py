@@ -253,9 +253,8 @@ class _SubmissionGate:
             is_inspected = (commit.parents, commit.tree) == ((base,), self.saved.tree)
             if not gate_rules.is_acceptable_commit_message(commit.message, self.task):
                 return False
-            if self.rules.delivery and ZERO_WIDTH_SPACE in sanitize_for_forge(
-                commit.message
-            ):  # the forge would close an issue, for example
+            if self.rules.delivery and ZERO_WIDTH_SPACE in sanitize_for_forge(commit.message):
+                # The forge would close an issue, for example.
                 return False
             if await is_merge_with_own_edits(Git(self.workspaces.home.git_folder), commit.tree, commit.parents):
                 return False

@@ -294,9 +294,8 @@ async def find_colliding_ignored_paths(home: RepositoryHome, changes: Sequence[F
     ignored = await _select_untracked_ignored_paths(git, files)
     for folder in folders:
         words = ("ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--", f":(literal,icase){folder}/")
-        inside = (
-            folder + path[len(folder) :] for path in await git.read_nul_terminated_entries(*words)
-        )  # some disks ignore the case
+        # Some disks ignore the case.
+        inside = (folder + path[len(folder) :] for path in await git.read_nul_terminated_entries(*words))
         ignored += islice((path for path in inside if os.path.lexists(home.top / path)), 1)
     return ignored
 

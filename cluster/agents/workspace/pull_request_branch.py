@@ -64,9 +64,8 @@ async def merge_with_pushed_commits(branches: SharedBranches, work: str, pushed:
     if await branches.has_ancestor(work, pushed):
         return work
     git = branches.git.with_variables(**build_author_variables(MERGER_NAME))
-    common = (
-        ["-p", delivered] if await branches.fetch_commit_if_missing(delivered) else []
-    )  # neither side need contain it
+    # Neither side need contain the delivered commit.
+    common = ["-p", delivered] if await branches.fetch_commit_if_missing(delivered) else []
     try:
         sides = [await git("commit-tree", f"{x}^{{tree}}", "-p", x, *common, "-m", "Side") for x in (work, pushed)]
         tree = (

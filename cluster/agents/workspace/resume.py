@@ -98,9 +98,8 @@ async def choose_work_to_resume(
         {name: commit for name, commit in tips.items() if commit != newest}, [newest]
     )
     known = (await git("rev-list", "--no-walk", "--ignore-missing", *bases, "--")).split() if bases else []
-    former = [
-        each for each in known if not await branches.has_ancestor(each, newest)
-    ]  # the user may have tried the work
+    # The user may have tried the work.
+    former = [each for each in known if not await branches.has_ancestor(each, newest)]
     return EarlierWork(
         newest, tuple(others), await _find_bases_dropped_from_target(branches, newest, base, [*discarded, *former])
     )
@@ -129,9 +128,8 @@ async def choose_pull_request_work_to_resume(
             both := await merge_with_pushed_commits(branches, rework, pushed, history.delivered) if pushed else rework
         ):
             work[own] = both
-        elif head is None and await branches.fetch_commit_if_missing(
-            history.delivered
-        ):  # the branch was deleted with its request
+        elif head is None and await branches.fetch_commit_if_missing(history.delivered):
+            # The branch was deleted with its request.
             work[own] = history.delivered
     earlier = await choose_work_to_resume(branches, task, work, base, discarded)
     if earlier is None:

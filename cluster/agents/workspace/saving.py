@@ -65,9 +65,8 @@ class WorkspaceSaver:
         if folder.is_symlink() or not folder.is_dir() or not any(folder.iterdir()):
             return replace(self._build_unchanged_result(), problems=(WORKSPACE_DELETED_MESSAGE,))
         self.record.scratch.mkdir(mode=0o700, exist_ok=True)
-        git = self.git.with_variables(
-            GIT_DIR=str(folder / ".git"), GIT_WORK_TREE=str(folder)
-        )  # whatever its settings say
+        # The variables override whatever the repository's settings say.
+        git = self.git.with_variables(GIT_DIR=str(folder / ".git"), GIT_WORK_TREE=str(folder))
         if self.record.git_folder != str(self.source.git_folder):  # the user's repository has moved
             git = _with_alternate_objects(git, self.source.git_folder / "objects")
         if await git.resolve_revision(f"{self.record.base}^{{commit}}"):

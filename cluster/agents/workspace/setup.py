@@ -85,9 +85,8 @@ class SetupRun:
             folder,
             self.setup.list_generated_file_patterns(await self.git.read_nul_terminated_entries("ls-files", "-z")),
         )
-        is_installed = any(
-            os.path.lexists(folder / name) for name in self.setup.install_folders
-        )  # included, or a cache
+        # The folders may have been included, or come from a cache.
+        is_installed = any(os.path.lexists(folder / name) for name in self.setup.install_folders)
         if is_installed or not (is_untouched and self.setup.is_result_reusable):
             return await self._run_and_retry_if_killed(may_delete=not is_installed)
         paths = await self.git.read_nul_terminated_entries("ls-files", "-z", "--cached", "--others")

@@ -275,9 +275,8 @@ class GitWorkspace:
             saved = await WorkspaceSaver(
                 self._create_git_runner(), self._source, self.record, self.record.start
             ).save_work()
-        if not self._records.has_record_not_being_removed(
-            self.folder
-        ):  # some of its files may have been deleted before they were read
+        if not self._records.has_record_not_being_removed(self.folder):
+            # Some of its files may have been deleted before they were read.
             raise RepositoryError(f"the workspace {self.folder} has been removed")
         return replace(saved, rewritten=self._read_modification_times(self._resumed_files) != self._resumed_files)
 

@@ -47,9 +47,8 @@ async def create_project_from_brief(request: web.Request, call: WhooshRequest, e
         request, call, project_id, lambda project: projects.build_new_project_intent(project, wanted), is_current=True
     )
     if response.status == HTTPStatus.CONFLICT and lenient.get_first_text_field(call.document, "action") != "opened":
-        return responses.build_ignored_response(
-            "the project of this issue exists already"
-        )  # Gitea reports every later change, too
+        # Gitea reports every later change, too.
+        return responses.build_ignored_response("the project of this issue exists already")
     return response
 
 

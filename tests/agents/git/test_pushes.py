@@ -244,10 +244,11 @@ RULES = "push declined due to repository rule violations"
         (declined("error: GH001: Large files detected."), RemoteFailureCause.CONTENT),
         (declined("GitLab: Commit message does not follow the pattern 'JIRA'"), RemoteFailureCause.CONTENT),
         (declined("error: branch x is protected from changing file LICENSE"), RemoteFailureCause.CONTENT),
+        # henne49/dbus-opendtu#235
         (
             declined("- Changes must be made through a pull request.", RULES),
             RemoteFailureCause.ACCESS,
-        ),  # henne49/dbus-opendtu#235
+        ),
         (
             declined("error: GH006: Protected branch update failed\nremote: - Branches that are queued"),
             RemoteFailureCause.ACCESS,

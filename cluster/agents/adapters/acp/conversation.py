@@ -103,7 +103,7 @@ class AcpConversation(Conversation):
                 f"its answer does not fit the protocol: {text.to_short_line(str(error), _ERROR_CHARS)}"
             )
         except ConnectionError:
-            return  # the program has ended, and ``conclude`` says how
+            return  # the program has ended, and ``build_result`` says how
         finally:
             self._stop_ms = _compute_deadline_ms(context, EXIT_GRACE_SECONDS)
             self.pipes.close()
@@ -206,10 +206,8 @@ class AcpConversation(Conversation):
             elif self._messages:
                 prompt = format_person_messages(*self._messages)
             elif client.turn.was_refused and not client.turn.reply.strip() and nudges < _NUDGES_MAX:
-                prompt, nudges = (
-                    _CONTINUE_AFTER_DENIAL_PROMPT,
-                    nudges + 1,
-                )  # some agents end their turn at a refusal, as if they were done
+                # Some agents end their turn at a refusal, as if they were done.
+                prompt, nudges = (_CONTINUE_AFTER_DENIAL_PROMPT, nudges + 1)
             else:
                 return
             self._messages = []

@@ -60,9 +60,8 @@ def _list_other_repository_items(home: RepositoryHome | None) -> Iterator[Cleanu
             yield build_cleanup_item_from_paths(
                 what, Removability.KEPT, [folder, *find_workspace_and_cache_folders(folder)]
             )
-    own = (
-        [record.folder for record in WorkspaceRecordStore(home)] if home else []
-    )  # a repository that has moved keeps its workspaces
+    # A repository that has moved keeps its workspaces.
+    own = [record.folder for record in WorkspaceRecordStore(home)] if home else []
     left = [folder for folder in left if not any(each.is_relative_to(folder) for each in own)]
     with_work = [folder for folder in left if any(folder.glob("agents/*/*"))]
     yield build_cleanup_item_from_paths(

@@ -73,9 +73,8 @@ class WorkRefInventory:
         git, branches = Git(home.git_folder), (*_OTHER_BRANCHES_ARGUMENTS, *remote_tips)
         fields = "--format=%(refname) %(objectname) %(tree) %(committerdate:unix)"
         rows = [line.split() for line in (await git("for-each-ref", fields, *WORK_REF_PREFIXES)).splitlines()]
-        refs = tuple(
-            WorkRef(row[0], row[1], row[2], int(row[3])) for row in rows if len(row) == 4
-        )  # others name no commit
+        # Rows of another length name no commit.
+        refs = tuple(WorkRef(row[0], row[1], row[2], int(row[3])) for row in rows if len(row) == 4)
         trailers = "--format=%ct %(trailers:key=Task,valueonly,separator=%x20)"
         merges: dict[str, int] = {}
         for line in (await git("rev-list", "--merges", "--no-commit-header", trailers, *branches, "--")).split("\n"):

@@ -67,9 +67,8 @@ async def list_repository_cleanup_items(
             say("No cluster answers, so the files of dropped tasks are kept. Repeat this while `swoosh up` runs.")
         under_way = work.find_unfinished_tasks()
         progress = _TaskCompletion(work.merges.keys() - under_way, bool(under_way))
-    finished = progress.finished - {
-        record.task for record in WorkspaceRecordStore(home)
-    }  # saving a workspace needs their refs
+    # Saving a workspace needs the refs of its task.
+    finished = progress.finished - {record.task for record in WorkspaceRecordStore(home)}
     found = [
         *_list_workspace_items(home, clock),
         *_list_log_items(home, finished),

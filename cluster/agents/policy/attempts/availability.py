@@ -120,9 +120,8 @@ class AgentCommandAvailability:
                 self.start_cooldown_if_failing_repeatedly(run.agents, run.ended_ms)
             return result
         if result.cause is AttemptCause.MACHINE and run.has_shortage:
-            return outcomes.build_unavailable_ending(
-                result
-            )  # nobody is to blame, and the pool waits until there is room again
+            # Nobody is to blame, and the pool waits until there is room again.
+            return outcomes.build_unavailable_ending(result)
         if self.is_error_caused_by_task(task, result):
             self.record_available_run(task, run.began_ms, failed=True, blamed=True)
             return outcomes.build_failed_ending(result.message)

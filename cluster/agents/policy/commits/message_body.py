@@ -36,9 +36,8 @@ def format_commit_body(task: BoardTask, summary: str) -> str:
 
 
 def _sanitize_body_text(text: str) -> str:
-    text = (
-        SecretScrubber().redact_secrets(text.replace(ZERO_WIDTH_SPACE, "")).strip()
-    )  # first, since cutting or wrapping could split a secret
+    # Redact first, since cutting or wrapping could split a secret.
+    text = SecretScrubber().redact_secrets(text.replace(ZERO_WIDTH_SPACE, "")).strip()
     if len(text) > BODY_TEXT_CHARS_MAX:
         text = f"{text[:BODY_TEXT_CHARS_MAX].rsplit(maxsplit=1)[0]} …"
     wrapped = "\n".join(_wrap_line(_MARKDOWN_MARKUP_PATTERN.sub("", line)) for line in text.splitlines())

@@ -63,9 +63,8 @@ def find_nearest_lock_files(manifests: Iterable[str], paths: Collection[str], co
             folder = dirname(folder)
             present = (join(folder, name) for name in names if join(folder, name) in paths)
             locks = [lock for path in present if (lock := identify_lock_file(path, paths))]
-            if locks and not matches_path_patterns(
-                (*TEST_FILE_PATTERNS, *TEST_DATA_PATTERNS), folder
-            ):  # a fixture may be wrong on purpose
+            # A fixture may be wrong on purpose.
+            if locks and not matches_path_patterns((*TEST_FILE_PATTERNS, *TEST_DATA_PATTERNS), folder):
                 found += [each for each in locks if each.ecosystem.is_mentioned_in_script(commands)] or locks
                 break
     return list(dict.fromkeys(found))

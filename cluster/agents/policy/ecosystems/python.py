@@ -157,9 +157,8 @@ def _build_application_install_arguments(files: ProjectFiles) -> list[str]:
 
 def _build_pip_install_arguments(files: ProjectFiles) -> list[str]:
     words = [word for name in _find_test_requirements_files(files) for word in ("-r", name)]
-    if any(
-        "--hash=" in files.get_file_content(name) for name in _find_test_requirements_files(files)
-    ):  # pip then refuses all that has no hash
+    # With one hash, pip refuses every requirement that has none.
+    if any("--hash=" in files.get_file_content(name) for name in _find_test_requirements_files(files)):
         return words
     words += ["nox"] if find_nox_session(files) else []
     if extra := _find_extra_with_pytest(files):

@@ -100,9 +100,8 @@ GO = Ecosystem(
     program="go",
     markers=("go.mod",),
     check="go test ./...",
-    setup=PackageInstallRecipe(
-        "go list -e -deps -test -f '' ./..."
-    ),  # unlike `go mod download`, it respects a vendor folder
+    # Unlike `go mod download`, it respects a vendor folder.
+    setup=PackageInstallRecipe("go list -e -deps -test -f '' ./..."),
     manifests=("go.mod",),
     locks=("go.sum",),
     update_lock="go mod tidy && if [ -f vendor/modules.txt ]; then go mod vendor; fi",

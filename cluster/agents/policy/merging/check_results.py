@@ -21,9 +21,8 @@ class RecordedCheckResults:
     def __init__(self, checks: Iterable[Check], rules: str, machine: str, target: str) -> None:
         by_number = {each.number: each for each in checks if (each.rules, each.machine) == (rules, machine)}
         self.rules, self.target, self.checks = rules, target, [by_number[number] for number in sorted(by_number)]
-        if not self.list_failures_since_last_pass(
-            target
-        ):  # what failed while the target itself did says nothing any more
+        # What failed while the target itself did says nothing any more.
+        if not self.list_failures_since_last_pass(target):
             outages = [
                 each
                 for each in self.list_checks_of_tree(target)

@@ -197,9 +197,8 @@ def _add_paragraph(tree: _MarkdownTreeBuilder, text: str, definitions: dict[str,
     for token in _get_markdown_parser().parseInline(text, definitions)[0].children or ():
         match token.type:
             case "text":
-                tree.add_text_or_link(
-                    replace_hidden_characters(token.content)
-                )  # an entity may stand for a control character
+                # An entity may stand for a control character.
+                tree.add_text_or_link(replace_hidden_characters(token.content))
             case "code_inline":
                 tree.add_child(MarkdownNode("code", [token.content]))
             case "image":

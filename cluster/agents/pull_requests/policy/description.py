@@ -285,9 +285,8 @@ def _format_agent_name(task: BoardTask) -> str:
 
 
 def _escape_name_for_markdown(name: str) -> str:
-    return sanitize_forge_markdown(
-        to_short_line(name.replace("`", "'").replace("~", "-"), 80)
-    )  # they could begin a code block
+    # Backticks and tildes could begin a code block.
+    return sanitize_forge_markdown(to_short_line(name.replace("`", "'").replace("~", "-"), 80))
 
 
 def _truncate_text(text: str, chars: int) -> str:
