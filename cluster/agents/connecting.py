@@ -14,6 +14,7 @@ from pathlib import Path
 from cluster.agents.copies import raise_if_copy_uses_original_cluster
 from cluster.agents.home import RepositoryHome
 from cluster.agents.names import is_file_locked_exclusively
+from cluster.runtime.paths import exists
 from swoosh.client import Client, Key, Policy
 from swoosh.client.local_reads import LoopbackTransport
 from swoosh.client.transport import HttpReply, HttpTransport, RequestNotSent, Transport
@@ -31,7 +32,7 @@ def open_repository_client(home: RepositoryHome, key: Key | None, policy: Policy
     """
     raise_if_copy_uses_original_cluster(home)
     membership = home.read_membership()
-    if not home.nodes_folder.exists():
+    if not exists(home.nodes_folder):
         return membership.open_client(key, policy)
     return Client(
         membership.endpoints,
@@ -43,7 +44,7 @@ def open_repository_client(home: RepositoryHome, key: Key | None, policy: Policy
 
 def are_own_nodes_stopped(home: RepositoryHome) -> bool:
     """Return whether the repository has its own nodes, and they are not serving at the recorded address."""
-    if not home.nodes_folder.exists():
+    if not exists(home.nodes_folder):
         return False
     # Temporary nodes may start or end at any time, so their file is read both before and after the locks.
     was_temporary = _read_endpoints_file(home)
@@ -64,7 +65,7 @@ def read_temporary_node_endpoints(home: RepositoryHome) -> Sequence[str]:
 
 
 def _read_endpoints_file(home: RepositoryHome) -> list[str]:
-    return home.temporary_nodes_lock_path.read_text().split() if home.temporary_nodes_lock_path.exists() else []
+    return home.temporary_nodes_lock_path.read_text().split() if exists(home.temporary_nodes_lock_path) else []
 
 
 def _is_store_locked(path: Path) -> bool:

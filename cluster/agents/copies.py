@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from cluster.agents.home import RepositoryHome, list_known_repository_folders
 from cluster.runtime.durable import replace_file_atomically
+from cluster.runtime.paths import exists
 from swoosh.client import ClientError
 
 _IDENTITY_FILE = "identity"
@@ -50,7 +51,7 @@ def find_original_repository(home: RepositoryHome) -> Path | None:
     A repository counts as a copy only as long as it has the same key and cluster address as the original.
     """
     identity = _read_identity_file(home.folder)
-    if home.is_workspace or not home.cluster_file.exists() or (identity and identity.last_path == str(home.folder)):
+    if home.is_workspace or not exists(home.cluster_file) or (identity and identity.last_path == str(home.folder)):
         return None
     folder, candidates, files = (
         home.folder.resolve(),
@@ -82,7 +83,7 @@ def raise_if_copy_uses_original_cluster(home: RepositoryHome) -> None:
 
     A copy that has its own nodes is allowed.
     """
-    if not home.nodes_folder.exists() and (original := find_original_repository(home)):
+    if not exists(home.nodes_folder) and (original := find_original_repository(home)):
         raise CopiedRepositoryError(
             f"{home.git_folder} is a copy of {original}, and would take its tasks. Work in the original, or delete "
             "that if the copy replaces it. To use both, join again here with `swoosh join` or `swoosh up --join`"

@@ -34,6 +34,7 @@ from cluster.agents.git.command import GitError, run_git_in_folder
 from cluster.agents.interfaces import AgentIdentity
 from cluster.agents.names import is_file_locked_exclusively, to_agent_name
 from cluster.runtime.durable import replace_file_atomically
+from cluster.runtime.paths import exists, is_file
 from cluster.runtime.user import get_user_home_folder
 from cluster.security.secret_files import write_private_file
 from swoosh import delegation, state, text
@@ -130,7 +131,7 @@ class RepositoryHome(NamedTuple):
     @property
     def is_workspace(self) -> bool:
         """Return whether this repository is a workspace: the private repository of an attempt, a review or a check."""
-        return (self.folder / _WORKSPACE).is_file()
+        return is_file(self.folder / _WORKSPACE)
 
     @property
     def agent_name(self) -> str | None:
@@ -175,7 +176,7 @@ class RepositoryHome(NamedTuple):
             FileNotFoundError: the repository belongs to no cluster yet. The message says what to do.
             ValueError: ``cluster.toml`` is damaged. The message says how.
         """
-        if not self.cluster_file.exists():
+        if not exists(self.cluster_file):
             raise FileNotFoundError(f"{self.top} belongs to no cluster yet; run `swoosh up` there first")
         return ClusterMembershipFile.read(self.cluster_file)
 
@@ -201,7 +202,7 @@ class RepositoryHome(NamedTuple):
         the current key.
         """
         current = self.folder / "key.pem"
-        if current.exists() and (key := Key.load(current)).principal != new_key.principal:
+        if exists(current) and (key := Key.load(current)).principal != new_key.principal:
             _write_private_file(self._get_stored_key_path(key.principal), key.pem())
             self.delete_agent_keys()
 
@@ -233,10 +234,10 @@ class RepositoryHome(NamedTuple):
             OSError: a file cannot be read.
             ValueError: a file is damaged.
         """
-        if self.is_workspace or not self.cluster_file.exists():
+        if self.is_workspace or not exists(self.cluster_file):
             return []
         admins = self.folder / _ADMINS
-        return [self.load_signing_key().principal, *(admins.read_text().split() if admins.exists() else ())]
+        return [self.load_signing_key().principal, *(admins.read_text().split() if exists(admins) else ())]
 
     def add_to_known_repositories(self) -> None:
         """Add this repository to the list of repositories in the user's cache.
@@ -260,7 +261,7 @@ class RepositoryHome(NamedTuple):
         workspace_home = RepositoryHome(workspace, workspace / ".git" / "swoosh")
         workspace_home.folder.mkdir(mode=0o700)
         (workspace_home.folder / _WORKSPACE).write_text(agent.public_name if agent else "")
-        if not self.cluster_file.exists():
+        if not exists(self.cluster_file):
             return
         membership, key, token = self.read_membership(), "", ""
         if agent and agent.key_file:
@@ -330,7 +331,7 @@ class RepositoryHome(NamedTuple):
 
 def _load_or_create_key(path: Path) -> Key:
     """Load the key from a file. If the file is missing or empty, generate a key and store it there first."""
-    if not path.exists() or not path.stat().st_size:  # older versions left it empty when they were killed
+    if not exists(path) or not path.stat().st_size:  # older versions left it empty when they were killed
         _write_private_file(path, Key.generate().pem())
     return Key.load(path)
 

@@ -24,6 +24,7 @@ from cluster.agents.policy.text import CHARS, LINES, sanitize_last_lines
 from cluster.runtime import system
 from cluster.runtime.children import ChildProcess
 from cluster.runtime.clock import Clock, wait_for_future_or_deadline
+from cluster.runtime.paths import exists
 from cluster.runtime.watchdog import KILL_GRACE_SECONDS, WATCHDOG_MARK_VARIABLE, ProcessTree, stop_tree_if_parent_dies
 
 POLL_SECONDS, BUSY_POLL_SECONDS = 0.2, 0.005
@@ -251,7 +252,7 @@ class _OutputReader:
             self._output.on_line(self._line[:LINE_BYTES_MAX].decode(errors="replace"))
         if self._freed > HEAD_BYTES:
             self._cut_out_middle_of_file()
-        if not self._output.path.exists():
+        if not exists(self._output.path):
             self._output.path.parent.mkdir(parents=True, exist_ok=True)
             self._output.path.write_bytes(os.pread(self._file, LOG_BYTES_MAX, 0))
 

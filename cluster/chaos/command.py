@@ -44,6 +44,7 @@ from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FILE, read_user_file
 from cluster.cli.output import output_option, print_json
 from cluster.cli.questions import is_user_present
+from cluster.runtime.paths import exists
 from cluster.runtime.process import catch_stop_signals
 from swoosh.client import Client, ClientError, Key, Rejected
 from swoosh.text import replace_unprintable
@@ -126,7 +127,7 @@ def chaos(
         experiment = ChaosExperiment(
             _load_and_check_plan(plan_file, scripts or LOCAL_FAULTS), chosen, f"{name}-{uuid.uuid4().hex[:4]}-", again
         )
-        if not os.access(page if page.exists() else page.parent, os.W_OK):
+        if not os.access(page if exists(page) else page.parent, os.W_OK):
             raise RunAborted(f"{page} cannot be written; name another file with --report")
         with redirect_stdout(sys.stderr):
             if target:

@@ -13,6 +13,7 @@ from cluster.agents.local.throwaway import get_command_state_folder
 from cluster.agents.names import is_file_locked_exclusively, try_lock_file
 from cluster.chaos.faults import RunAborted
 from cluster.runtime.durable import replace_file_atomically, sync_directory
+from cluster.runtime.paths import exists
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 
 
@@ -53,7 +54,7 @@ class ChaosLeftoversFile:
         if lock is None:
             raise RunAborted("another `swoosh chaos` is running against this cluster; wait for it, or stop it")
         self._lock = lock
-        self.left = _read_leftovers(self.path) if self.path.exists() else ChaosRunLeftovers(cluster_id, endpoints)
+        self.left = _read_leftovers(self.path) if exists(self.path) else ChaosRunLeftovers(cluster_id, endpoints)
 
     def write_to_disk(self) -> None:
         """Write the faults to undo and the projects to close to disk. Delete the file if both lists are empty."""

@@ -21,6 +21,7 @@ from cluster.cli.keys import RECIPIENTS_FILE_NAME
 from cluster.cli.keys import replace_file_keeping_owner as replace_file
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList, build_serve_command
 from cluster.runtime.children import PACKAGE_ROOT
+from cluster.runtime.paths import exists
 from cluster.security import secret_files
 from swoosh.client import Client, Key
 
@@ -205,7 +206,7 @@ class LiveCluster(ObservedCluster):
         for node in self.nodes:
             text = (
                 self.get_log_path(node).read_text(errors="replace").splitlines()
-                if self.get_log_path(node).exists()
+                if exists(self.get_log_path(node))
                 else []
             )
             parts += [f"--- {node}", *(line[:400] for line in text[-lines:])]

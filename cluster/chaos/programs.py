@@ -24,6 +24,7 @@ from cluster.runtime.children import (
     StdioTarget,
     build_swoosh_command,
 )
+from cluster.runtime.paths import exists
 from cluster.runtime.watchdog import kill_child_if_parent_dies
 
 SWOOSH_COMMAND = build_swoosh_command()
@@ -217,7 +218,7 @@ class BackgroundProgram:
 
     def read_log(self) -> str:
         """Read the program's log."""
-        return self.log.read_text(errors="replace") if self.log and self.log.exists() else ""
+        return self.log.read_text(errors="replace") if self.log and exists(self.log) else ""
 
 
 def is_listening(address: tuple[str, int]) -> bool:

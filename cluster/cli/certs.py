@@ -20,6 +20,7 @@ from cluster.cli.replace_authority import replace_authority
 from cluster.config import Misconfigured
 from cluster.config.reader import read_config_file
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.paths import exists
 from cluster.security import certificates, secret_files
 from cluster.security.certificates import CertificateAndKey
 from cluster.security.secret_files import SecretError
@@ -126,7 +127,7 @@ def _renew_node_certificate(home: Path, authority: Path, days: int) -> datetime:
 def _iter_certificate_expiries(home: Path) -> Iterator[tuple[str, str, int]]:
     now_s = SystemClock().wall_us() // 1_000_000
     file = home / "swoosh.toml"
-    folder = home / read_config_file(file, None).file.peer.certificates if file.exists() else home
+    folder = home / read_config_file(file, None).file.peer.certificates if exists(file) else home
     for path in sorted(folder.glob("*.crt")):
         try:
             until_s = certificates.read_expiry_time(path)

@@ -30,6 +30,7 @@ from cluster.integrity import store_files
 from cluster.network.node_list import NODE_LIST_FILE_NAME
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.durable import DRAFT_SUFFIX, sync_directory, sync_tree_to_disk
+from cluster.runtime.paths import exists, is_file
 from cluster.runtime.randomness import SystemEntropy
 from cluster.security import certificates, secret_files
 from cluster.security.certificates import CertificateAndKey
@@ -58,7 +59,7 @@ def raise_if_authority_is_being_replaced(directory: Path) -> None:
     """Raise Misconfigured if the certificate authority in ``directory`` is being replaced, and so must issue no
     more certificates.
     """
-    if (directory / NEXT_AUTHORITY_FILE).exists():
+    if exists(directory / NEXT_AUTHORITY_FILE):
         raise Misconfigured(
             f"the certificate authority is being replaced; finish `swoosh certs replace-authority {directory}`"
         )
@@ -109,7 +110,7 @@ class ClusterDirectory:
 
     def has_node_directory(self, node: str) -> bool:
         """Return whether the cluster directory contains the directory of ``node``, with its configuration file."""
-        return self.get_config_path(node).exists()
+        return exists(self.get_config_path(node))
 
     def find_first_member_with_directory(self, nodes: Iterable[str]) -> str:
         """Return the first of ``nodes`` that has its own directory in the cluster directory.
@@ -246,12 +247,12 @@ class ClusterDirectory:
 
     def _create_secret_decryptor(self, node: str) -> SecretFileDecryptor:
         own = self.path / node / "age.key"
-        return SecretFileDecryptor(own if own.exists() else self.path / "offline.key")
+        return SecretFileDecryptor(own if exists(own) else self.path / "offline.key")
 
     def _write_node_keys(self, home: Path, node: str, key: Key, like: str) -> None:
         trusted = self.path / certificates.AUTHORITY
         raise_if_authority_is_being_replaced(self.path)
-        if not (self.path / "ca.key").exists():
+        if not exists(self.path / "ca.key"):
             raise Misconfigured(f"a new node needs a certificate; put the authority's ca.key back into {self.path}")
         issuer = CertificateAndKey(trusted.read_bytes(), (self.path / "ca.key").read_bytes())
         now = datetime.fromtimestamp(SystemClock().wall_us() // 1_000_000, UTC)
@@ -287,7 +288,7 @@ class ClusterDirectory:
         for path in {path for _, path in self._iter_configured_paths(like) if self._is_in_node_directory(like, path)}:
             copy = home / path.relative_to(self.path / like)
             copy.parent.mkdir(parents=True, exist_ok=True)
-            if copy.exists():
+            if exists(copy):
                 continue
             if secret_files.is_encrypted_file(path):
                 secret_files.write_private_file(
@@ -338,7 +339,7 @@ def _iter_toml_strings(table: Mapping[str, Any], prefix: str = "") -> Iterator[t
 
 def _is_file(path: Path) -> bool:
     try:
-        return path.is_file()
+        return is_file(path)
     except OSError:  # too long for a name, or in a directory of another user
         return False
 

@@ -29,6 +29,7 @@ from cluster.cli.options import EXISTING_FILE, CommandFunction, read_user_file
 from cluster.cli.output import output_option, print_result
 from cluster.cli.own_nodes import AutoStartingNodesTransport, OnDemandRepositoryNodes
 from cluster.network.ports import is_closed_local_port
+from cluster.runtime.paths import exists
 from swoosh.client import Client, Invalid, Key, Policy
 from swoosh.client.client import normalize_endpoint
 from swoosh.client.local_reads import LoopbackTransport, is_plain_loopback_url
@@ -224,6 +225,6 @@ def find_repository_nodes(ctx: click.Context) -> OnDemandRepositoryNodes | None:
             home = asyncio.run(find_repository_home(Path.cwd()))
             if home.read_membership().key == known.key:  # and not that of an agent's workspace
                 raise_if_copy_uses_original_cluster(home)
-                if home.nodes_folder.exists():
+                if exists(home.nodes_folder):
                     return ctx.with_resource(closing(OnDemandRepositoryNodes(home, known.endpoints)))
     return None

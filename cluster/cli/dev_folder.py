@@ -22,6 +22,7 @@ from cluster.cli.local_cluster import PEOPLE, LocalServer
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
 from cluster.runtime.clock import Clock
 from cluster.runtime.durable import sync_tree_to_disk
+from cluster.runtime.paths import exists
 from cluster.runtime.randomness import SystemEntropy
 
 DEV_NODE_COUNT = 3
@@ -65,7 +66,7 @@ def prepare_cluster_folder(folder: Path, port: int | None, clock: Clock, say: Ca
         OSError: A port is in use, or the folder holds something else, is in use, or cannot be written.
         ValueError: A file of the cluster is damaged.
     """
-    if (folder / MARKER_FILE_NAME).exists():
+    if exists(folder / MARKER_FILE_NAME):
         _prepare_existing_cluster(folder, port, clock)
         return
     if others := sorted(
@@ -82,7 +83,7 @@ def prepare_cluster_folder(folder: Path, port: int | None, clock: Clock, say: Ca
 
 
 def _list_folder_entries(folder: Path) -> list[Path]:
-    return list(folder.iterdir()) if folder.exists() else []
+    return list(folder.iterdir()) if exists(folder) else []
 
 
 def _create_cluster_files(folder: Path, base_port: int, clock: Clock) -> None:

@@ -9,6 +9,7 @@ import click
 
 from cluster.cli.options import EXISTING_FILE, CommandFunction
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.paths import exists
 
 if TYPE_CHECKING:
     from cluster.agents.home import RepositoryHome
@@ -38,7 +39,7 @@ async def set_up_saved_forge_token(home: RepositoryHome) -> None:
     """
     from cluster.agents.local.files import get_forge_settings_path
 
-    if get_forge_settings_path(home).exists():
+    if exists(get_forge_settings_path(home)):
         from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions
 
         await ForgeConnector(home, ForgeOptions(), SystemClock()).reconnect_if_known()

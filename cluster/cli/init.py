@@ -51,6 +51,7 @@ from cluster.network.ports import is_port_in_use
 from cluster.providers.system import is_http_url
 from cluster.runtime.clock import Clock, SystemClock, run_with_timeout
 from cluster.runtime.durable import replace_file_atomically, sync_tree_to_disk
+from cluster.runtime.paths import exists, is_dir
 from cluster.runtime.randomness import Entropy, SystemEntropy
 from cluster.security import certificates, secret_files
 from cluster.security.secret_files import write_private_file
@@ -304,7 +305,7 @@ def create(
         return _write_cluster_files(directory, plan, clock, entropy, source)
     except BaseException:
         for path in directory.iterdir():
-            (shutil.rmtree if path.is_dir() else Path.unlink)(path)
+            (shutil.rmtree if is_dir(path) else Path.unlink)(path)
         raise
 
 
@@ -366,7 +367,7 @@ def _create_node_store_from_genesis(home: Path, beginning: Path, node: str) -> N
         settings = config.load_config(home / "swoosh.toml")
         if settings.node_id != node:
             exit_with_error(f"{home} is the directory of {settings.node_id}, not of {node}")
-        if not settings.genesis_path.exists():
+        if not exists(settings.genesis_path):
             _write_new_file(settings.genesis_path, beginning.read_bytes())
         genesis, chart = settings.load_genesis(), config.packaged_chart()
         if genesis.origin:

@@ -24,6 +24,7 @@ from cluster.cli.options import EXISTING_FILE, EXISTING_FOLDER
 from cluster.cli.output import output_option, print_result
 from cluster.config import Misconfigured
 from cluster.runtime.durable import replace_file_atomically, sync_tree_to_disk
+from cluster.runtime.paths import exists
 from cluster.security import owners, secret_files
 from cluster.security.secret_files import AGE_FILE_SUFFIX, SecretError, SecretFileDecryptor
 from swoosh import text as text_file
@@ -222,7 +223,7 @@ def replace_file_keeping_owner(path: Path, data: bytes, *, mode: int = 0o600) ->
     with replace_file_atomically(path) as draft:
         draft.unlink(missing_ok=True)
         secret_files.write_private_file(draft, data)
-        if path.exists():
+        if exists(path):
             like = path.stat()
             mode = stat.S_IMODE(like.st_mode)
         else:

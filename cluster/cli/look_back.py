@@ -28,6 +28,7 @@ from cluster.integrity.first_difference import (
     StoredStateReader,
     compare_state_copies,
 )
+from cluster.runtime.paths import exists
 from cluster.storage.store import Store
 from swoosh import limits
 from swoosh.client import Client
@@ -122,10 +123,10 @@ async def _open_and_compare_copies(one: str, other: str, token: str | None) -> C
 
 
 async def _open_state_copy(stack: AsyncExitStack, place: str, token: str | None) -> StateCopyReader:
-    exists = Path(place).exists()
-    if "://" in place or (":" in place and not exists):
+    is_there = exists(Path(place))
+    if "://" in place or (":" in place and not is_there):
         return _RunningNodeStateReader(await stack.enter_async_context(Client(parse_endpoint(place), token=token)))
-    if not exists:
+    if not is_there:
         raise click.BadParameter(f"{place} is not a URL, and there is no such file or directory")
     return StoredStateReader(Store(open_store_at(stack, Path(place))))
 

@@ -32,6 +32,7 @@ from cluster.cli.queries import fetch_active_chart, fetch_state_or_exit
 from cluster.config import Address, Misconfigured, format_address
 from cluster.network.ports import is_port_in_use
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.paths import exists
 from cluster.security.key_tokens import create_read_token
 from cluster.security.secret_files import SecretError
 from swoosh.client import Accepted, Client, Key, Refused, Unavailable
@@ -124,7 +125,7 @@ def change(
 
 def _load_admin_key(directory: Path) -> Key:
     path = directory / "keys" / "admin.pem"
-    if not path.exists():
+    if not exists(path):
         raise click.UsageError(f"there is no {path}; name an admin's key with --key")
     return Key.load(path)
 

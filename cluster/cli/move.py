@@ -21,6 +21,7 @@ from cluster.cli.messages import exit_with_error, print_message
 from cluster.config.editing import set_toml_keys
 from cluster.integrity import restore
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.paths import exists
 from cluster.runtime.randomness import SystemEntropy
 from cluster.security import secret_files
 from swoosh.client.pins import add_pin
@@ -47,7 +48,7 @@ def move(directory: Path, at: tuple[str, ...]) -> None:
         plan, source = Plan(len(places), at=places, private=True), partial(restore.load_from_most_advanced_store, nodes)
         made = create(directory, plan, SystemClock(), SystemEntropy(), source)
         endpoints = tuple(node["http"] for node in made["nodes"])
-        if (key := PinnedTlsKey(home)).key_file.exists():
+        if exists((key := PinnedTlsKey(home)).key_file):
             certificate = key.create_certificate([host for host, _ in places], SystemClock())
             for node in made["nodes"]:
                 _install_pinned_tls_key(directory / node["config"], certificate, key.load_or_create_pem())

@@ -38,6 +38,7 @@ from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.project_options import create_key_option
 from cluster.cli.queries import fetch_state_or_exit
 from cluster.network.ports import is_closed_local_port, is_port_in_use
+from cluster.runtime.paths import exists
 from cluster.runtime.process import catch_stop_signals
 from cluster.runtime.user import get_user_name
 from swoosh.client import Key
@@ -82,7 +83,7 @@ def open(
     has_own_page = (
         not is_named
         and (home := find_current_repository()) is not None
-        and (home.cluster_file.exists() or home.is_swoosh_up_running)
+        and (exists(home.cluster_file) or home.is_swoosh_up_running)
     )
     try:
         if has_own_page:

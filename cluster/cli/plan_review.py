@@ -29,6 +29,7 @@ from cluster.agents.policy.views.goal import ProposedTaskDraft
 from cluster.cli.choices import PromptChoice, prompt_for_choice
 from cluster.cli.messages import print_message
 from cluster.cli.pager import edit_in_git_editor, print_paged
+from cluster.runtime.paths import exists
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, ProposedTask
 from swoosh.text import replace_unprintable
@@ -64,7 +65,7 @@ class PlanReview:
         """Prompt until the user gives a verdict or chooses one of ``ways_out``. Return whether they gave a verdict."""
         proposal = self._show_proposed_plan()
         while True:
-            undo = [PromptChoice.UNDO] * self._edits_file.exists()
+            undo = [PromptChoice.UNDO] * exists(self._edits_file)
             accept = [PromptChoice.ACCEPT] * (not proposal.faults)
             match prompt_for_choice(self.name, *accept, PromptChoice.EDIT, *undo, PromptChoice.REJECT, *ways_out):
                 case PromptChoice.ACCEPT if self._accept_proposed_plan(proposal.tasks):
@@ -96,7 +97,7 @@ class PlanReview:
         Return the parsed plan.
         """
         board, tasks, notes = self.read(), get_pending_proposal(self.task), list[str]()
-        if self._edits_file.exists():
+        if exists(self._edits_file):
             proposal, notes = parse_proposal_checklist(
                 self._edits_file.read_text(encoding="utf-8", errors="replace"), board
             )
@@ -116,9 +117,7 @@ class PlanReview:
         original = format_proposal_checklist(get_pending_proposal(self.task))
         try:
             before = (
-                self._edits_file.read_text(encoding="utf-8", errors="replace")
-                if self._edits_file.exists()
-                else original
+                self._edits_file.read_text(encoding="utf-8", errors="replace") if exists(self._edits_file) else original
             )
             if (text := edit_in_git_editor(before, PROPOSAL_FILE_NAME)) == original:
                 self._edits_file.unlink(missing_ok=True)
@@ -142,7 +141,7 @@ class PlanReview:
         return True
 
     def _request_changes(self) -> bool:
-        if self._edits_file.exists():
+        if exists(self._edits_file):
             print_message("The agent gets its own plan and your comments, but not your edits.")
         reason = normalize_board_text(click.prompt("What must change", default="", show_default=False))
         if not reason or not self.perform(RejectSubmission(self.name, self.task.evidence, reason)):
@@ -151,5 +150,5 @@ class PlanReview:
         return True
 
     def _print_edits_location(self) -> None:
-        if self._edits_file.exists():
+        if exists(self._edits_file):
             print_message(f"Your edits are kept in {self._edits_file}.")

@@ -31,6 +31,7 @@ from cluster.config import Misconfigured
 from cluster.config.reader import read_config_file
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.durable import sync_directory
+from cluster.runtime.paths import exists
 from cluster.security import certificates, secret_files
 from cluster.security.certificates import AUTHORITY, NODE, CertificateAndKey, TrustedAuthorities
 from cluster.security.key_tokens import create_read_token
@@ -193,7 +194,7 @@ def replace_authority(
                 node: NodeCertificateFiles(files, node)
                 for node in run_async_command(guide.verify_replaceable_and_list_members())
             }
-            if not (yes or (directory / NEXT_AUTHORITY_FILE).exists()) and sys.stdin.isatty():
+            if not (yes or exists(directory / NEXT_AUTHORITY_FILE)) and sys.stdin.isatty():
                 click.confirm(f"Replace the certificate authority of {', '.join(nodes)}?", abort=True, err=True)
             authority = _load_or_create_next_authority(files)
             run_async_command(guide.complete_replacement_steps(nodes, authority))
@@ -335,7 +336,7 @@ class AuthorityReplacementCommand:
 
 def _derive_admin_token(files: ClusterDirectory) -> str | None:
     key = files.path / "keys" / "admin.pem"
-    return create_read_token(Key.load(key), files.cluster_id) if key.exists() else None
+    return create_read_token(Key.load(key), files.cluster_id) if exists(key) else None
 
 
 def _load_or_create_next_authority(files: ClusterDirectory) -> CertificateAndKey:
@@ -344,7 +345,7 @@ def _load_or_create_next_authority(files: ClusterDirectory) -> CertificateAndKey
     Load it if an interrupted run has already created it, and otherwise create it.
     """
     path, now = files.path / NEXT_AUTHORITY_FILE, _utc_now()
-    if not path.exists():
+    if not exists(path):
         made = certificates.create_certificate_authority(
             files.cluster_id, not_before=now - CLOCK_SKEW_ALLOWANCE, not_after=now + AUTHORITY_LIFETIME
         )

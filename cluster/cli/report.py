@@ -19,6 +19,7 @@ from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FOLDER
 from cluster.cli.output import output_option, print_json
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.paths import exists
 from swoosh.text import replace_unprintable
 
 if TYPE_CHECKING:
@@ -63,7 +64,7 @@ def _build_and_print_report(repository: Path, output: str, *, stop_first: bool) 
         if stop_first and home.is_swoosh_up_running:
             print_message("Stopping `swoosh up`. Its agents save their work first.")
             await background.stop_swoosh_up_process(home, clock)
-            if not get_run_record_path(home).exists():
+            if not exists(get_run_record_path(home)):
                 print_message("It was stopped while it started, so there is nothing to report.")
                 raise click.exceptions.Exit
         elif stop_first:

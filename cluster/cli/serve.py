@@ -48,6 +48,7 @@ from cluster.runtime import exits
 from cluster.runtime.clock import Clock
 from cluster.runtime.exits import RUNBOOK_LINK, ExitCode
 from cluster.runtime.file_watch import FileWatch
+from cluster.runtime.paths import exists, is_dir
 from cluster.runtime.process import catch_stop_signals, disable_core_dumps, raise_open_file_limit, tune_for_low_latency
 from cluster.runtime.randomness import Entropy, SystemEntropy
 from cluster.security import certificates, tls
@@ -111,7 +112,7 @@ def serve(path: Path | None, or_variables: bool, rejoin: bool, yes: bool) -> Non
     Without --config, SWOOSH_LISTEN_ADDR, SWOOSH_WAL_DIR and SWOOSH_SNAPSHOT_DIR describe a cluster of one node. It is
     created in SWOOSH_WAL_DIR at the first start. For development without signatures, set SWOOSH_INSECURE_SIGNERS=1.
     """
-    if path is not None and not path.exists():
+    if path is not None and not exists(path):
         if not or_variables:
             raise click.BadParameter(f"File '{path}' does not exist.", param_hint="'--config'")
         path = None
@@ -198,7 +199,7 @@ def replace_store_for_rejoin(settings: NodeConfig, genesis: Genesis, chart: Char
         return  # the process restarts itself with --rejoin to install a snapshot
     if found.exit_code is not None and not found.is_replaceable:
         exits.exit_fatally(found.exit_code, found.reason, next=RUNBOOK_LINK)
-    if not settings.data_dir.is_dir():
+    if not is_dir(settings.data_dir):
         reason = (
             f"no store was made, because there is no directory {settings.data_dir}: is its disk mounted, and does "
             "`data` in swoosh.toml name the right directory? Only for a new disk, make the directory and try again"
@@ -389,7 +390,7 @@ def _open_store(settings: NodeConfig, place: DiskSnapshotInbox) -> tuple[RocksKe
                 finish_snapshot_install(place, witness, cluster_id=settings.cluster_id, node=settings.node_id)
         return RocksKeyValue.open(settings.store_path), FileSyncMarker.open(settings.witness_path)
     except StoreMissing as error:
-        lost = settings.witness_path.exists()
+        lost = exists(settings.witness_path)
         exits.exit_fatally(ExitCode.DAMAGED if lost else ExitCode.MISCONFIGURED, str(error), witness=lost)
     except FileNotFoundError:
         exits.exit_fatally(

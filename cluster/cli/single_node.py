@@ -21,6 +21,7 @@ from cluster import config
 from cluster.cli.init import DEFAULT_WINDOWS, Plan, create, parse_window_settings
 from cluster.config import Address, NodeConfig, SingleNodeOptions
 from cluster.runtime.clock import Clock
+from cluster.runtime.paths import exists
 from cluster.runtime.randomness import Entropy
 from cluster.storage.kv import sync_directory, sync_file
 
@@ -58,7 +59,7 @@ def load_or_create_single_node_config(clock: Clock, entropy: Entropy) -> NodeCon
     asked = config.read_single_node_options()
     home = asked.data / CLUSTER_FOLDER_NAME
     try:
-        made_now = not home.exists()
+        made_now = not exists(home)
         if made_now:
             _require_empty_directories(asked)
             _create_single_node(asked, clock, entropy)
@@ -99,13 +100,13 @@ def _require_empty_directories(asked: SingleNodeOptions) -> None:
 
 
 def _list_directory_entries(directory: Path) -> list[Path]:
-    return sorted(directory.iterdir()) if directory.exists() else []
+    return sorted(directory.iterdir()) if exists(directory) else []
 
 
 def _create_single_node(asked: SingleNodeOptions, clock: Clock, entropy: Entropy) -> None:
     """Create the node as `swoosh init --nodes 1` does."""
     making = asked.data / DRAFT_FOLDER_NAME
-    if making.exists():  # left by an interrupted first start, and never used
+    if exists(making):  # left by an interrupted first start, and never used
         shutil.rmtree(making)
     plan = _SingleNodePlan(
         1, base_port=asked.listen[1] - 1, settings=parse_window_settings(DEFAULT_WINDOWS), insecure=asked.insecure
@@ -121,7 +122,7 @@ def _write_cluster_id_file(asked: SingleNodeOptions, cluster_id: str) -> None:
     If the data directory is empty at a later start, the file shows that a store was lost.
     """
     mark = asked.snapshots / CLUSTER_ID_FILE_NAME
-    if not mark.exists():
+    if not exists(mark):
         asked.snapshots.mkdir(parents=True, exist_ok=True)
         mark.write_text(cluster_id + "\n", encoding="utf-8")
         sync_file(mark)

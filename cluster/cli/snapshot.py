@@ -26,6 +26,7 @@ from cluster.cli.options import EXISTING_FILE, add_unsupported_command
 from cluster.cli.output import output_option, print_json, print_table
 from cluster.cli.project_options import create_key_option
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.paths import exists, is_dir, is_file
 from cluster.security.key_tokens import create_read_token
 from cluster.storage import backup
 from cluster.storage.backup import BackupContents
@@ -84,7 +85,7 @@ def save(connection: CommandConnection, file: str | None, keep: int | None, key:
     if file.endswith("/"):
         with exit_on_storage_error():
             place.mkdir(mode=0o700, parents=True, exist_ok=True)
-    if keep and not place.is_dir():
+    if keep and not is_dir(place):
         raise click.UsageError(f"--keep needs a directory, and {file} is none. To create it, write {file}/")
     written = run_async_command(_save_backup(connection, key, place))
     contents = backup.read_backup_table_of_contents(written)
@@ -127,14 +128,14 @@ async def _request_snapshot(
 
 async def _save_backup(connection: CommandConnection, key: Key, file: Path) -> Path:
     """Request a snapshot, and stream it to a file. Return the file's path."""
-    if file.is_file():
+    if is_file(file):
         exit_with_error(f"{file} exists, and is not overwritten; choose another name")
     async with connection.create_client(key) as client:
         listing = await _request_snapshot(connection, client, key)
-        if file.is_dir():
+        if is_dir(file):
             cluster_id = (await client.health())["cluster_id"]
             file = backup.build_backup_path(file, cluster_id, listing["snapshots"][-1]["lastAppliedIndex"])
-            if file.exists():
+            if exists(file):
                 print_message("Nothing has changed since the last backup.")
                 return file
         order = await client.signed_order("backup", listing["node"])
@@ -221,20 +222,20 @@ def _read_local_snapshot_listings(path: Path) -> Iterator[SnapshotListing]:
 
     If ``path`` is a directory, also yield one listing of all the snapshots in it.
     """
-    inside = [path, *sorted(path.iterdir())] if path.is_dir() else [path]
+    inside = [path, *sorted(path.iterdir())] if is_dir(path) else [path]
     found = []
     for each in inside:
         try:
-            if (each / MANIFEST_FILE_NAME).exists():
+            if exists(each / MANIFEST_FILE_NAME):
                 found.append(msgspec.to_builtins(read_manifest(each)))
-            elif each.is_file():
+            elif is_file(each):
                 yield {
                     "node": str(each),
                     "snapshots": [msgspec.to_builtins(backup.read_backup_table_of_contents(each).offer.manifest)],
                 }
         except (CorruptDataError, OSError) as error:
-            print_message(str(error) if each.is_file() else f"{each}: {error}")
-    if path.is_dir():
+            print_message(str(error) if is_file(each) else f"{each}: {error}")
+    if is_dir(path):
         yield {"node": str(path), "snapshots": sorted(found, key=lambda each: int(each["lastAppliedIndex"]))}
 
 

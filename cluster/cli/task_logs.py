@@ -13,6 +13,7 @@ from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.project_options import project_option
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.paths import exists
 from swoosh.client import Board, Client
 from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import BoardTask, TaskState
@@ -59,7 +60,7 @@ def logs(
             "no task or reviewer can have this name; `swoosh task show TASK` lists the attempts and reviews"
         )
     printer = _TranscriptPrinter(home, task, reviewer, full=full, as_json=connection.is_json_output)
-    if home.cluster_file.exists() and project != home.read_membership().project:
+    if exists(home.cluster_file) and project != home.read_membership().project:
         exit_with_error(
             f"this repository has no transcripts of the project {project}; run this in that project's repository"
         )

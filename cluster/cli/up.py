@@ -36,6 +36,7 @@ from cluster.cli.questions import ask_yes_or_no, is_user_present
 from cluster.cli.report import print_report
 from cluster.cli.usage import BudgetType
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.paths import is_file
 from swoosh import limits
 from swoosh.client import Invalid, Key
 
@@ -323,7 +324,7 @@ def up(
     if brief and goal:
         raise click.UsageError("give --brief or --goal, not both; `swoosh plan` adds further goals")
     council = True if brief or role_file else council
-    if council and not (brief or goal or lists) and (repository / DEFAULT_BRIEF_FILE_NAME).is_file():
+    if council and not (brief or goal or lists) and is_file(repository / DEFAULT_BRIEF_FILE_NAME):
         brief = repository / DEFAULT_BRIEF_FILE_NAME
     if yes and goal is None and brief is None:
         raise click.UsageError('--yes accepts the plan for a goal; name one with --goal "Say what you want"')

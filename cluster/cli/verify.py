@@ -21,6 +21,7 @@ from cluster.config import packaged_chart
 from cluster.integrity.archive_check import ArchiveCheck
 from cluster.integrity.stored import open_store_for_check, read_first_log_index
 from cluster.integrity.verify import FINDINGS_MAX, IntegrityReport, verify_by_replay, verify_store
+from cluster.runtime.paths import exists, is_file
 from cluster.security import owners
 from cluster.storage import backup
 from cluster.storage.archive import DiskArchiveFolder
@@ -103,7 +104,7 @@ def _verify_store_by_replaying_log(
 
 def _check_archive(kv: KeyValue, folder: Path) -> ArchiveCheck:
     found = open_store_for_check(kv, packaged_chart())
-    if folder.resolve().name == found.cluster_id and not (folder / found.cluster_id).exists():
+    if folder.resolve().name == found.cluster_id and not exists(folder / found.cluster_id):
         exit_with_error(f"{folder} is one cluster's part of the archive; name the folder above it")
     check = ArchiveCheck(found, DiskArchiveFolder(folder))
     with exit_on_storage_error():
@@ -153,14 +154,14 @@ def _count_removed_records(kv: KeyValue) -> int:
 
 def open_store_at(stack: ExitStack | AsyncExitStack, path: Path) -> KeyValue:
     """Open the stopped node's store, the snapshot or the backup at ``path``."""
-    if path.is_file():
+    if is_file(path):
         unpacked = Path(stack.enter_context(TemporaryDirectory(prefix="swoosh-verify-")))
         with exit_on_storage_error():
             backup.verify_backup(path, unpacked)
         kv = RocksKeyValue.open(unpacked)
         stack.callback(kv.close)
         return kv
-    if (path / MANIFEST_FILE_NAME).exists():
+    if exists(path / MANIFEST_FILE_NAME):
         return stack.enter_context(open_snapshot_store(path))
     store = find_current_store_path(path)
     try:

@@ -16,6 +16,7 @@ from cluster.agents.policy.views import page_files
 from cluster.agents.policy.views.page_files import PAGE_FILE_HEADERS
 from cluster.http import responses
 from cluster.http.moved_pages import MOVED_PAGES
+from cluster.runtime.paths import exists
 from swoosh.outcome import Code
 
 routes = web.RouteTableDef()
@@ -29,7 +30,7 @@ STATIC_FILES = {
 }
 INDEX_HTML = STATIC_FOLDER.joinpath("index.html").read_bytes()
 _MANUAL_SEARCH_DIRS = (Path(__file__).parent / "manual", *Path(__file__).parents)
-_MANUAL_DIRS = [place for place in _MANUAL_SEARCH_DIRS if (place / "llms.txt").exists()][:1]
+_MANUAL_DIRS = [place for place in _MANUAL_SEARCH_DIRS if exists(place / "llms.txt")][:1]
 """Holds the folder of the manual, which is in the package, or at the top of the repository if SWOOSH runs from its
 source tree.
 

@@ -22,6 +22,7 @@ from cluster.integrity import stored, verify
 from cluster.integrity.keep_history import update_history
 from cluster.integrity.store_files import create_journal
 from cluster.raft.journal import decode_journal_meta
+from cluster.runtime.paths import exists, is_file
 from cluster.runtime.randomness import Entropy
 from cluster.storage import backup, kv, layout
 from cluster.storage.history import HISTORY_DIRECTORY_NAME, History
@@ -67,10 +68,10 @@ def load_from_snapshot(path: Path, store: Path, chart: Chart) -> CopiedClusterSt
     """Copy the state from a backup or from a snapshot's directory into ``store``. See ``StateLoader``."""
     store.mkdir()
     history = _get_history_beside_store(store)
-    if path.is_file():
+    if is_file(path):
         history.directory.mkdir()
         manifest = backup.verify_backup(path, store, history.directory).offer.manifest
-    elif (path / MANIFEST_FILE_NAME).exists():
+    elif exists(path / MANIFEST_FILE_NAME):
         manifest = read_manifest(path)
         _copy_store_files(path, store)
     else:
@@ -127,7 +128,7 @@ def _read_last_term_and_index(path: Path) -> tuple[int, int]:
 
 def _find_stopped_node_store(path: Path) -> Path:
     source = find_current_store_path(path)
-    if not (source / "CURRENT").exists():
+    if not exists(source / "CURRENT"):
         raise CorruptDataError(f"{path} is not a node's directory: there is no store at {source}")
     if kv.is_store_open_elsewhere(source):
         raise CorruptDataError(
@@ -152,7 +153,7 @@ def _open_store_copy(path: Path, store: Path) -> Iterator[KeyValue]:
 
 def _copy_store_files(source: Path, target: Path) -> None:
     for file in source.iterdir():
-        if file.is_file() and file.name != MANIFEST_FILE_NAME:
+        if is_file(file) and file.name != MANIFEST_FILE_NAME:
             shutil.copyfile(file, target / file.name)
 
 

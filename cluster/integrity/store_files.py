@@ -24,6 +24,7 @@ from cluster.integrity import verify
 from cluster.raft.journal import Journal
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
+from cluster.runtime.paths import exists, glob
 from cluster.runtime.randomness import Entropy
 from cluster.security import owners
 from cluster.storage.history import History
@@ -164,7 +165,7 @@ def diagnose_store(settings: NodeConfig, chart: Chart | None = None) -> StoreCon
 
 def is_snapshot_install_pending(settings: NodeConfig) -> bool:
     """Return whether a snapshot from a peer is ready to replace this store's state."""
-    return (settings.data_dir / READY_MARKER_FILE_NAME).exists()
+    return exists(settings.data_dir / READY_MARKER_FILE_NAME)
 
 
 def move_store_aside(settings: NodeConfig) -> list[Path]:
@@ -197,17 +198,17 @@ def _list_snapshot_directories(settings: NodeConfig) -> list[Path]:
     They are moved aside one by one, because their parent may be a mount point, which cannot be renamed.
     """
     return sorted(
-        path for path in settings.snapshots_path.glob("*") if path.name.isdecimal() and is_snapshot_directory(path)
+        path for path in glob(settings.snapshots_path, "*") if path.name.isdecimal() and is_snapshot_directory(path)
     )
 
 
 def _rename_with_damaged_suffix(settings: NodeConfig, paths: list[Path]) -> list[Path]:
     number, cleaned = 1, read_cleaned_marker(settings.store_path)
-    while any(_add_damaged_suffix(path, number).exists() for path in paths):
+    while any(exists(_add_damaged_suffix(path, number)) for path in paths):
         number += 1
     moved = []
     for path in paths:
-        if path.exists():
+        if exists(path):
             moved.append(path.rename(_add_damaged_suffix(path, number)))
             sync_directory(path.parent)
             if path.name != INCOMING_DIRECTORY_NAME:  # that came from a peer, which may not have cleaned up

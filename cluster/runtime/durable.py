@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from cluster.runtime import system
+from cluster.runtime.paths import is_dir
 
 DRAFT_SUFFIX = ".draft"
 """A file has this suffix while it is still being written."""
@@ -49,7 +50,7 @@ def sync_directory(path: Path) -> None:
 def sync_tree_to_disk(path: Path) -> None:
     """Make a file or directory durable, including its name and all its content. Failures raise OSError."""
     for each in (path.parent, path, *path.rglob("*")):
-        sync_directory(each) if each.is_dir() else open_and_sync_path(each, system.sync_to_disk)
+        sync_directory(each) if is_dir(each) else open_and_sync_path(each, system.sync_to_disk)
 
 
 def open_and_sync_path(path: Path, sync: Callable[[int], None]) -> None:

@@ -15,6 +15,7 @@ from pathlib import Path
 import structlog
 
 from cluster.runtime.clock import Clock
+from cluster.runtime.paths import exists
 
 POLL_INTERVAL_SECONDS = 5.0
 
@@ -65,5 +66,5 @@ class FileWatch:
 
     def _stat_files(self) -> dict[Path, tuple[int, int]]:
         """Return each file's modification time and inode, which show whether it was modified or replaced."""
-        found = {path: path.stat() for path in self._files() if path.exists()}
+        found = {path: path.stat() for path in self._files() if exists(path)}
         return {path: (status.st_mtime_ns, status.st_ino) for path, status in found.items()}

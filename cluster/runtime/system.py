@@ -24,6 +24,8 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import IO, Any, NamedTuple
 
+from cluster.runtime.paths import exists
+
 IS_LINUX = sys.platform == "linux"
 
 _PROC, _CGROUPS = Path("/proc"), Path("/sys/fs/cgroup")
@@ -397,7 +399,7 @@ def set_thread_niceness(name: str, niceness: int) -> None:
     Do nothing on macOS, where threads have no niceness.
     """
     threads = _PROC / "self" / "task"
-    for thread in threads.iterdir() if IS_LINUX and threads.exists() else ():
+    for thread in threads.iterdir() if IS_LINUX and exists(threads) else ():
         with suppress(OSError):  # it has just ended
             if (thread / "comm").read_text().startswith(name):
                 os.setpriority(os.PRIO_PROCESS, int(thread.name), niceness)

@@ -16,6 +16,8 @@ from pathlib import Path
 from pwd import getpwuid
 from shlex import quote
 
+from cluster.runtime.paths import exists
+
 
 def copy_ownership(path: Path, like: os.stat_result) -> None:
     """Give the file at ``path`` the owner and group in ``like``, as far as this process may.
@@ -31,7 +33,7 @@ def chown_to_directory_owner(paths: Iterable[Path], directory: Path) -> None:
 
     Only files that root owns are changed, and only if this process runs as root.
     """
-    if os.geteuid() != 0 or not directory.exists():
+    if os.geteuid() != 0 or not exists(directory):
         return
     like = directory.stat()
     for top in paths:

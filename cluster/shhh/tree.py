@@ -13,6 +13,7 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
+from cluster.runtime.paths import is_file
 from cluster.shhh.scanner import Scanner, SecretFinding
 
 FILE_BYTES_MAX = 32 << 20
@@ -36,7 +37,7 @@ def iter_files_to_scan(root: Path) -> Iterator[tuple[Path, str]]:
     Raises:
         FileNotScannedError: a folder cannot be read.
     """
-    for path in [root] if root.is_file() else sorted(_walk_files(root)):
+    for path in [root] if is_file(root) else sorted(_walk_files(root)):
         name = path.name if path == root else path.relative_to(root).as_posix()
         try:
             if stat.S_ISREG(path.lstat().st_mode):

@@ -22,6 +22,7 @@ from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from cluster.network.outbound import Reply
 from cluster.runtime.clock import Clock, SystemClock
+from cluster.runtime.paths import exists
 from cluster.runtime.randomness import SystemEntropy
 from cluster.security.node_key import NodeKey
 from cluster.security.secret_files import write_private_file
@@ -184,13 +185,13 @@ def main(host: str, port: int, license_id: str, directory: Path) -> None:
 
 
 def _load_or_create_key(path: Path) -> NodeKey:
-    if not path.exists():
+    if not exists(path):
         write_private_file(path, Key.generate().pem())
     return NodeKey.from_private_key(load_pem_private_key(path.read_bytes(), password=None))
 
 
 def _load_or_create_secret(path: Path) -> str:
-    if not path.exists():
+    if not exists(path):
         write_private_file(path, SystemEntropy().generate_token_bytes(32).hex().encode())
     return path.read_text("ascii").strip()
 

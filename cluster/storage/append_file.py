@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from cluster.runtime import durable, system
+from cluster.runtime.paths import exists
 
 _SEARCH_CHUNK_BYTES = 64 << 10
 
@@ -70,7 +71,7 @@ LineAppender = FileLineAppender | MemoryLineAppender
 def append_lines(path: Path, lines: bytes, bytes_max: int = 0) -> None:
     """Append whole lines durably to the file, in the calling thread. Rotate it if it would exceed ``bytes_max``."""
     path = path.resolve()  # a symbolic link stays, and its target is rotated
-    if bytes_max and path.exists() and path.stat().st_size + len(lines) > bytes_max:
+    if bytes_max and exists(path) and path.stat().st_size + len(lines) > bytes_max:
         _rotate_file(path)
     with open(os.open(path, os.O_RDWR | os.O_CREAT, 0o640), "r+b", buffering=0) as file:
         end = _find_end_of_last_complete_line(file)

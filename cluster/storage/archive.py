@@ -31,6 +31,7 @@ from typing import Any, NamedTuple, TypeVar
 import msgspec
 
 from cluster.runtime import durable
+from cluster.runtime.paths import is_dir
 from cluster.storage.oldest_records import StoredStep
 from swoosh import canonical, wal
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
@@ -142,7 +143,7 @@ class DiskArchiveFolder:
     def list_files(self, cluster_id: str, project: str) -> list[str]:
         """Return the names of the files in a project's folder, or an empty list if there is no such folder."""
         folder = self.path / cluster_id / project
-        return [each.name for each in folder.iterdir()] if folder.is_dir() else []
+        return [each.name for each in folder.iterdir()] if is_dir(folder) else []
 
     def read(self, path: PurePosixPath) -> bytes:
         """Return the compressed content of a file, given its path below the archive's folder."""

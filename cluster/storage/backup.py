@@ -24,6 +24,7 @@ from typing import IO
 import msgspec
 
 from cluster.runtime import durable
+from cluster.runtime.paths import exists
 from cluster.storage import history
 from cluster.storage.history import LogMark
 from cluster.storage.snapshot_install import READ_CHUNK_BYTES, SnapshotFile, SnapshotOffer
@@ -136,7 +137,7 @@ def open_backup_for_writing(path: Path) -> Iterator[gzip.GzipFile]:
         OSError: the file cannot be written.
         CorruptDataError: the written data is not a complete backup.
     """
-    if path.exists():
+    if exists(path):
         raise FileExistsError(f"{path} exists, and is not overwritten")
     with durable.replace_file_atomically(path) as draft:
         with (

@@ -35,6 +35,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from cluster.runtime import durable
+from cluster.runtime.paths import exists, is_dir
 from cluster.storage import kv
 from cluster.storage.store import Store
 from swoosh import canonical
@@ -130,9 +131,8 @@ class History:
         """Return all complete parts of the history, oldest first."""
         parts = (
             HistoryPart(path, begin, tuple(sorted(filter(None, map(_parse_log_mark, path.iterdir())))))
-            for path in (self.directory.iterdir() if self.directory.is_dir() else ())
-            if (begin := _parse_log_mark(path)) is not None
-            and (path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)).exists()
+            for path in (self.directory.iterdir() if is_dir(self.directory) else ())
+            if (begin := _parse_log_mark(path)) is not None and exists(path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX))
         )
         return sorted(parts, key=lambda part: part.begin)
 
@@ -186,7 +186,7 @@ class History:
         total = sum(part.size for part in parts)
         with suppress(BlockingIOError), self._lock_directory(fcntl.LOCK_EX | fcntl.LOCK_NB):
             for path in filter(_parse_log_mark, self.directory.iterdir()):
-                if not (path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)).exists():
+                if not exists(path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)):
                     shutil.rmtree(path, ignore_errors=True)
             for draft in self.directory.glob(f"*/*{durable.DRAFT_SUFFIX}"):
                 draft.unlink()
@@ -202,7 +202,7 @@ class History:
         """Durably remove every part of the history that begins before the log index ``index``, even if the part is
         incomplete or is being copied.
         """
-        if not self.directory.is_dir():
+        if not is_dir(self.directory):
             return
         for path in self.directory.iterdir():
             if (begin := _parse_log_mark(path)) is not None and begin.index < index:

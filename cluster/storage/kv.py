@@ -48,6 +48,7 @@ from rocksdict import (
 from cluster.runtime import exits, system
 from cluster.runtime.durable import open_and_sync_path, replace_file_atomically
 from cluster.runtime.exits import ExitCode
+from cluster.runtime.paths import exists, glob
 from cluster.runtime.process import lower_thread_priority
 from cluster.security import owners
 from cluster.storage import endless_records
@@ -194,7 +195,7 @@ class RocksKeyValue:
     def open(cls, path: Path) -> RocksKeyValue:
         """Open an existing store, and recover its write-ahead log. Raise StoreMissing if there is none."""
         try:
-            is_there = (path / "CURRENT").exists()
+            is_there = exists(path / "CURRENT")
         except OSError as error:
             exit_on_open_error(path, error)
         if not is_there:
@@ -304,7 +305,7 @@ class RocksKeyValue:
 
     def drop_write_ahead_logs(self) -> set[str]:
         """Make RocksDB drop its current write-ahead logs, and return their names."""
-        names = {file.name for file in self.path.glob("*.log")}
+        names = {file.name for file in glob(self.path, "*.log")}
         self._force_manifest_update(b"")
         self.flush()
         return names
@@ -372,7 +373,7 @@ class RocksKeyValue:
         keys. RocksDB replaces the MANIFEST only at startup or when it is too long. This method therefore writes a very
         long key to make it too long.
         """
-        names = {file.name for file in self.path.glob("MANIFEST-*")}
+        names = {file.name for file in glob(self.path, "MANIFEST-*")}
         while (self.path / "CURRENT").read_text(encoding="ascii").strip() in names:
             self._force_manifest_update(bytes(_MANIFEST_BYTES_MAX // 2))
         self._compact_table(self._db, None, None)
@@ -394,21 +395,21 @@ class RocksKeyValue:
 
     def list_unused_table_files(self) -> set[str]:
         """Return the names of the table files in the store's directory that RocksDB does not use, or not yet."""
-        return self.select_existing_unused_files({file.name for file in self.path.glob("*.sst")})
+        return self.select_existing_unused_files({file.name for file in glob(self.path, "*.sst")})
 
     def select_existing_unused_files(self, names: set[str]) -> set[str]:
         """Return the file names in ``names`` that still exist in the store's directory, but are not table files
         that RocksDB uses.
         """
         live = {file["name"].lstrip("/") for file in self._db.live_files()}
-        return {name for name in names - live if (self.path / name).exists()}
+        return {name for name in names - live if exists(self.path / name)}
 
     def truncate_info_log(self) -> None:
         """Empty RocksDB's diagnostic log (the file LOG).
 
         That log names the keys at which compactions begin and end, so it may hold erased keys.
         """
-        for file in self.path.glob("LOG.old.*"):
+        for file in glob(self.path, "LOG.old.*"):
             file.unlink(missing_ok=True)
         with suppress(FileNotFoundError):
             os.truncate(self.path / "LOG", 0)

@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from cluster.runtime import exits
+from cluster.runtime.paths import glob, is_dir, is_symlink
 from cluster.storage import kv, layout
 from cluster.storage.history import History
 from cluster.storage.kv import ColumnFamily, MemoryKeyValue, RocksKeyValue
@@ -131,15 +132,15 @@ class DiskErasurePurger:
 
     def _find_leftover_directories(self, erased_at: int, snapshot: int) -> Iterator[Path]:
         for path in self._data.iterdir():
-            if _STORE_DIRECTORY_REGEX.fullmatch(path.name) and path.is_dir() and not path.samefile(self._store.path):
+            if _STORE_DIRECTORY_REGEX.fullmatch(path.name) and is_dir(path) and not path.samefile(self._store.path):
                 yield path
-        for path in self._snapshots.glob("*"):
+        for path in glob(self._snapshots, "*"):
             if is_snapshot_directory(path) and int(path.name.partition(".")[0]) < snapshot:
                 yield path
-        for path in {*self._data.iterdir(), *self._snapshots.glob("*")}:
+        for path in {*self._data.iterdir(), *glob(self._snapshots, "*")}:
             if (
                 _SET_ASIDE_DIRECTORY_REGEX.fullmatch(path.name)
-                and path.is_dir()
+                and is_dir(path)
                 and read_cleaned_marker(path) < erased_at
             ):
                 yield path
@@ -209,7 +210,7 @@ def mark_directory_cleaned(directory: Path, cleaned: int) -> None:
     The mark covers all project erasures up to the log index ``cleaned``. The directory is then kept until the next
     erasure. Ignore errors, because the directory's disk may be failing.
     """
-    if cleaned and directory.is_dir():
+    if cleaned and is_dir(directory):
         with suppress(OSError):
             (directory / CLEANED_MARKER_FILE_NAME).write_bytes(b"%d\n" % cleaned)
 
@@ -232,7 +233,7 @@ def _remove_directory(directory: Path) -> None:
     """
     for path in directory.iterdir():
         if path.name != "lost+found":
-            shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink()
+            shutil.rmtree(path) if is_dir(path) and not is_symlink(path) else path.unlink()
     kv.sync_directory(directory)
     with suppress(OSError):
-        directory.unlink() if directory.is_symlink() else directory.rmdir()
+        directory.unlink() if is_symlink(directory) else directory.rmdir()

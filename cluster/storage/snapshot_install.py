@@ -31,6 +31,7 @@ import structlog
 
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
+from cluster.runtime.paths import exists, is_symlink
 from cluster.storage import kv
 from cluster.storage.kv import KeyValue, MemoryKeyValue, RocksKeyValue, StoreMissing
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
@@ -146,7 +147,7 @@ class DiskSnapshotInbox:
             offer = msgspec.json.decode((self._incoming / OFFER_FILE_NAME).read_bytes(), type=SnapshotOffer)
         except (OSError, *DECODE_OR_DEPTH_ERRORS):
             return None
-        return offer if all((self._incoming / file.name).exists() for file in offer.files) else None
+        return offer if all(exists(self._incoming / file.name) for file in offer.files) else None
 
     @wrap_in_thread
     def start_download(self, offer: SnapshotOffer) -> None:
@@ -221,7 +222,7 @@ class DiskSnapshotInbox:
         If so, it already contains this node's log, term and vote.
         """
         ready = self._read_ready_marker()
-        return ready is not None and not self._incoming.exists() and (self._data / ready.store).exists()
+        return ready is not None and not exists(self._incoming) and exists(self._data / ready.store)
 
     def open_current_store(self) -> RocksKeyValue:
         return RocksKeyValue.open(find_current_store_path(self._data))
@@ -245,7 +246,7 @@ class DiskSnapshotInbox:
         """Make the fully received snapshot the node's store, durably, and remove the old store."""
         ready = self._read_ready_marker()
         assert ready is not None
-        if self._incoming.exists():
+        if exists(self._incoming):
             (self._incoming / OFFER_FILE_NAME).unlink(missing_ok=True)
             self._incoming.rename(self._data / ready.store)
             kv.sync_directory(self._data)
@@ -284,7 +285,7 @@ def _remove_old_store(store: Path) -> None:
     The store's directory may be a symbolic link or a mount point that an operator has set up.
     """
     try:
-        store.unlink() if store.is_symlink() else shutil.rmtree(store)
+        store.unlink() if is_symlink(store) else shutil.rmtree(store)
     except OSError as error:
         _log.warning("an old store cannot be removed", path=str(store), error=str(error))
 

@@ -33,6 +33,7 @@ import structlog
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock, TimerHandle, WakeupSignal
 from cluster.runtime.exits import ExitCode
+from cluster.runtime.paths import exists, glob, is_dir
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends
 from cluster.storage import kv
 from cluster.storage.kv import KeyValue, MemoryKeyValue, RocksKeyValue
@@ -347,7 +348,7 @@ class DiskSnapshotStorage:
         """The digests of files, by inode, size and time of change. Most files of a snapshot are in the next one too."""
         root.mkdir(parents=True, exist_ok=True)
         for path in root.iterdir():
-            if is_snapshot_directory(path) and not (path / MANIFEST_FILE_NAME).exists():
+            if is_snapshot_directory(path) and not exists(path / MANIFEST_FILE_NAME):
                 shutil.rmtree(path, ignore_errors=True)  # a check that this node began before may remove it as well
 
     def get_snapshot_path(self, index: int) -> Path:
@@ -357,7 +358,7 @@ class DiskSnapshotStorage:
         """Return the manifests of the complete snapshots, oldest first."""
         manifests = []
         for path in self._root.glob("*"):  # an operator may have removed the directory, too
-            if path.name.isdecimal() and (path / MANIFEST_FILE_NAME).exists():
+            if path.name.isdecimal() and exists(path / MANIFEST_FILE_NAME):
                 try:
                     manifests.append(read_manifest(path))
                 except (CorruptDataError, OSError) as error:
@@ -510,10 +511,10 @@ def is_snapshot_directory(path: Path) -> bool:
     """
     return (
         _SNAPSHOT_DIRECTORY_REGEX.fullmatch(path.name) is not None
-        and path.is_dir()
+        and is_dir(path)
         and (
-            (path / MANIFEST_FILE_NAME).exists()
-            or all(_SNAPSHOT_FILE_NAME_REGEX.fullmatch(file.name) for file in path.glob("*"))
+            exists(path / MANIFEST_FILE_NAME)
+            or all(_SNAPSHOT_FILE_NAME_REGEX.fullmatch(file.name) for file in glob(path, "*"))
         )
     )
 

@@ -16,6 +16,7 @@ import shutil
 from pathlib import Path
 from unicodedata import normalize
 
+from cluster.runtime.paths import exists, is_dir, is_file
 from cluster.worker.content import (
     EXECUTABLE,
     SUBMODULE,
@@ -101,7 +102,7 @@ class Corpus:
             ContentMissing: The tree or a document is missing or damaged.
         """
         mark = folder.with_suffix(".version")
-        if folder.is_dir() and mark.is_file() and mark.read_text() == wanted:
+        if is_dir(folder) and is_file(mark) and mark.read_text() == wanted:
             return
         mark.unlink(missing_ok=True)
         shutil.rmtree(folder, ignore_errors=True)
@@ -117,7 +118,7 @@ class Corpus:
 
     def has_index(self, wanted: str) -> bool:
         """Return whether this corpus has the index of the tree with the content hash ``wanted``."""
-        return self._get_index_path(wanted).exists()
+        return exists(self._get_index_path(wanted))
 
     def read_document_by_name(self, wanted: str, name: str) -> bytes:
         """Read the document called ``name`` in the tree with the content hash ``wanted``.
@@ -153,7 +154,7 @@ class Corpus:
 
 
 def _write_atomically(path: Path, data: bytes) -> None:
-    if path.is_file() and path.read_bytes() == data:
+    if is_file(path) and path.read_bytes() == data:
         return
     path.parent.mkdir(parents=True, exist_ok=True)
     part = path.with_name(f"{path.name}.{os.getpid()}.part")

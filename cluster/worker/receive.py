@@ -21,6 +21,7 @@ from cluster.http.connections import serve_app_on_port
 from cluster.runtime import exits
 from cluster.runtime.durable import sync_directory
 from cluster.runtime.exits import ExitCode
+from cluster.runtime.paths import exists, is_dir
 from cluster.runtime.process import catch_stop_signals
 from cluster.storage import append_file
 from cluster.worker.receiver import EffectReceiver, ReceiverResponse
@@ -77,13 +78,13 @@ class DirectoryAssetStore:
 
     def clear(self, project: str, asset: str) -> None:
         path = self.get_asset_path(project, asset)
-        if path.exists():
+        if exists(path):
             shutil.rmtree(path)
             _sync_directory_or_exit(path.parent)
 
     def find_asset_problem(self, project: str, asset: str) -> tuple[Literal["amber", "red"], str] | None:
         path = self.get_asset_path(project, asset)
-        if not path.is_dir():
+        if not is_dir(path):
             return "red", f"the directory of {asset} is gone"
         if shutil.disk_usage(path).free < MIN_FREE_DISK_BYTES:
             return "amber", f"the disk of {asset} is nearly full"

@@ -17,6 +17,7 @@ from pathlib import Path
 from cluster.agents.adapters.base import BillingAccount
 from cluster.agents.adapters.settings import SettingsValue, list_checkout_trust_paths
 from cluster.agents.policy.attempts.permissions import CloudProvider
+from cluster.runtime.paths import is_dir
 from cluster.runtime.user import get_user_home_folder
 
 _API_KEY_VARIABLE = "ANTHROPIC_API_KEY"
@@ -75,7 +76,7 @@ class ClaudeSettings:
             (checkout / os.path.expanduser(each)).resolve()
             for each in self._list_project_permission_entries("additionalDirectories")
         )
-        return [each for each in found if each.is_dir() and not each.is_relative_to(checkout)]
+        return [each for each in found if is_dir(each) and not each.is_relative_to(checkout)]
 
     def dump_local_settings_without_permissions(self) -> str | None:
         """Return the checkout's ``settings.local.json`` as JSON without its ``permissions`` section, or None if the

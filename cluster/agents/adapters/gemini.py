@@ -37,6 +37,7 @@ from cluster.agents.adapters.structured import (
 from cluster.agents.adapters.tools import build_tool_call, extract_content_text
 from cluster.agents.interfaces import AgentJob, ShellAccess
 from cluster.agents.policy.attempts.permissions import CloudProvider
+from cluster.runtime.paths import is_dir
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
 _FATAL_ERROR_PREFIX = "An unexpected critical error occurred: "
@@ -108,7 +109,7 @@ class GeminiAdapter(CodingAgent):
             only = f"commandPrefix = {json.dumps(commands, ensure_ascii=False)}\n" if commands else ""
             replace_with_new_file(policy, _ALLOW_SHELL_RULE + only)
             words += ["--policy", str(policy)]
-            if not self.has_flag("--policy") and (state / "policies").is_dir():
+            if not self.has_flag("--policy") and is_dir(state / "policies"):
                 # --policy replaces the user's own folder.
                 words += ["--policy", str(state / "policies")]
         if not self.has_flag("--approval-mode", "--yolo", "-y"):

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from cluster.runtime.paths import is_file
 from swoosh.text import parse_json, parse_toml
 
 
@@ -54,6 +55,6 @@ def list_checkout_trust_paths(checkout: Path) -> list[str]:
     For a worktree, include its main repository.
     """
     link = checkout / ".git"
-    git_folder = link.read_text(errors="replace").strip().removeprefix("gitdir: ") if link.is_file() else ""
+    git_folder = link.read_text(errors="replace").strip().removeprefix("gitdir: ") if is_file(link) else ""
     main, is_worktree, _ = git_folder.partition("/.git/worktrees/")
     return [str(checkout), *([str((checkout / main).resolve())] if is_worktree else [])]

@@ -36,6 +36,7 @@ from cluster.agents.adapters.events import (
 from cluster.agents.interfaces import AgentJob, ShellAccess
 from cluster.agents.policy import text
 from cluster.agents.policy.runs import CommandEndCause, CommandExit, FinishedAgentRun
+from cluster.runtime.paths import is_dir, is_symlink
 from cluster.runtime.user import get_user_home_folder
 from swoosh.state import AttemptCause, Usage
 
@@ -395,7 +396,7 @@ def ensure_agent_state_folder(variable: str, default: str, below: str = "") -> P
 
 def replace_with_new_file(path: Path, content: str) -> None:
     """Replace whatever is at this path with a new file, without following a symbolic link."""
-    if path.is_dir() and not path.is_symlink():
+    if is_dir(path) and not is_symlink(path):
         shutil.rmtree(path)
     path.unlink(missing_ok=True)
     with path.open("xb") as file:

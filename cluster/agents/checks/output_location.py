@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from cluster.agents.checks.output import get_check_output_path
 from cluster.agents.home import RepositoryHome
+from cluster.runtime.paths import is_file
 from swoosh.state import Check
 
 
@@ -14,6 +15,6 @@ def describe_output_location(home: RepositoryHome | None, check: Check) -> str |
     """
     if not check.output:
         return None
-    if home and (path := get_check_output_path(home, check.output)).is_file():
+    if home and is_file(path := get_check_output_path(home, check.output)):
         return str(path)
     return f".git/swoosh/checks/{check.output}.log in the repository where the check ran, if it is still kept"

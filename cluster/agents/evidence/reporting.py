@@ -18,6 +18,7 @@ from cluster.agents.evidence.policy import reports
 from cluster.agents.evidence.policy.reports import NoReportReason, RunnerReport
 from cluster.agents.policy.ecosystems.files import detect_ecosystems
 from cluster.agents.policy.ecosystems.model import KnownTestRunner
+from cluster.runtime.paths import is_symlink
 
 REPORT_BYTES_MAX = 16 << 20
 """Limits the total size of all test reports of one run. It is enough for about 100,000 tests of pytest."""
@@ -91,7 +92,7 @@ class ReportCollector:
         """
         paths = sorted(path for path in self._folder.iterdir() if path.suffix in _FILE_READERS)
         statuses = [os.lstat(path) for path in paths]
-        are_files = not self._folder.is_symlink() and all(stat.S_ISREG(each.st_mode) for each in statuses)
+        are_files = not is_symlink(self._folder) and all(stat.S_ISREG(each.st_mode) for each in statuses)
         if not are_files or sum(each.st_size for each in statuses) > REPORT_BYTES_MAX:
             return [NoReportReason.UNREADABLE]
         return [

@@ -19,6 +19,7 @@ from cluster.agents.forges.forge_type import ForgeType
 from cluster.agents.forges.programs import run_program_for_output
 from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
 from cluster.runtime.clock import Clock
+from cluster.runtime.paths import is_file
 from swoosh.state import ForgeKind
 
 
@@ -53,7 +54,7 @@ class TokenFinder:
     def __init__(self, file: Path | None, clock: Clock) -> None:
         self._file, self._clock = file, clock
         self._file_token = ""
-        if file and file.is_file():
+        if file and is_file(file):
             FORGE_CREDENTIALS.files.add(file.absolute())
 
     async def find_token(self, kind: ForgeKind, host: str, chosen_by: HostChosenBy) -> ForgeToken:
@@ -87,7 +88,7 @@ class TokenFinder:
         assert self._file is not None
         problem = "is empty"
         try:
-            if self._file.is_file() or not self._file_token:
+            if is_file(self._file) or not self._file_token:
                 self._file_token = (
                     self._file.read_text(encoding="utf-8-sig", errors="replace").strip() or self._file_token
                 )

@@ -20,6 +20,7 @@ from pathlib import Path
 from cluster.agents.git.command import Git, GitError, run_git_in_folder
 from cluster.agents.git.remote import PushBlockedByScan, PushContentRefused, PushNotCompleted, RefUpdate, SharedRemote
 from cluster.agents.policy.submissions.pushes import SECRETS_ONLY_SCAN, PushScanOptions
+from cluster.runtime.paths import exists
 
 RECORDED_TARGET_REF = "refs/swoosh/target"
 """Names the ref that points to the commit that the cluster has recorded for the target branch.
@@ -97,7 +98,7 @@ class SharedBranches:
         if self.remote:
             return ""
         folder = await run_git_in_folder(self.repository, "for-each-ref", "--format=%(worktreepath)", _HEADS + branch)
-        if not Path(folder).exists():  # git remembers a deleted folder for months
+        if not exists(Path(folder)):  # git remembers a deleted folder for months
             return ""
         is_bare = folder and await run_git_in_folder(Path(folder), "rev-parse", "--is-bare-repository") == "true"
         return "" if is_bare else folder
@@ -267,7 +268,7 @@ class SharedBranches:
         arguments = ("for-each-ref", f"--merged={tip}", "--format=%(refname) %(objectname) %(worktreepath)%00")
         listed = await self.git.read_nul_terminated_entries(*arguments, *(_HEADS + each for each in patterns))
         rows = (each.removeprefix("\n").split(" ", 2) for each in listed)
-        lines = [f"delete {name} {commit}\n" for name, commit, folder in rows if not (folder and Path(folder).exists())]
+        lines = [f"delete {name} {commit}\n" for name, commit, folder in rows if not (folder and exists(Path(folder)))]
         if lines and not await self._try_update_refs(lines):  # one of the branches has moved, or is locked
             for line in lines:
                 await self._try_update_refs([line])

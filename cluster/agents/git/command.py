@@ -19,6 +19,7 @@ from cluster.agents.credentials import FORGE_CREDENTIALS
 from cluster.agents.interfaces import RepositoryError
 from cluster.runtime.children import ChildProcess, ProcessGroupMode, StopMethod
 from cluster.runtime.clock import SystemClock, run_with_timeout
+from cluster.runtime.paths import is_dir, is_file
 
 NON_INTERACTIVE_VARIABLES = {"GIT_TERMINAL_PROMPT": "0", "GIT_EDITOR": "true", "LC_ALL": "C.UTF-8", "LANGUAGE": ""}
 """Holds the environment variables that keep git from prompting.
@@ -164,7 +165,7 @@ class Git:
     async def find_git_folder(self) -> Path:
         """Return the git folder that contains HEAD and the index."""
         usual = self.folder / self.variables.get("GIT_DIR", ".git")
-        return usual if (usual / "HEAD").is_file() else self.folder / await self("rev-parse", "--git-dir")
+        return usual if is_file(usual / "HEAD") else self.folder / await self("rev-parse", "--git-dir")
 
     def with_variables(self, **variables: str) -> Git:
         """Return a copy that also sets these environment variables."""
@@ -252,7 +253,7 @@ def _explain_start_errors(git: Git, arguments: tuple[str, ...]) -> Iterator[None
     try:
         yield
     except OSError as error:
-        if not git.folder.is_dir():
+        if not is_dir(git.folder):
             raise GitError(f"{git.folder} is not a folder") from None
         if isinstance(error, FileNotFoundError) and error.filename == "git":
             raise GitError("git is not installed; install it and try again") from None

@@ -30,6 +30,7 @@ from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.text import format_name_list
 from cluster.runtime.clock import Clock
+from cluster.runtime.paths import exists
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Board, ClientError
 from swoosh.client.tasks import BoardSnapshot
@@ -71,7 +72,7 @@ class AcceptedWorkDeliverer:
         if self._issues:
             yield from self._issues.list_notices()
         home = self._use.home
-        should_follow = home.nodes_folder.exists() or not home.remote  # a colleague's machine needs no token
+        should_follow = exists(home.nodes_folder) or not home.remote  # a colleague's machine needs no token
         if (
             should_follow
             and is_set_by_forge_option(self._rule)

@@ -33,6 +33,7 @@ from cluster.agents.workspace import ports, resources, sandbox
 from cluster.network.ports import is_port_in_use
 from cluster.runtime import system
 from cluster.runtime.clock import Clock
+from cluster.runtime.paths import exists
 from cluster.runtime.user import get_user_home_folder
 from swoosh.client import ClientError, Policy
 
@@ -82,7 +83,7 @@ async def run_diagnostics(
         except GitError as error:
             found.append(DoctorFinding("repository", DoctorSeverity.WARNING, str(error)))
     # This check comes first, since it takes the token out of the environment.
-    if home and (forge or get_forge_settings_path(home).exists()):
+    if home and (forge or exists(get_forge_settings_path(home))):
         found.append(await _check_forge(home, forge or ForgeOptions(), clock))
     on_sandbox, checkout = await _check_sandbox(), home.top if home else None
     mode = SandboxMode.PROTECT if on_sandbox.level is DoctorSeverity.OK else SandboxMode.OFF
@@ -122,7 +123,7 @@ async def _check_test_command(home: RepositoryHome, commit: str) -> DoctorFindin
     if (record := load_run_record(home)) and record.rules.check:
         command = to_one_line(sanitize_text(record.rules.check))
         return DoctorFinding("check", DoctorSeverity.OK, f"`{command}`, as in the last run")
-    if get_check_disabled_marker_path(home).exists():
+    if exists(get_check_disabled_marker_path(home)):
         text = "nothing is tested, because of an earlier --check ''; name a test command with --check 'COMMAND'"
         return DoctorFinding("check", DoctorSeverity.WARNING, text)
     found = await find_check_candidates(home, commit)
@@ -246,7 +247,7 @@ def _format_install_command(agent: CodingAgent | type[CodingAgent]) -> str:
 
 async def _check_cluster_availability(home: RepositoryHome | None, clock: Clock) -> DoctorFinding:
     """Check whether the repository's cluster responds, or can be started."""
-    if home is None or not home.cluster_file.exists():
+    if home is None or not exists(home.cluster_file):
         usual = range(node_ports.FIRST_PORT + 1, node_ports.LAST_PORT, node_ports.PORTS_APART)
         if all(is_port_in_use(("127.0.0.1", port)) for port in usual):
             return DoctorFinding(
@@ -264,7 +265,7 @@ async def _check_cluster_availability(home: RepositoryHome | None, clock: Clock)
     except CopiedRepositoryError as error:
         return DoctorFinding("cluster", DoctorSeverity.PROBLEM, str(error))
     except ClientError as error:
-        advice = f"see the logs in {home.nodes_folder}" if home.nodes_folder.exists() else "ask its operator"
+        advice = f"see the logs in {home.nodes_folder}" if exists(home.nodes_folder) else "ask its operator"
         return DoctorFinding("cluster", DoctorSeverity.PROBLEM, f"the cluster does not answer ({error}); {advice}")
     except (OSError, ValueError, KeyError) as error:
         text = f"a file in {home.folder} cannot be read ({error}); restore it from a backup"
@@ -276,7 +277,7 @@ def _check_node_ports(home: RepositoryHome) -> DoctorFinding:
     needed = node_ports.read_node_ports(home.nodes_folder)
     if taken := [port for port in needed if is_port_in_use(("127.0.0.1", port))]:
         text = f"another program uses its port {taken[0]}"
-        if not get_listen_address_path(home).exists():
+        if not exists(get_listen_address_path(home)):
             return DoctorFinding("cluster", DoctorSeverity.WARNING, f"{text}; `swoosh up` will choose another one")
         return DoctorFinding(
             "cluster", DoctorSeverity.PROBLEM, f"{text}; stop it, or choose another one with `swoosh up --port N`"

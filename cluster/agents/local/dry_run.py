@@ -16,6 +16,7 @@ from cluster.agents.local.plan_checkout import GitPlanFiles
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.policy.text import to_short_line
 from cluster.runtime.clock import Clock
+from cluster.runtime.paths import exists
 
 
 async def preview_plan_changes(
@@ -30,7 +31,7 @@ async def preview_plan_changes(
     home = await find_repository_home(repository)
     plans = await PlanSync.read(await GitPlanFiles.from_home(home, tag), paths, base, clock)
     lines = plans.describe_parsing(all_notes=True)
-    if not home.cluster_file.exists():
+    if not exists(home.cluster_file):
         return [*lines, *plans.preview_board_changes({})]
     if answer := await records.try_read_board(home):
         return [*lines, *plans.preview_board_changes(answer.board.tasks)]

@@ -28,6 +28,7 @@ from cluster.agents.local.records import try_read_board
 from cluster.agents.local.sharing import start_sharing_branches_on_remote
 from cluster.runtime.clock import Clock
 from cluster.runtime.durable import replace_file_atomically
+from cluster.runtime.paths import exists, is_file
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.state import Delivery, ForgeKind
 
@@ -182,7 +183,7 @@ class ForgeConnector:
     def _choose_token_file(self) -> Path | None:
         """Return the token file that the user names now, or else the one named earlier if it still exists."""
         earlier = Path(self._remembered.token_file) if self._remembered and self._remembered.token_file else None
-        return self.options.token_file or (earlier if earlier and earlier.is_file() else None)
+        return self.options.token_file or (earlier if earlier and is_file(earlier) else None)
 
     async def _save_settings(self, remote: GitRemote, kind: ForgeKind) -> None:
         file, known = self._choose_token_file(), self._remembered
@@ -190,7 +191,7 @@ class ForgeConnector:
             parse_remote_url(await remote.url()).web_origin,
             kind,
             self.connection.address.api if self.connection else self.options.api or (known.api if known else None),
-            str(file.absolute()) if file and file.is_file() else None,
+            str(file.absolute()) if file and is_file(file) else None,
         )
         if found != known:
             self.home.folder.mkdir(mode=0o700, exist_ok=True)
@@ -224,7 +225,7 @@ async def set_up_forge_token(home: RepositoryHome, clock: Clock) -> None:
     await use.reconnect_if_known()
     if (
         home.remote
-        and home.cluster_file.exists()
+        and exists(home.cluster_file)
         and not use.has_saved_settings
         and (found := await try_read_board(home))
     ):

@@ -30,6 +30,7 @@ from cluster.agents.policy.refusals import explain_unaccepted_step
 from cluster.agents.receipts.registry import propose_with_certificate
 from cluster.network.repositories import normalize_repository_address
 from cluster.runtime.clock import Clock
+from cluster.runtime.paths import exists
 from cluster.security.key_tokens import create_read_token
 from swoosh import delegation
 from swoosh.client import Accepted, Client, ClientError, Key, Policy, Refused, Rejected, Unavailable
@@ -53,7 +54,7 @@ async def find_or_clone_repository(
     with suppress(GitError):
         return await find_repository_home(folder)
     clone = folder / parse_repository_name(invitation.repository)
-    if not (clone / ".git").exists():
+    if not exists(clone / ".git"):
         say(f"Cloning {invitation.repository} into {clone}.")
         try:
             await run_git_in_folder(folder, "clone", "--quiet", "--", invitation.repository, clone.name)

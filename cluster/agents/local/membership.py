@@ -36,6 +36,7 @@ from cluster.agents.receipts.trust import ADMIN, MERGING_ROLES
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
 from cluster.network.repositories import normalize_repository_address
 from cluster.runtime.clock import Clock, SystemClock
+from cluster.runtime.paths import exists, is_file
 from cluster.security.key_tokens import create_read_token, extract_unverified_principal
 from swoosh.client import Client, Key, Policy, Rejected
 from swoosh.client.pins import extract_pin
@@ -97,7 +98,7 @@ async def join_cluster(
     """
     require_no_own_cluster(home)
     repository = await read_repository_address(home)
-    earlier = home.read_membership() if home.cluster_file.exists() else ClusterMembershipFile()
+    earlier = home.read_membership() if exists(home.cluster_file) else ClusterMembershipFile()
     token_key = _read_token_owner(earlier)
     wanted = dataclasses.replace(
         wanted, endpoints=await add_known_tls_pin_to_addresses(wanted.endpoints, earlier.endpoints, SystemClock())
@@ -134,7 +135,7 @@ async def join_cluster(
     detach_copy_from_original(home)
     home.store_cluster_membership(membership, wanted.key, own_token)
     home.record_admin_keys(admins)
-    if wanted.key_file and wanted.key_file.is_file() and not wanted.key_file.resolve().is_relative_to(home.folder):
+    if wanted.key_file and is_file(wanted.key_file) and not wanted.key_file.resolve().is_relative_to(home.folder):
         home.hide_from_agents(wanted.key_file)
 
 
@@ -149,7 +150,7 @@ def detach_copy_from_original(home: RepositoryHome) -> None:
 
 def require_no_own_cluster(home: RepositoryHome) -> None:
     """Raise a ValueError if the repository has a cluster of its own, and so cannot join another."""
-    if home.cluster_file.exists() and home.nodes_folder.exists():
+    if exists(home.cluster_file) and exists(home.nodes_folder):
         raise ValueError(
             f"{home.top} has a cluster of its own; to leave it, move {home.folder} to a safe place, with all tasks and "
             "their signed history"
@@ -217,7 +218,7 @@ def prepare_local_nodes(
         CopiedRepositoryError: the repository must not use the cluster that runs elsewhere.
     """
     folder = home.nodes_folder
-    if not home.cluster_file.exists():
+    if not exists(home.cluster_file):
         shutil.rmtree(folder, ignore_errors=True)  # what an interrupted first start has left
         size = wanted.nodes or 1
         key = server.create_cluster_files(folder, choose_base_port(home, wanted.port, size, server), size)
@@ -225,7 +226,7 @@ def prepare_local_nodes(
         home.store_cluster_membership(
             ClusterMembershipFile(endpoints, _derive_project_name(home.top.name)), Key.load(key)
         )
-    if not folder.exists():
+    if not exists(folder):
         raise_if_copy_uses_original_cluster(home)
         if wanted.listen:
             raise ValueError(f"the nodes of {home.top} run elsewhere; leave out --listen")

@@ -24,6 +24,7 @@ from cluster.agents.policy.reports.report import RunRecord, RunState
 from cluster.agents.policy.views.source import LocalAgent
 from cluster.agents.runner.status import AgentActivity, AgentStatus
 from cluster.runtime.clock import Clock, run_with_timeout
+from cluster.runtime.paths import exists
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Board, ClientError, Unavailable
 from swoosh.hlc import format_timestamp
@@ -53,7 +54,7 @@ class RunLog:
 
     def __init__(self, home: RepositoryHome, display: RunDisplay, clock: Clock) -> None:
         self.path, self._display, self._clock = get_up_log_path(home), display, clock
-        if self.path.exists() and self.path.stat().st_size > LOG_BYTES_MAX:
+        if exists(self.path) and self.path.stat().st_size > LOG_BYTES_MAX:
             self.path.replace(self.path.with_suffix(".log.1"))
 
     def say(self, text: str, *, shown: str | None = None) -> None:

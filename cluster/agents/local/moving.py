@@ -13,6 +13,7 @@ from cluster.agents.home import ClusterMembershipFile, RepositoryHome
 from cluster.agents.local.background import hold_swoosh_up_lock, raise_if_called_by_agent
 from cluster.agents.local.files import get_former_nodes_folder, get_listen_address_path
 from cluster.runtime.durable import sync_directory
+from cluster.runtime.paths import exists
 from cluster.security.key_tokens import create_read_token
 
 
@@ -36,9 +37,9 @@ def move_to_new_cluster(
     """
     raise_if_called_by_agent(home, "move")
     project, nodes, former = home.read_membership().project, home.nodes_folder, get_former_nodes_folder(home)
-    if not nodes.exists():
+    if not exists(nodes):
         raise ValueError(f"the nodes of {home.top} run elsewhere already; see docs/operations.md#add-and-remove-nodes")
-    if former.exists():
+    if exists(former):
         raise OSError(f"{former} is left from an earlier move; put it elsewhere first")
     with hold_swoosh_up_lock(home):
         key, made = home.load_signing_key(), make_cluster(sorted(each.parent for each in nodes.glob("*/swoosh.toml")))

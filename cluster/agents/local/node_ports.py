@@ -16,6 +16,7 @@ from cluster.agents.local.server import ServerOperations
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
 from cluster.network.ports import is_port_in_use
 from cluster.runtime.durable import replace_file_atomically
+from cluster.runtime.paths import exists, is_symlink
 from swoosh import canonical
 
 FIRST_PORT, PORTS_APART, LAST_PORT = 8100, 10, 9100
@@ -70,7 +71,7 @@ def reserve_base_port(home: RepositoryHome, base_port: int) -> bool:
     """
     link = get_user_cache_folder() / "ports" / str(base_port)
     link.parent.mkdir(parents=True, exist_ok=True)
-    if link.is_symlink() and not (link / home.up_lock_path.name).exists():  # its repository is gone
+    if is_symlink(link) and not exists(link / home.up_lock_path.name):  # its repository is gone
         link.unlink(missing_ok=True)
     for earlier in link.parent.iterdir():
         if earlier != link and earlier.resolve() == home.folder.resolve():
@@ -122,6 +123,6 @@ def _replace_port_in_toml(toml: bytes, table: str, key: str, port: int) -> bytes
 
 
 def _write_if_changed(path: Path, data: bytes) -> None:
-    if not path.exists() or path.read_bytes() != data:
+    if not exists(path) or path.read_bytes() != data:
         with replace_file_atomically(path) as draft:
             draft.write_bytes(data)

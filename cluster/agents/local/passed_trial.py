@@ -20,6 +20,7 @@ from cluster.agents.workspace.includes import list_worktreeinclude_files
 from cluster.agents.workspace.private import find_hooks_folder
 from cluster.agents.workspace.source import SourceRepository
 from cluster.runtime.durable import replace_file_atomically
+from cluster.runtime.paths import is_dir
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.hashing import compute_hex_digest
 from swoosh.state import TaskRules
@@ -52,7 +53,7 @@ def _fingerprint_path(path: Path) -> tuple[object, ...]:
     except OSError:
         return ()
     # Not a folder's time: pyenv and rbenv change that whenever a shell starts.
-    return path, sorted(path.glob("[!.]*")) if path.is_dir() else (stat.st_size, stat.st_mode, stat.st_mtime_ns)
+    return path, sorted(path.glob("[!.]*")) if is_dir(path) else (stat.st_size, stat.st_mode, stat.st_mtime_ns)
 
 
 def load_passed_trial(home: RepositoryHome, inputs: str) -> PassedTrial | None:

@@ -19,6 +19,7 @@ from cluster.agents.home import RepositoryHome
 from cluster.agents.local.sharing import IpAddress, list_external_endpoints
 from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.durable import replace_file_atomically
+from cluster.runtime.paths import exists
 from cluster.security import certificates
 from cluster.security.secret_files import write_private_file
 from swoosh.client import pins
@@ -35,7 +36,7 @@ class PinnedTlsKey:
 
     def load_or_create_pem(self) -> bytes:
         """Return the private key in PEM format, and create it if there is none."""
-        if not self.key_file.exists():
+        if not exists(self.key_file):
             _write_private_file(self.key_file, certificates.generate_private_key_pem())
         return self.key_file.read_bytes()
 
@@ -78,9 +79,9 @@ def list_invitation_endpoints(home: RepositoryHome, endpoints: Sequence[str]) ->
         ValueError: the nodes do not listen for other machines, or not with TLS.
     """
     endpoints, key = list_external_endpoints(home, endpoints), PinnedTlsKey(home)
-    if not home.nodes_folder.exists():
+    if not exists(home.nodes_folder):
         return endpoints
-    if home.is_swoosh_up_running and not key.key_file.exists():
+    if home.is_swoosh_up_running and not exists(key.key_file):
         raise ValueError("the running nodes have no key for TLS; stop `swoosh up`, start it again, and then invite")
     return tuple(pins.add_pin(each, key.compute_pin()) for each in endpoints)
 

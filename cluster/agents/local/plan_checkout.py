@@ -26,6 +26,7 @@ from cluster.agents.plans.reading import list_plan_files, read_plan
 from cluster.agents.policy.plans.model import Plan, PlanError
 from cluster.agents.policy.plans.sync_matching import compute_short_hash
 from cluster.runtime.durable import replace_file_atomically
+from cluster.runtime.paths import exists
 
 _GIT_OPERATIONS_BY_MARKER = {
     "rebase-merge": "a rebase",
@@ -124,12 +125,12 @@ class GitPlanFiles:
 
     @property
     def has_board(self) -> bool:
-        return self.home.cluster_file.exists()
+        return exists(self.home.cluster_file)
 
     @property
     def place(self) -> str:
         folder = Path(read_folder_identity(self.home).first_path)
-        return "" if self.home.nodes_folder.exists() else compute_short_hash([platform.node(), ascii(folder)])
+        return "" if exists(self.home.nodes_folder) else compute_short_hash([platform.node(), ascii(folder)])
 
     def load_sync_state(self) -> bytes:
         return get_synced_plans_path(self.home).read_bytes()
@@ -178,7 +179,7 @@ class GitPlanFiles:
 
     async def explain_why_not_syncable(self, name: str, now: PlanSnapshot, before: PlanSnapshot | None) -> str | None:
         for file, what in _GIT_OPERATIONS_BY_MARKER.items():
-            if now.branch is not None and (self.git_folder / file).exists():
+            if now.branch is not None and exists(self.git_folder / file):
                 return f"{what} is in progress"
         for file, content in () if now.is_committed else now.files.items():
             which = "it" if file == "." else file

@@ -26,6 +26,7 @@ from cluster.agents.policy.startup.start import (
 from cluster.agents.take.manual_merge import list_commits_by_people
 from cluster.agents.take.untaken import list_untaken_work
 from cluster.network.repositories import parse_repository_address
+from cluster.runtime.paths import exists
 from swoosh.client import Accepted, Board, Client, Outcome, Refused, Unavailable
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.outcome import Code
@@ -47,7 +48,7 @@ async def choose_default_base(home: RepositoryHome, wanted: str | None) -> str:
             "git branch -m swoosh NEW-NAME"
         )
     branch = wanted or await run_git_in_folder(home.top, "branch", "--show-current")
-    if home.cluster_file.exists() and not wanted:
+    if exists(home.cluster_file) and not wanted:
         return branch
     if not branch:
         raise GitError(f"{home.top} has no branch checked out; name the one where agents begin with --base")

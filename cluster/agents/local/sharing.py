@@ -21,6 +21,7 @@ from cluster.agents.local.files import get_listen_address_path
 from cluster.agents.local.records import load_run_record
 from cluster.agents.policy.submissions.pushes import PushScanOptions
 from cluster.runtime.durable import replace_file_atomically
+from cluster.runtime.paths import exists
 
 IpAddress = IPv4Address | IPv6Address
 _SWOOSH_BRANCH_PREFIX = "refs/heads/swoosh/"
@@ -42,9 +43,7 @@ def read_listen_address(home: RepositoryHome) -> IpAddress | None:
         ValueError: the file is damaged.
     """
     return (
-        ip_address(get_listen_address_path(home).read_text().strip())
-        if get_listen_address_path(home).exists()
-        else None
+        ip_address(get_listen_address_path(home).read_text().strip()) if exists(get_listen_address_path(home)) else None
     )
 
 
@@ -98,7 +97,7 @@ def list_external_endpoints(home: RepositoryHome, endpoints: Sequence[str]) -> t
         ValueError: the repository's own nodes do not listen for other machines.
     """
     address = read_listen_address(home)
-    if address is None and home.nodes_folder.exists():
+    if address is None and exists(home.nodes_folder):
         raise ValueError(f"no other machine can reach this cluster yet. {LISTEN_INSTRUCTIONS}. Then invite again")
     if address is not None and address.is_unspecified:
         return tuple(f"http://{socket.gethostname()}:{urlsplit(each).port}" for each in endpoints)

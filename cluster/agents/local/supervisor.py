@@ -20,6 +20,7 @@ from cluster.agents.workspace.resources import describe_disk_shortage
 from cluster.runtime.children import PACKAGE_ROOT, ChildProcess, StdioTarget
 from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from cluster.runtime.exits import ExitCode
+from cluster.runtime.paths import exists
 from cluster.runtime.watchdog import Watchdog, kill_child_if_parent_dies
 
 STOP_GRACE_SECONDS = 15.0
@@ -143,7 +144,7 @@ def maintain_pid_file(folder: Path, name: str, pid: int) -> Iterator[None]:
 
 async def _start_service(service: SupervisedService, watchdog: Watchdog) -> asyncio.subprocess.Process:
     log = service.log
-    if log and log.exists() and log.stat().st_size > LOG_BYTES_MAX:
+    if log and exists(log) and log.stat().st_size > LOG_BYTES_MAX:
         log.replace(log.with_suffix(".log.1"))
     variables = {name: value for name, value in os.environ.items() if name not in TOKEN_VARIABLES}
     with log.open("ab") if log else nullcontext(StdioTarget.INHERITED) as output:

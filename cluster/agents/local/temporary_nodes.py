@@ -28,6 +28,7 @@ from cluster.agents.local.server import ServerOperations
 from cluster.agents.local.supervisor import RestartPolicy
 from cluster.agents.names import has_shared_lock
 from cluster.runtime.clock import Clock
+from cluster.runtime.paths import exists
 from cluster.runtime.together import run_until_first_ends_then_cancel_in_order
 
 
@@ -47,7 +48,7 @@ async def run_nodes_while_commands_need_them(
         home.nodes_folder, _find_free_ports(len(read_node_ports(home.nodes_folder))), "temporary-"
     )
     # With a listen address, reads still need a token.
-    listen = ip_address("127.0.0.1") if get_listen_address_path(home).exists() else None
+    listen = ip_address("127.0.0.1") if exists(get_listen_address_path(home)) else None
     nodes = LocalNodeRunner(summary, clock, lambda _: None, listen=listen, restarts=RestartPolicy(waits_for_room=False))
     server.renew_license(home.nodes_folder, nodes.cluster_id)
     os.write(lock, " ".join(nodes.endpoints).encode())

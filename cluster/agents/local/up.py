@@ -76,6 +76,7 @@ from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.agents.workspace.sandbox import choose_sandbox_mode, get_default_sandbox_mode
 from cluster.runtime.clock import Clock
+from cluster.runtime.paths import exists
 from cluster.runtime.process import catch_stop_signals
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends, run_until_first_ends_then_cancel_in_order
 from swoosh.board_council import BoardCouncil
@@ -312,7 +313,7 @@ class _SwooshUpRun:
             await read_own_rights(self.client, self.board.project),
             has_agents=request.agents is not None,
             only_plans=request.plan_only is not None,
-            wants_no_check=get_check_disabled_marker_path(self.home).exists(),
+            wants_no_check=exists(get_check_disabled_marker_path(self.home)),
         )
         self.forge.options = replace(self.forge.options, wanted=start.options.forge)
         if not start.options.has_plans:

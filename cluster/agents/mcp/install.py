@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from cluster.agents.adapters.registry import MCP_CLIENTS
+from cluster.runtime.paths import exists
 
 MCP_CLIENTS_BY_NAME = {client.name: client for client in MCP_CLIENTS}
 SERVER = "swoosh"
@@ -72,7 +73,7 @@ def plan_mcp_install_changes(top: Path, name: str, program: str) -> Iterator[Ins
 
 
 def _read_text_or_empty(path: Path) -> str:
-    return path.read_bytes().decode() if path.exists() else ""  # read_text would convert its line ends
+    return path.read_bytes().decode() if exists(path) else ""  # read_text would convert its line ends
 
 
 def _detect_line_ending(text: str) -> str:

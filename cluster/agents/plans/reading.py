@@ -14,6 +14,7 @@ from cluster.agents.plans.markdown import MarkdownDocument, normalize_plan_text
 from cluster.agents.plans.notation import read_checklist
 from cluster.agents.plans.records import PlanRecord, parse_json_records, split_error_line_number
 from cluster.agents.policy.plans.model import Plan, PlanError, PlanFormat, PlanItemState, PlanParserNote
+from cluster.runtime.paths import is_dir, is_file
 from swoosh.text import decode_text_file, describe_read_error
 
 PLAN_BYTES_MAX = 32 * 1024 * 1024
@@ -51,7 +52,7 @@ def read_plan(path: Path, root: Path, tag: str | None = None) -> Plan:
 def _read_plan_file_or_folder(path: Path, root: Path, tag: str | None) -> Plan:
     name = derive_plan_name(path, root)
     with _reraise_os_errors_as_plan_errors(name):
-        if not path.is_dir():
+        if not is_dir(path):
             return _read_plan_file(path, root, tag)
         files = list_plan_files(path)
         if sum(file.stat().st_size for file in files) > PLAN_BYTES_MAX:
@@ -75,7 +76,7 @@ def derive_plan_name(path: Path, root: Path) -> str:
 
 def list_plan_files(path: Path) -> list[Path]:
     """List the files that make up the plan at ``path``, which is a file or a folder."""
-    if not path.is_dir():
+    if not is_dir(path):
         return [path]
     return _find_task_list_files(path) or [
         file
@@ -189,8 +190,8 @@ def _find_task_list_files(folder: Path) -> list[Path]:
 
 def _find_task_folder(folder: Path) -> Path:
     """Return the subfolder ``tasks`` of a Backlog.md folder. Return any other folder unchanged."""
-    is_backlog = (folder / "config.yml").is_file() or folder.name in ("backlog", ".backlog")
-    return folder / "tasks" if is_backlog and (folder / "tasks").is_dir() else folder
+    is_backlog = is_file(folder / "config.yml") or folder.name in ("backlog", ".backlog")
+    return folder / "tasks" if is_backlog and is_dir(folder / "tasks") else folder
 
 
 def _list_folder_entries(folder: Path) -> list[Path]:
@@ -200,7 +201,7 @@ def _list_folder_entries(folder: Path) -> list[Path]:
 
 
 def _is_markdown_file(path: Path) -> bool:
-    return path.suffix.lower() in _MARKDOWN_SUFFIXES and path.is_file()
+    return path.suffix.lower() in _MARKDOWN_SUFFIXES and is_file(path)
 
 
 def _read_plan_text(path: Path, name: str) -> str:

@@ -20,6 +20,7 @@ from cluster.agents.receipts.changes import CommitSeries, UnverifiedStatus, iter
 from cluster.agents.receipts.format import RawCommit
 from cluster.agents.receipts.history import RAW_OBJECT_VARIABLES
 from cluster.agents.receipts.store import ReceiptStore
+from cluster.runtime.paths import exists
 
 REPEATED_MERGES_MAX = 500
 """An audit repeats at most this many merges to look for extra edits, unless the user asks for all merges.
@@ -86,7 +87,7 @@ async def _compare_merges_with_automatic_merge(source: Git, merges: Sequence[Raw
         await git("init", "--quiet", "--bare", "--template=", f"--object-format={form}")
         (git.folder / "objects" / "info" / "alternates").write_bytes(os.fsencode(objects))
         (git.folder / "info").mkdir(exist_ok=True)
-        if is_shallow := Path(shallow).exists():
+        if is_shallow := exists(Path(shallow)):
             shutil.copy(shallow, git.folder / "shallow")
         options = () if is_shallow else ("--allow-unrelated-histories",)
         return {each.id: await _compare_merge_with_automatic_merge(git, each, options) for each in merges}

@@ -35,6 +35,7 @@ from cluster.agents.transcripts.scrubbing import build_transcript_scrubber
 from cluster.agents.transcripts.writer import TranscriptWriter
 from cluster.agents.workspace import cloud_credentials
 from cluster.runtime.clock import Clock
+from cluster.runtime.paths import is_dir, is_file, is_symlink
 from swoosh import limits
 from swoosh.state import AgentInputRequest, Choice, Usage
 
@@ -376,7 +377,7 @@ def _write_attachment(folder: Path, name: str, content: str) -> None:
     *parents, last = Path(name).parts
     for part in parents:
         folder /= part
-        if folder.is_symlink() or not folder.is_dir():
+        if is_symlink(folder) or not is_dir(folder):
             folder.unlink(missing_ok=True)
             folder.mkdir()
     replace_with_new_file(folder / last, content)
@@ -396,7 +397,7 @@ def _remove_inserted_texts_on_exit(folder: Path, insertions: Mapping[str, str]) 
         with suppress(OSError):
             if (
                 path.is_relative_to(folder.resolve())
-                and path.is_file()
+                and is_file(path)
                 and path.stat().st_size < _SETTINGS_FILE_BYTES_MAX
             ):
                 return path.read_bytes()

@@ -22,6 +22,7 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.text import format_path_list, to_one_line
 from cluster.agents.workspace.snapshot import GITLINK_MODE
 from cluster.runtime.durable import replace_file_atomically
+from cluster.runtime.paths import exists, is_file, is_symlink
 
 _BRANCH_REF_PREFIX = "refs/heads/"
 _DISABLE_HOOKS_OPTIONS = ("-c", f"core.hooksPath={os.devnull}")
@@ -65,7 +66,7 @@ class DestinationBranch:
         git = Git(home.top)
         folder = await git.find_git_folder()
         for file, command in _GIT_COMMAND_BY_PROGRESS_FILE.items():
-            if (folder / file).exists():
+            if exists(folder / file):
                 raise ValueError(
                     f"`git {command}` is in progress; end it with `git {command} --continue` or `git {command} --abort`"
                 )
@@ -104,7 +105,7 @@ class DestinationBranch:
         if not self._has_working_tree:
             return
         git = Git(self.home.top)
-        if (lock := await git.find_git_folder() / "index.lock").exists():
+        if exists(lock := await git.find_git_folder() / "index.lock"):
             raise ValueError(f"another git command is running; wait for it, or if it has crashed, delete {lock}")
         # A fast-forward does not touch a submodule's checkout, which may still be behind an earlier `swoosh take`.
         arguments = ("status", "--porcelain", "-z", "--no-renames", "--untracked-files=no", "--ignore-submodules=all")
@@ -176,7 +177,7 @@ async def restore_interrupted_checkout(home: RepositoryHome) -> bool:
         CheckoutUpdateInterrupted: The files cannot be restored now.
     """
     git = Git(home.top)
-    if not (journal := await _find_journal_path(git)).exists():
+    if not exists(journal := await _find_journal_path(git)):
         return False
     start, commit = journal.read_text().split()
     is_unfinished = (
@@ -208,7 +209,7 @@ async def _restore_files(home: RepositoryHome, start: str, commit: str) -> None:
         written = (added | modified) - set(await new.read_nul_terminated_entries("diff-files", "-z", "--name-only"))
     await git(*_DISABLE_HOOKS_OPTIONS, "read-tree", "--reset", start)
     for path in (home.top / each for each in added & written):
-        if path.is_symlink() or path.is_file():
+        if is_symlink(path) or is_file(path):
             path.unlink()
             with suppress(OSError):  # the folder has other files
                 os.removedirs(path.parent)

@@ -15,6 +15,7 @@ from pathlib import Path, PurePath
 from cluster.agents.workspace.folders import copy_into_workspace
 from cluster.agents.workspace.includes import exclude_files_from_git
 from cluster.agents.workspace.source import SourceRepository
+from cluster.runtime.paths import is_dir, is_symlink
 
 _PERMISSION_FILES = (
     *(".claude/settings.json", ".claude/settings.local.json", ".claude/hooks", ".mcp.json"),
@@ -82,7 +83,7 @@ def _walk_files(top: Path, name: str) -> Iterator[str]:
     """Yield the files below ``top/name``, and the links to folders."""
     for place, folders, files in os.walk(top / name):
         folders[:] = [each for each in folders if each not in _SKIPPED_FOLDER_NAMES]
-        linked = [each for each in folders if Path(place, each).is_symlink()]
+        linked = [each for each in folders if is_symlink(Path(place, each))]
         yield from (str(Path(place, each).relative_to(top)) for each in (*files, *linked))
 
 
@@ -101,7 +102,7 @@ def _delete_path_or_blocking_file(folder: Path, name: str) -> None:
     path = folder
     for part in PurePath(name).parts:
         path /= part
-        if path.is_symlink() or not path.is_dir():
+        if is_symlink(path) or not is_dir(path):
             path.unlink(missing_ok=True)
             return
     shutil.rmtree(path)

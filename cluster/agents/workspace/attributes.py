@@ -13,6 +13,7 @@ import re
 from pathlib import Path
 
 from cluster.agents.git.command import Git, join_nul_terminated
+from cluster.runtime.paths import exists, is_dir, is_file
 
 _CONVERSION_ATTRIBUTE_PATTERN = re.compile(
     rb"(?m)^[^#\n]*\s(?:text(?!=auto)|crlf|ident|eol=|filter=|working-tree-encoding=)"
@@ -33,10 +34,10 @@ async def mark_falsely_modified_files_clean(git: Git) -> None:
         return
     names = list(await _read_blob_ids_of_modified_files(git))
     attributes = git.folder / ".git" / "info" / "attributes"
-    if not names or attributes.resolve() != attributes or not (git.folder / ".git").is_dir():
+    if not names or attributes.resolve() != attributes or not is_dir(git.folder / ".git"):
         return
     attributes.parent.mkdir(exist_ok=True)
-    before = attributes.read_bytes() if attributes.exists() else b""
+    before = attributes.read_bytes() if exists(attributes) else b""
     attributes.write_bytes(before + _DISABLE_CONVERSIONS_RULE)
     try:
         await git("checkout-index", "--force", "-z", "--stdin", send=join_nul_terminated(names))
@@ -78,7 +79,7 @@ async def _has_conversion_attributes(git: Git) -> bool:
     """
     names = [".git/info/attributes", *await git.read_nul_terminated_entries("ls-files", "-z", "--", "*.gitattributes")]
     paths = (git.folder / name for name in names)
-    return any(path.is_file() and _CONVERSION_ATTRIBUTE_PATTERN.search(path.read_bytes()) for path in paths)
+    return any(is_file(path) and _CONVERSION_ATTRIBUTE_PATTERN.search(path.read_bytes()) for path in paths)
 
 
 async def _read_blob_ids_of_modified_files(git: Git) -> dict[str, str]:

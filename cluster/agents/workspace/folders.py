@@ -10,6 +10,7 @@ from pathlib import Path
 
 from cluster.runtime import system
 from cluster.runtime.children import ChildProcess, ProcessGroupMode, StopMethod
+from cluster.runtime.paths import is_file, is_symlink
 
 
 def copy_into_workspace(folder: Path, name: str, checkout: Path) -> bool:
@@ -19,13 +20,13 @@ def copy_into_workspace(folder: Path, name: str, checkout: Path) -> bool:
     Copy nothing if the destination exists already, or if a link in the workspace would lead the copy elsewhere.
     """
     origin, target = checkout / name, folder / name
-    if os.path.lexists(target) or target.resolve() != target or not (origin.is_symlink() or origin.is_file()):
+    if os.path.lexists(target) or target.resolve() != target or not (is_symlink(origin) or is_file(origin)):
         return False
     try:
         target.parent.mkdir(parents=True, exist_ok=True)
     except (FileExistsError, NotADirectoryError):  # the commit has a file in the place of a folder
         return False
-    if origin.is_symlink():
+    if is_symlink(origin):
         target.symlink_to(_choose_symlink_target(origin, folder, checkout))
         return True
     system.copy_file(origin, target)
@@ -65,7 +66,7 @@ def grant_owner_access(folder: Path, *, files: bool = False) -> None:
 
     With ``files``, also give that user read access to all files in them.
     """
-    if folder.is_symlink():
+    if is_symlink(folder):
         return
     _add_permission_bits(folder, stat.S_IRWXU)
     for place, folders, names in os.walk(folder):
@@ -103,7 +104,7 @@ async def _run_rm_command(folders: tuple[Path, ...]) -> bool:
 def read_file_start(path: Path, bytes_max: int = 256 << 20) -> bytes:
     """Read the start of the file. Return no bytes unless it is a regular file."""
     with suppress(OSError):
-        if path.is_file():
+        if is_file(path):
             with path.open("rb") as file:
                 return file.read(min(path.stat().st_size, bytes_max))
     return b""

@@ -286,7 +286,7 @@ async def find_colliding_ignored_paths(home: RepositoryHome, changes: Sequence[F
         if (path := next(blocking, None)) or _exists_as_non_folder(home.top / change.path):
             files.add(path or change.path)
             continue
-        if os.path.isdir(home.top / change.path):  # Path.is_dir raises for a name that is too long
+        if os.path.isdir(home.top / change.path):
             folders.add(change.path)
         if change.new is TreeEntryKind.LINK:
             files.add(f"{change.path}/")

@@ -7,6 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.agents.credentials import FORGE_CREDENTIALS
+from cluster.runtime.paths import is_file
 
 _URL_LOGIN_PATTERN = re.compile(r"(https?://)[^/\s\"]*@")
 _AUTHORIZATION_HEADER_PATTERN = re.compile(r"(?i)\b(?:authorization|private-token):[^\"\n]*")
@@ -37,5 +38,5 @@ def file_contains_forge_token(file: Path) -> bool:
 
 def _read_text_or_empty(file: Path) -> str:
     with suppress(OSError):
-        return file.read_text(errors="surrogateescape") if file.is_file() else ""
+        return file.read_text(errors="surrogateescape") if is_file(file) else ""
     return ""

@@ -17,6 +17,7 @@ from cluster.agents.workspace.location import IN_CHECKOUT_WORKSPACES_FOLDER
 from cluster.agents.workspace.private import find_hooks_folder, find_hooks_folder_in_checkout
 from cluster.agents.workspace.source import SourceRepository
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.paths import is_file, is_symlink
 
 WORKTREE_INCLUDE_FILE = ".worktreeinclude"
 _REDUNDANT_EXCLUDE_RULES_MAX = 1_000
@@ -41,7 +42,7 @@ async def copy_git_hooks(git: Git, source: SourceRepository) -> None:
         return
     is_shared = not folder.is_relative_to(source.git_folder)
     for hook in folder.glob("*" if is_shared else "**/*"):
-        if hook.is_file() and hook.suffix != ".sample":
+        if is_file(hook) and hook.suffix != ".sample":
             _copy_hook(hook, git.folder / ".git" / "hooks" / hook.relative_to(folder), git.folder, source, is_shared)
 
 
@@ -55,10 +56,10 @@ def _copy_hook(hook: Path, copy: Path, workspace: Path, source: SourceRepository
     script = hook.resolve()
     if script.is_relative_to(source.top) and not script.is_relative_to(source.git_folder):
         tracked = workspace / script.relative_to(source.top)
-        if tracked.is_file():
+        if is_file(tracked):
             copy.symlink_to(tracked)
             return
-    if (is_shared or hook.is_symlink()) and os.access(hook, os.X_OK):
+    if (is_shared or is_symlink(hook)) and os.access(hook, os.X_OK):
         copy.write_bytes(os.fsencode(f'#!/bin/sh\nexec {shlex.quote(str(hook))} "$@"\n'))
         copy.chmod(0o755)
     else:
@@ -91,7 +92,7 @@ async def list_worktreeinclude_files_under(git: Git, paths: Sequence[str]) -> li
 
     Without paths, search the whole checkout.
     """
-    if not (git.folder / WORKTREE_INCLUDE_FILE).is_file():
+    if not is_file(git.folder / WORKTREE_INCLUDE_FILE):
         return []
     words = (
         "--others",

@@ -14,6 +14,7 @@ from cluster.agents.workspace.location import IN_CHECKOUT_WORKSPACES_FOLDER
 from cluster.agents.workspace.records import WorkspaceRecordStore
 from cluster.agents.workspace.snapshot import commit_snapshot, write_working_files_as_tree
 from cluster.agents.workspace.strays import find_created_and_abandoned_commits
+from cluster.runtime.paths import is_file
 
 _START_COMMIT_REF = "refs/worktree/begun"
 """Names the ref that points to the commit on which the agent began its work. The worktree of a review has no such
@@ -88,5 +89,5 @@ def find_legacy_worktrees(home: RepositoryHome) -> Iterator[LegacyWorktree]:
     """
     for root in (home.cache_folder / "agents", home.top / IN_CHECKOUT_WORKSPACES_FOLDER):
         for link in sorted(root.glob("*/*/.git")):
-            if link.is_file() and not WorkspaceRecordStore(home).has_record(link.parent.resolve()):
+            if is_file(link) and not WorkspaceRecordStore(home).has_record(link.parent.resolve()):
                 yield LegacyWorktree(home, link.parent)

@@ -24,6 +24,7 @@ import msgspec
 from cluster.agents.names import try_lock_file
 from cluster.agents.workspace.folders import copy_tree, delete_folders
 from cluster.runtime.clock import Clock
+from cluster.runtime.paths import exists, is_dir, is_symlink
 from swoosh.hashing import compute_hex_digest
 
 SETUP_CACHE_FOLDER_NAME = "_prepared"
@@ -167,14 +168,14 @@ class SetupCacheEntry:
             with suppress(OSError):
                 await delete_folders(draft, self._folder)
                 (draft / _FILES).mkdir(parents=True)
-                is_here = all((self._workspace / name).is_dir() for name in folders)
+                is_here = all(is_dir(self._workspace / name) for name in folders)
                 if (kept := await self._copy_setup_output(before, inputs, draft / _FILES) if is_here else None) is None:
                     await delete_folders(draft / _FILES)
                 (draft / _ABOUT).write_text(json.dumps(msgspec.to_builtins(_CacheMetadata(kept))))
                 draft.rename(self._folder)
                 await self._evict_old_results()
         finally:
-            if draft.exists():
+            if exists(draft):
                 await delete_folders(draft)
 
     async def _copy_setup_output(
@@ -227,7 +228,7 @@ class SetupCacheEntry:
         """
         paths = [self._workspace / name for name in (*kept.entries, *kept.replaced)]
         return (
-            all(path.resolve() == path and path.parent.is_dir() for path in paths)
+            all(path.resolve() == path and is_dir(path.parent) for path in paths)
             and not any(os.path.lexists(self._workspace / name) for name in kept.entries)
             and all(map(os.path.exists, kept.outside))
         )
@@ -269,7 +270,7 @@ def _rewrite_workspace_path(path: Path, old: str, new: str) -> None:
 
     The scripts of a virtual environment and editable packages contain such paths.
     """
-    if path.is_symlink():
+    if is_symlink(path):
         target = os.readlink(path)
         path.unlink()
         path.symlink_to(target.replace(old, new))

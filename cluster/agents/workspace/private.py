@@ -22,6 +22,7 @@ from cluster.agents.git.settings import GitSetting, format_config_file
 from cluster.agents.workspace.attributes import mark_falsely_modified_files_clean
 from cluster.agents.workspace.hidden_tokens import strip_credentials_from_git_settings
 from cluster.agents.workspace.source import SourceRepository
+from cluster.runtime.paths import exists, is_dir, is_file, is_symlink
 
 NO_HOOKS_OPTIONS = ("-c", f"core.hooksPath={os.devnull}")
 """Holds the git options that disable all hooks. Put them before the git subcommand."""
@@ -75,10 +76,10 @@ def create(git_folder: Path, source: SourceRepository, commit: str) -> None:
         format_config_file(map(_strip_setting_credentials, _collect_git_settings(git_folder, source)))
     )
     for name in _COPIED_FILES:
-        if (source.git_folder / name).is_file():
+        if is_file(source.git_folder / name):
             shutil.copyfile(source.git_folder / name, git_folder / name)
     for name in _ENCRYPTION_KEY_FOLDERS:
-        found = [each / name for each in (source.own_git_folder, source.git_folder) if (each / name).is_dir()]
+        found = [each / name for each in (source.own_git_folder, source.git_folder) if is_dir(each / name)]
         if found:
             shutil.copytree(found[0], git_folder / name)
 
@@ -134,9 +135,9 @@ def probe_file_system(folder: Path) -> dict[str, str]:
         keeps_modes = file.stat().st_mode != mode
     with suppress(OSError):
         link.symlink_to(file.name)
-        has_links = link.is_symlink()
+        has_links = is_symlink(link)
         link.unlink()
-    found = {"filemode": keeps_modes, "symlinks": has_links, "ignorecase": (folder / "PROBE").exists()}
+    found = {"filemode": keeps_modes, "symlinks": has_links, "ignorecase": exists(folder / "PROBE")}
     file.unlink()
     return {f"core.{name}": str(value).lower() for name, value in found.items()}
 
@@ -171,7 +172,7 @@ def _rewrite_remote_url(setting: GitSetting, source: SourceRepository) -> list[G
     place = source.resolve_setting_path(address)
     absolute = setting if (setting.value or "").startswith("file://") else replace(setting, value=str(place))
     if place.resolve() not in (source.git_folder, *source.list_checkouts()):
-        return [absolute if place.exists() else setting]  # else it may be a name for `insteadOf`
+        return [absolute if exists(place) else setting]  # else it may be a name for `insteadOf`
     blocked = GitSetting(f"{setting.key.rpartition('.')[0]}.pushurl", _BLOCKED_PUSH_URL)
     return [blocked] if setting.key == blocked.key else [absolute, blocked]
 

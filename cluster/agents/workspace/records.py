@@ -17,6 +17,7 @@ import msgspec
 
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import ResumedWork, SandboxMode
+from cluster.runtime.paths import exists
 from swoosh.hashing import compute_hex_digest
 
 _LIVE, _REMOVING = ".json", ".removing"
@@ -131,11 +132,11 @@ class WorkspaceRecordStore:
 
     def has_record(self, workspace: Path) -> bool:
         """Return whether the folder ``workspace`` has a record, even if the workspace is being removed."""
-        return self.has_record_not_being_removed(workspace) or self._get_record_path(workspace, _REMOVING).exists()
+        return self.has_record_not_being_removed(workspace) or exists(self._get_record_path(workspace, _REMOVING))
 
     def has_record_not_being_removed(self, workspace: Path) -> bool:
         """Return whether the folder ``workspace`` has a record, and the removal of the workspace has not begun."""
-        return self._get_record_path(workspace, _LIVE).exists()
+        return exists(self._get_record_path(workspace, _LIVE))
 
     def mark_as_being_removed(self, workspace: Path) -> None:
         """Mark the workspace as being removed, so that its missing files are not mistaken for deletions by its agent.
@@ -165,7 +166,7 @@ class WorkspaceRecordStore:
 
     def _belongs_to_original_repository(self, record: WorkspaceRecord, path: Path) -> bool:
         original = Path(record.git_folder) / path.relative_to(self._git_folder)
-        return original.exists() and not original.parent.samefile(self.folder)
+        return exists(original) and not original.parent.samefile(self.folder)
 
     def _get_record_path(self, workspace: Path, suffix: str) -> Path:
         return self.folder / f"{_hash_workspace_path(workspace)}{suffix}"

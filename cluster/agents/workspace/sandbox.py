@@ -35,6 +35,7 @@ from cluster.agents.workspace.records import WorkspaceRecord, WorkspaceRecordSto
 from cluster.agents.workspace.source import SourceRepository
 from cluster.runtime import system
 from cluster.runtime.children import ChildProcess, ProcessGroupMode, StdioTarget
+from cluster.runtime.paths import exists, is_dir, is_file
 from cluster.runtime.user import get_user_home_folder
 from swoosh.hashing import compute_hex_digest
 
@@ -243,7 +244,7 @@ class Sandbox:
             return "--ro-bind-try", str(path), str(path)
         return (
             ("--tmpfs", str(path))
-            if path.is_dir()
+            if is_dir(path)
             else ("--ro-bind", str(self._write_mount_file("empty", "")), str(path))
         )
 
@@ -295,11 +296,11 @@ class Sandbox:
         named = [Path(each) for each in [os.environ.get("GIT_CONFIG_GLOBAL")] if each]
         with suppress(OSError):
             folder.mkdir(parents=True, exist_ok=True)
-        for missing in named or ([] if (folder / "config").exists() else [file]):
+        for missing in named or ([] if exists(folder / "config") else [file]):
             with suppress(OSError):
                 missing.touch(exist_ok=False)
         files = (*named, file, folder / "config", *(each.file for each in self.source.settings if each.file))
-        yield from (folder, *(each for each in dict.fromkeys(files) if each.is_file()))
+        yield from (folder, *(each for each in dict.fromkeys(files) if is_file(each)))
 
     def _write_passwd_file(self) -> Path:
         """Write a passwd file in which root has the user id that root gets inside the sandbox, and return the file's
@@ -316,7 +317,7 @@ class Sandbox:
         The file is overwritten in place, because a file cannot be mounted while it is being replaced.
         """
         path = WorkspaceRecordStore(self.home).folder / name
-        if not path.exists() or path.read_bytes() != os.fsencode(text):
+        if not exists(path) or path.read_bytes() != os.fsencode(text):
             path.write_bytes(os.fsencode(text))
         return path
 
@@ -328,10 +329,10 @@ def _list_secret_paths_for_key_file(path: Path) -> Iterator[Path]:
     The directory itself is not yielded, since the user may keep other files in it.
     """
     directory = path
-    if not path.is_dir():
+    if not is_dir(path):
         yield path
         directory = path.parent.parent
-    if path.is_dir() or (directory / "genesis.json").exists():
+    if is_dir(path) or exists(directory / "genesis.json"):
         yield from (each for pattern in _CLUSTER_SECRET_GLOBS for each in directory.glob(pattern))
 
 

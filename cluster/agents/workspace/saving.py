@@ -23,6 +23,7 @@ from cluster.agents.workspace.source import SourceRepository
 from cluster.agents.workspace.strays import find_stray_commits
 from cluster.agents.workspace.submodules import save_work_in_submodules
 from cluster.agents.workspace.transfer import format_saved_work_ref, transfer_commits
+from cluster.runtime.paths import exists, is_dir, is_symlink
 
 _GIT_OPERATIONS_BY_MARKER = {
     "rebase-merge": "rebase",
@@ -62,7 +63,7 @@ class WorkspaceSaver:
             GitError, OSError: the work could not be saved.
         """
         folder = self.record.folder
-        if folder.is_symlink() or not folder.is_dir() or not any(folder.iterdir()):
+        if is_symlink(folder) or not is_dir(folder) or not any(folder.iterdir()):
             return replace(self._build_unchanged_result(), problems=(WORKSPACE_DELETED_MESSAGE,))
         self.record.scratch.mkdir(mode=0o700, exist_ok=True)
         # The variables override whatever the repository's settings say.
@@ -123,7 +124,7 @@ class WorkspaceSaver:
         if submitted and (submitted.head, submitted.tree) == (head, tree):
             return SavedWork(base, head, submitted.snapshot, tree, changed=True)
         earlier = [each.commit for each in (start.resumed, submitted) if each]
-        is_merging = (await git.find_git_folder() / "MERGE_HEAD").exists()
+        is_merging = exists(await git.find_git_folder() / "MERGE_HEAD")
         parents = [head, *filter(None, [await git.resolve_revision("MERGE_HEAD") if is_merging else None]), *earlier]
         if is_committed and len(parents) == 1 and not ignored:
             return SavedWork(base, head, head, tree, changed=True)
@@ -161,5 +162,5 @@ def _with_alternate_objects(git: Git, objects: Path) -> Git:
 
 async def _describe_unfinished_operations(git: Git) -> list[str]:
     state = await git.find_git_folder()
-    begun = dict.fromkeys(what for name, what in _GIT_OPERATIONS_BY_MARKER.items() if (state / name).exists())
+    begun = dict.fromkeys(what for name, what in _GIT_OPERATIONS_BY_MARKER.items() if exists(state / name))
     return [f"a {what} is unfinished; end it before you finish, as `git status` says" for what in begun]

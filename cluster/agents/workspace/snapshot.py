@@ -18,6 +18,7 @@ from cluster.agents.policy.text import to_one_line
 from cluster.agents.workspace.attributes import find_falsely_modified_files
 from cluster.agents.workspace.folders import grant_owner_access
 from cluster.agents.workspace.private import probe_file_system
+from cluster.runtime.paths import exists, is_file, is_symlink
 
 SNAPSHOT_TRAILER = "Swoosh-Snapshot"
 """Names the commit trailer by which the submission gate recognizes a snapshot of unfinished work."""
@@ -44,7 +45,7 @@ async def read_git_index(git: Git) -> list[GitIndexEntry]:
 
 async def read_submodule_names(git: Git) -> dict[str, str]:
     """Map the path of each submodule in ``.gitmodules`` to its name."""
-    if not (git.folder / ".gitmodules").is_file():
+    if not is_file(git.folder / ".gitmodules"):
         return {}
     try:
         listed = await git.read_nul_terminated_entries(
@@ -133,7 +134,7 @@ async def _copy_index(git: Git, copy: Path, base: str) -> tuple[Git, list[GitInd
     """
     index = await git.find_git_folder() / "index"
     staging = git.with_variables(GIT_INDEX_FILE=str(copy))
-    if index.is_file() and not index.is_symlink():
+    if is_file(index) and not is_symlink(index):
         shutil.copy2(index, copy)  # by its time git knows which files may have changed within the same second
         with suppress(GitError):
             return staging, await read_git_index(staging)
@@ -148,7 +149,7 @@ async def _clear_index_skip_flags(git: Git, entries: Sequence[GitIndexEntry]) ->
     Keep skip-worktree on missing files, so that a file outside a sparse checkout does not count as deleted.
     """
     await _run_update_index(git, "--no-assume-unchanged", [each.path for each in entries if each.tag in "hs"])
-    skipped = [each.path for each in entries if each.tag in "Ss" and (git.folder / each.path).exists()]
+    skipped = [each.path for each in entries if each.tag in "Ss" and exists(git.folder / each.path)]
     await _run_update_index(git, "--no-skip-worktree", skipped)
 
 

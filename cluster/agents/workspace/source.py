@@ -14,6 +14,7 @@ from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.git.settings import GitSetting, read_git_settings
+from cluster.runtime.paths import is_file
 
 _COPIED_REF_PREFIXES = ("refs/heads", "refs/tags", "refs/remotes", "refs/replace")
 
@@ -80,7 +81,7 @@ class SourceRepository:
         For a linked worktree, that differs from ``git_folder``, which all worktrees share.
         """
         link = self.top / ".git"
-        if not link.is_file():
+        if not is_file(link):
             return self.git_folder
         return (self.top / _read_first_line(link).removeprefix("gitdir: ")).resolve()
 

@@ -22,6 +22,7 @@ from cluster.agents.workspace.snapshot import (
 from cluster.agents.workspace.source import SourceRepository
 from cluster.agents.workspace.strays import find_stray_commits
 from cluster.agents.workspace.transfer import format_saved_work_ref, transfer_commits
+from cluster.runtime.paths import exists, is_dir
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +47,7 @@ async def check_out_submodules(git: Git, source: SourceRepository) -> None:
     for path, (name, commit) in (await _list_submodules(git)).items():
         module, inner = await _find_user_submodule(source, path, name), git.for_repository(git.folder / path)
         if module and await module.git.resolve_revision(f"{commit}^{{commit}}"):
-            if not (inner.folder / ".git").exists():
+            if not exists(inner.folder / ".git"):
                 private.create(inner.folder / ".git", module, commit)
             await private.check_out_detached(inner, commit)
             await inner("clean", "--quiet", "-ffd")
@@ -68,7 +69,7 @@ async def save_work_in_submodules(
     found = []
     for path, (name, _) in (await _list_submodules(git)).items():
         inner = git.for_repository(git.folder / path)
-        if not (inner.folder / ".git").exists() or not (head := await inner.resolve_revision("HEAD")):
+        if not exists(inner.folder / ".git") or not (head := await inner.resolve_revision("HEAD")):
             continue
         module, before = await _find_user_submodule(source, path, name), await git.resolve_revision(f"{base}:{path}")
         is_committed = head != before and bool(await inner("rev-list", "-1", head, "--not", "--remotes", "--tags"))
@@ -105,26 +106,26 @@ async def _list_submodules(git: Git) -> dict[str, tuple[str | None, str]]:
     Skip a submodule whose folder is missing or is a link.
     """
     names = await read_submodule_names(git)
-    if not (git.folder / ".gitmodules").exists():
+    if not exists(git.folder / ".gitmodules"):
         return {}
     linked = (each for each in await read_git_index(git) if each.mode == GITLINK_MODE)
     return {
         each.path: (names.get(each.path), each.object)
         for each in linked
-        if (git.folder / each.path).is_dir() and (git.folder / each.path).resolve() == git.folder / each.path
+        if is_dir(git.folder / each.path) and (git.folder / each.path).resolve() == git.folder / each.path
     }
 
 
 async def _find_user_submodule(source: SourceRepository, path: str, name: str | None) -> SourceRepository | None:
     """Return the user's repository of a submodule, even if it is not checked out now."""
     checkout = source.top / path
-    if source.has_checkout and (checkout / ".git").exists():
+    if source.has_checkout and exists(checkout / ".git"):
         with suppress(GitError):
             return await SourceRepository.read(
                 checkout, checkout / await Git(checkout)("rev-parse", "--git-common-dir")
             )
     if name and ".." not in Path(name).parts and not Path(name).is_absolute():
         for folder in (each / "modules" / name for each in (source.own_git_folder, source.git_folder)):
-            if (folder / "objects").is_dir():
+            if is_dir(folder / "objects"):
                 return await SourceRepository.read(folder, folder)
     return None

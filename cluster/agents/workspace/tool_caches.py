@@ -18,6 +18,7 @@ from cluster.agents.policy.ecosystems.files import SHARED_LOCK_FILE_NAMES, selec
 from cluster.agents.policy.ecosystems.model import Ecosystem, ProjectFiles, ToolCache
 from cluster.agents.workspace.folders import read_file_start
 from cluster.agents.workspace.source import SourceRepository
+from cluster.runtime.paths import exists, is_symlink
 from cluster.runtime.user import get_user_home_folder
 
 TOOL_CACHES_FOLDER_NAME = "_packages"
@@ -51,7 +52,7 @@ class ToolCaches:
         """
         self.folder.mkdir(parents=True, exist_ok=True)
         for cache in _list_unique_caches(self._detect_ecosystems()):
-            if cache.settings and self._is_cache_redirected(cache) and not (self.folder / cache.name).is_symlink():
+            if cache.settings and self._is_cache_redirected(cache) and not is_symlink(self.folder / cache.name):
                 self._link_user_settings(cache)
 
     def add_cache_variables(self, environment: Mapping[str, str]) -> dict[str, str]:
@@ -107,7 +108,7 @@ class ToolCaches:
         for name in cache.settings:
             is_found_anyway = is_above and name.startswith("config")  # Cargo would read it twice, and double each list
             with suppress(OSError):  # the link exists already
-                if (origin / name).exists() and not is_found_anyway:
+                if exists(origin / name) and not is_found_anyway:
                     (self.folder / cache.name).mkdir(exist_ok=True)
                     (self.folder / cache.name / name).symlink_to(origin / name)
 

@@ -18,6 +18,7 @@ from cluster.agents.git.command import Git, GitError, create_temporary_git_folde
 from cluster.agents.workspace.private import create
 from cluster.agents.workspace.source import SourceRepository
 from cluster.runtime.durable import sync_tree_to_disk
+from cluster.runtime.paths import exists, is_file
 from swoosh.hashing import compute_file_digest, is_hex
 
 _FETCH_SETTINGS = (
@@ -63,7 +64,7 @@ async def transfer_commits(private: Git, source: SourceRepository, refs: Mapping
     words = (*_FETCH_OPTIONS, f"--upload-pack={sender}", "--stdin", str(git_folder))
     async with _open_receiving_repository(source) as receiver:
         await receiver(*settings, "fetch", *words, send=wanted, GIT_ALLOW_PROTOCOL="file")
-        missing = [commit for commit in refs.values() if not (receiver.folder / _ARRIVED / commit).exists()]
+        missing = [commit for commit in refs.values() if not exists(receiver.folder / _ARRIVED / commit)]
     if missing:  # git only warns if it lacks a commit's history
         raise GitError(f"the history of commit {min(missing)} is shallow; run `git fetch --unshallow` in the workspace")
     updates = "".join(f"update {ref} {commit}\n" for ref, commit in refs.items())
@@ -94,7 +95,7 @@ def _copy_lfs_objects(store: Path, target: Path) -> None:
     """
     for path in store.glob("objects/??/??/*"):
         copy = target / path.relative_to(store)
-        if not is_hex(path.name, 64) or copy.exists() or not path.is_file():
+        if not is_hex(path.name, 64) or exists(copy) or not is_file(path):
             continue
         copy.parent.mkdir(parents=True, exist_ok=True)
         with TemporaryDirectory(dir=target) as temporary:

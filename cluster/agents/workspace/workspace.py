@@ -55,6 +55,7 @@ from cluster.agents.workspace.submodules import check_out_submodules
 from cluster.agents.workspace.tool_caches import ToolCaches
 from cluster.agents.workspace.transfer import transfer_commits
 from cluster.runtime.clock import Clock
+from cluster.runtime.paths import is_dir, is_symlink
 from swoosh.state import TaskRules
 
 SETUP_TIMEOUT_SECONDS = 1_800.0
@@ -170,7 +171,7 @@ class GitWorkspace:
 
     def unlink(self, name: str) -> None:
         """Delete the file or link ``name`` in the workspace, if it exists. Leave a folder alone."""
-        if (path := self.folder / name).is_symlink() or not path.is_dir():
+        if is_symlink(path := self.folder / name) or not is_dir(path):
             path.unlink(missing_ok=True)
 
     async def git(self, *words: str, send: str = "", **variables: str) -> str:

@@ -19,6 +19,7 @@ from cluster.cli.messages import exit_if_nothing_to_check, exit_with_error, prin
 from cluster.cli.options import read_json_object, read_user_file
 from cluster.cli.output import print_table
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.paths import is_dir
 from swoosh.client import retry
 from swoosh.client.transport import HttpTransport, RequestNotSent, ResponseLost
 from swoosh.errors import Malformed
@@ -41,7 +42,7 @@ def validate_output_path(_: click.Context, __: click.Parameter, path: Path | Non
     """Check that the folder of the output file ``path`` exists, so that the command fails before it fetches the
     file's content.
     """
-    if path is not None and not path.parent.is_dir():
+    if path is not None and not is_dir(path.parent):
         raise click.BadParameter(f"there is no folder {path.parent}; make it first")
     return path
 

@@ -14,6 +14,7 @@ from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import read_user_file
 from cluster.cli.output import print_json, print_table
 from cluster.from_whoosh.commands.golden import EXISTING_FILE, build_document_reader, open_request_sender
+from cluster.runtime.paths import exists
 
 if TYPE_CHECKING:
     from cluster.from_whoosh.move import StepResults, TaskDestination
@@ -68,7 +69,7 @@ def _write_brief(path: Path, text: str) -> None:
 
     Leave an existing file with different content alone, because a person may have edited it since the last import.
     """
-    if path.exists() and read_user_file(path) != text:
+    if exists(path) and read_user_file(path) != text:
         print_message(f"{path} is left as it is; delete it to have it written again")
     else:
         path.write_text(text, encoding="utf-8")

@@ -11,6 +11,7 @@ from pathlib import Path
 from cluster.agents.adapters.acp.adapter import SCRIPTED_AGENT_FLAG
 from cluster.agents.git.command import run_git_in_folder
 from cluster.runtime.children import build_python_command
+from cluster.runtime.paths import exists
 from cluster.standins.sample import agent as scripted_agent
 
 SAMPLE_REPOSITORY_NAME = "links"
@@ -24,7 +25,7 @@ async def create_sample_repository(folder: Path) -> Path:
         GitError, OSError: the repository cannot be created.
     """
     top, draft = folder / SAMPLE_REPOSITORY_NAME, folder / f".{SAMPLE_REPOSITORY_NAME}.draft"
-    if top.exists():
+    if exists(top):
         return top
     shutil.rmtree(draft, ignore_errors=True)
     for name, content in scripted_agent.read_sample_project()["files"].items():

@@ -11,6 +11,7 @@ from enum import StrEnum
 from pathlib import Path
 
 from cluster.agents.workspace.folders import delete_folders
+from cluster.runtime.paths import is_dir, is_symlink
 
 _STAT_BLOCK_BYTES = 512
 
@@ -51,7 +52,7 @@ async def remove_paths(paths: list[str]) -> None:
         OSError: a path could not be deleted.
     """
     for path in map(Path, paths):
-        if path.is_dir() and not path.is_symlink():
+        if is_dir(path) and not is_symlink(path):
             await delete_folders(path)
         else:
             path.unlink(missing_ok=True)

@@ -20,6 +20,7 @@ from cluster.agents.names import is_file_locked_exclusively
 from cluster.agents.workspace.location import list_workspace_roots
 from cluster.agents.workspace.records import WorkspaceRecordStore
 from cluster.runtime.clock import Clock
+from cluster.runtime.paths import exists, is_dir, is_symlink
 
 UNUSED_CLONE_RETENTION_DAYS = 30
 """Sets for how many days after its last change an idle clone of `swoosh helper` is kept, since the helper may only
@@ -52,7 +53,7 @@ async def list_machine_cleanup_items(home: RepositoryHome | None, clock: Clock) 
 
 def _list_other_repository_items(home: RepositoryHome | None) -> Iterator[CleanupItem]:
     left: list[Path] = []
-    for folder in sorted({link.readlink() for link in list_known_repository_folders() if link.is_symlink()}):
+    for folder in sorted({link.readlink() for link in list_known_repository_folders() if is_symlink(link)}):
         if _is_folder_missing(folder):
             left += find_workspace_and_cache_folders(folder)
         elif home is None or folder != home.folder:
@@ -93,8 +94,8 @@ def find_workspace_and_cache_folders(folder: Path) -> list[Path]:
     run in several worktrees of the repository.
     """
     digits = _infer_repository_home(folder).cache_folder.name.rpartition("-")[2]
-    own_roots = {root for root in list_workspace_roots() if root.is_dir() and root.stat().st_uid == os.geteuid()}
-    return [path for root in own_roots for path in root.glob(f"*-{digits}") if not (path / "clone.git").exists()]
+    own_roots = {root for root in list_workspace_roots() if is_dir(root) and root.stat().st_uid == os.geteuid()}
+    return [path for root in own_roots for path in root.glob(f"*-{digits}") if not exists(path / "clone.git")]
 
 
 async def _decide_clone_removability(clone: Path, clock: Clock) -> Removability:

@@ -32,6 +32,7 @@ from cluster.agents.workspace.records import WorkspaceRecordStore
 from cluster.agents.workspace.repository import GitRepository
 from cluster.network.ports import is_closed_local_port
 from cluster.runtime.clock import Clock
+from cluster.runtime.paths import exists
 from swoosh.client import Board, ClientError, Policy
 from swoosh.client.tasks import BoardSnapshot
 
@@ -63,7 +64,7 @@ async def list_repository_cleanup_items(
         say("The cluster does not answer, so everything that belongs to a task is kept; try again in a moment.")
         progress = _TaskCompletion(set(), has_unfinished=True)
     else:
-        if home.cluster_file.exists():
+        if exists(home.cluster_file):
             say("No cluster answers, so the files of dropped tasks are kept. Repeat this while `swoosh up` runs.")
         under_way = work.find_unfinished_tasks()
         progress = _TaskCompletion(work.merges.keys() - under_way, bool(under_way))
@@ -156,7 +157,7 @@ def _list_log_items(home: RepositoryHome, finished: set[str]) -> Iterator[Cleanu
     old = set(filter(is_finished, logs))
     yield build_cleanup_item_from_paths("transcripts of finished tasks", Removability.UNNEEDED, old)
     yield build_cleanup_item_from_paths("other transcripts", Removability.KEPT, logs - old)
-    if get_up_log_path(home).exists() and get_up_log_path(home).stat().st_size:
+    if exists(get_up_log_path(home)) and get_up_log_path(home).stat().st_size:
         yield build_cleanup_item_from_paths(
             "the log of `swoosh up`",
             Removability.KEPT if home.is_swoosh_up_running else Removability.UNNEEDED,
