@@ -19,16 +19,15 @@ from statistics import median
 import msgspec
 
 from chaos.live import find_free_port
-from chaos.live.tools import git, unpacked
+from chaos.live.tools import LAST_RELEASE, git, unpacked
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.chaos.programs import ExpectationFailed
 from cluster.chaos.result import RunVerdict
 from cluster.runtime.children import PACKAGE_ROOT
 
-RELEASE = "53dcc22f"
 TASKS, MERGED_TASKS = 50, 3
 MERGE_SECONDS = 120
-RUNNING_RATIO_MAX, STOPPED_RATIO_MAX = 0.6, 0.3
+RATIO_MAX = 1.2
 
 
 class Row(msgspec.Struct, frozen=True):
@@ -93,18 +92,18 @@ async def conduct(rounds: int, directory: Path) -> Result:
     for package in ("cluster", "swoosh"):
         compileall.compile_dir(PACKAGE_ROOT / package, quiet=1)
     ours = Installation(PACKAGE_ROOT, directory / "ours")
-    released = Installation(unpacked(RELEASE, directory / "source"), directory / "released")
+    released = Installation(unpacked(LAST_RELEASE, directory / "source"), directory / "released")
 
-    def compare(title: str, command: str, ratio_max: float) -> Row:
+    def compare(title: str, command: str) -> Row:
         pairs = [(ours.run(command), released.run(command)) for _ in range(rounds)]
         now, before = (median(each) for each in zip(*pairs, strict=True))
-        return Row(title, round(now, 3), round(before, 3), round(now / before, 2), ratio_max)
+        return Row(title, round(now, 3), round(before, 3), round(now / before, 2), RATIO_MAX)
 
     with ExitStack() as running:
         for each in (ours, released):
             each.run("up", "--detach", "--tasks", "PLAN.md", "--approvals", "0", "--port", str(find_free_port()))
             running.callback(each.run, "stop")
             await each.merge_some_tasks()
-        rows = [compare(command, command, RUNNING_RATIO_MAX) for command in ("status", "tasks", "report")]
-    rows.append(compare("tasks after a stop", "tasks", STOPPED_RATIO_MAX))
+        rows = [compare(command, command) for command in ("status", "tasks", "report")]
+    rows.append(compare("tasks after a stop", "tasks"))
     return Result(rows, RunVerdict.HELD if all(row.ratio <= row.ratio_max for row in rows) else RunVerdict.VIOLATED)

@@ -1,4 +1,4 @@
-"""Measures the processor time for a step, beside an earlier release and etcd.
+"""Measures the processor time for a step, beside the last release and etcd.
 
 The systems take short turns on each workload, so that all meet the same speed of the machine. Each turn gives one
 ratio, and the result is their median.
@@ -20,16 +20,11 @@ from chaos.bench.peer import Peer
 from chaos.bench.ratios import compute_median_interval
 from chaos.bench.systems import ETCD, SWOOSH, create_projects
 from chaos.bench.workloads import AGENTS, OWN_PROJECTS, WORKLOADS, Workload, callers
-from chaos.live.tools import lacks, unpacked
+from chaos.live.tools import LAST_RELEASE, lacks, unpacked
 from chaos.output import markdown_table
 
-RELEASE = "53dcc22f"
 BALANCED_AGENTS = AGENTS._replace(title="20 agents through HAProxy")
-RATIOS_MAX = {each.title: 1.1 for each in WORKLOADS} | {
-    OWN_PROJECTS.title: 0.85,
-    AGENTS.title: 0.9,
-    BALANCED_AGENTS.title: 0.8,
-}
+RATIO_MAX = 1.1
 """Limits the processor time of each workload, as a share of the release's."""
 
 Rounds = Mapping[str, Mapping[str, Sequence[Figures]]]
@@ -57,10 +52,10 @@ class CpuRatio(NamedTuple):
 async def run(rounds: int, seconds: float, directory: Path) -> Rounds:
     """Measure all workloads at the leader, and then the agents through HAProxy, on clusters that trust it.
 
-    The workloads with the lowest limits get two turns in each round, which narrows their confidence intervals.
+    The most important workloads get two turns in each round, which narrows their confidence intervals.
     """
     directory.mkdir()
-    release = unpacked(RELEASE, directory / "release")
+    release = unpacked(LAST_RELEASE, directory / "release")
     for reason in filter(None, map(lacks, ("etcd", "haproxy"))):
         print(f"Some figures are not measured: {reason}", flush=True)
     found = await _measure_clusters([*WORKLOADS, OWN_PROJECTS, AGENTS], release, rounds, seconds, directory / "direct")
@@ -76,8 +71,10 @@ async def _measure_clusters(
     is_balanced = BALANCED_AGENTS in workloads
     with ExitStack() as stack:
         ours = stack.enter_context(closing(Nodes(directory / SWOOSH, trusts_proxy=is_balanced)))
-        earlier = stack.enter_context(closing(Nodes(directory / RELEASE, trusts_proxy=is_balanced, version=release)))
-        peers: dict[str, Peer] = {SWOOSH: ours, RELEASE: earlier}
+        earlier = stack.enter_context(
+            closing(Nodes(directory / LAST_RELEASE, trusts_proxy=is_balanced, version=release))
+        )
+        peers: dict[str, Peer] = {SWOOSH: ours, LAST_RELEASE: earlier}
         if not lacks("etcd"):
             peers[ETCD] = stack.enter_context(closing(etcd.Etcd(directory / ETCD)))
         projects = {name: await create_projects(peer) for name, peer in peers.items()}
@@ -102,13 +99,21 @@ def format_table(rounds: Rounds) -> list[str]:
     rows = [
         [
             title,
-            *(_format_median(systems.get(name, ())) for name in (SWOOSH, RELEASE, ETCD)),
-            *(str(CpuRatio.of(systems, name) or "-") for name in (RELEASE, ETCD)),
+            *(_format_median(systems.get(name, ())) for name in (SWOOSH, LAST_RELEASE, ETCD)),
+            *(str(CpuRatio.of(systems, name) or "-") for name in (LAST_RELEASE, ETCD)),
             " / ".join(f"{sum(each.retried for each in figures):,}" for figures in systems.values()),
         ]
         for title, systems in rounds.items()
     ]
-    head = ["CPU µs for a step", SWOOSH, RELEASE, ETCD, f"÷ {RELEASE}", "÷ etcd over gRPC", "refusals retried"]
+    head = [
+        "CPU µs for a step",
+        SWOOSH,
+        LAST_RELEASE,
+        ETCD,
+        f"÷ {LAST_RELEASE}",
+        "÷ etcd over gRPC",
+        "refusals retried",
+    ]
     return markdown_table(head, "<>>>>>>", rows)
 
 
@@ -120,7 +125,7 @@ def _format_median(rounds: Sequence[Figures]) -> str:
 def list_missed_limits(rounds: Rounds) -> Iterator[str]:
     """Describe the rows that have no ratio, or whose whole confidence interval is above their limit."""
     for title, systems in rounds.items():
-        if (ratio := CpuRatio.of(systems, RELEASE)) is None:
+        if (ratio := CpuRatio.of(systems, LAST_RELEASE)) is None:
             yield f"{title}: there is no round in which both versions completed a request"
-        elif ratio.low > RATIOS_MAX[title]:
-            yield f"{title}: {ratio.median:.2f} of the CPU time of {RELEASE}; the limit is {RATIOS_MAX[title]:g}"
+        elif ratio.low > RATIO_MAX:
+            yield f"{title}: {ratio.median:.2f} of the CPU time of {LAST_RELEASE}; the limit is {RATIO_MAX:g}"

@@ -18,6 +18,9 @@ SOURCES = {
 }
 """Where a program comes from, if not from the Debian package of its name."""
 
+LAST_RELEASE = "28e94203"
+"""The commit with which the benchmarks and `make compare-rules` compare the working tree."""
+
 
 def lacks(program: str) -> str:
     """Why a program cannot be started here; empty where it can."""

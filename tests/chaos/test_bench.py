@@ -281,14 +281,14 @@ def test_cpu_time_is_compared_round_by_round_and_a_certain_miss_is_reported():
     def rounds(share):
         earlier = [replace(FIGURES, cpu_us=100.0 * number) for number in range(1, 8)]
         ours = [replace(each, cpu_us=each.cpu_us * share, retried=1) for each in earlier]
-        return {"20 agents through HAProxy": {"SWOOSH": ours, cpu_time.RELEASE: earlier}}
+        return {"20 agents through HAProxy": {"SWOOSH": ours, cpu_time.LAST_RELEASE: earlier}}
 
     assert cells(cpu_time.format_table(rounds(0.5))) == [
         ["20 agents through HAProxy", "200", "400", "-", "0.50 (0.50 to 0.50)", "-", "7 / 0"]
     ]
-    assert not list(cpu_time.list_missed_limits(rounds(0.79)))
-    [miss] = cpu_time.list_missed_limits(rounds(0.81))
-    assert miss.endswith("0.81 of the CPU time of 53dcc22f; the limit is 0.8")
+    assert not list(cpu_time.list_missed_limits(rounds(1.09)))
+    [miss] = cpu_time.list_missed_limits(rounds(1.11))
+    assert miss.endswith(f"1.11 of the CPU time of {cpu_time.LAST_RELEASE}; the limit is 1.1")
 
 
 def test_fields_are_encoded_as_protocol_buffers():

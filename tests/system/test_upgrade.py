@@ -1,4 +1,4 @@
-"""Real nodes of the last release get a version with another statechart, one by one and under load.
+"""Real nodes of an old release get a version with another statechart, one by one and under load.
 
 No call fails, and all nodes agree. The old version runs with today's packages.
 """
@@ -29,14 +29,14 @@ from swoosh.genesis import Genesis
 from tests.system.conftest import Found
 
 CLIENTS = 4
-LAST_RELEASE = "595a86e"
+OLD_RELEASE = "595a86e"
 
 
 @pytest.fixture
 def old(tmp_path: Path) -> Path:
-    """The folder of the last release."""
+    """The folder of an old release."""
     try:
-        return unpacked(LAST_RELEASE, tmp_path / "old")
+        return unpacked(OLD_RELEASE, tmp_path / "old")
     except UnsupportedOnMachine as reason:
         pytest.skip(str(reason))
 
@@ -109,7 +109,7 @@ async def test_nodes_get_another_statechart_one_by_one(found: Found, old: Path, 
         await replace(cluster, first, new)
         await replace(cluster, first, old)  # until the activation there is a way back
         await replace(cluster, first, new)
-        assert await cluster.wait_until_ready() != first, "a leader of the last release knows no turns"
+        assert await cluster.wait_until_ready() != first, "a leader of an old release knows no turns"
         assert {type(outcome) for outcome in await share_a_project(cluster, first)} == {Accepted}
         await replace(cluster, second, new)
         refused = await upgrade(cluster, new, "activate")

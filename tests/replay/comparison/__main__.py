@@ -10,12 +10,12 @@ from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from chaos.live.tools import LAST_RELEASE
 from tests.replay.comparison.logs import SAMPLE, Log, Result, first_difference, read_logs, write_logs
 
-LAST_RELEASE = "53dcc22f"
 ROOT = Path(__file__).parents[3]
 _LOGS_PER_FILE = 20
-_SAMPLE_SEEDS, _SAMPLE_STEPS = 25, 500
+_SAMPLE_SEEDS, _SAMPLE_STEPS = 28, 500
 """The sample has the start of one log for each of the generator's subjects."""
 
 

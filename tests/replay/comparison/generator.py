@@ -43,6 +43,10 @@ from tests.replay.comparison.random_inputs import (
 STEPS = 1_000
 """The number of entries in each log."""
 
+_CYCLE_STEPS = (
+    "ENVIRONMENT_TRIAL_RECORDED CYCLE_PLAN_LOCKED CYCLE_REVIEW_OPENED CYCLE_WORK_ACCEPTED CYCLE_SUBMITTED CYCLE_ENDED "
+    "TASK_DONE TASK_JUDGED TASK_MERGED"
+)
 _SUBJECTS = (
     *["tasks"] * 5,
     "TASK_RETURNED TASK_RENEWED TASK_DONE TASK_DONE_LATE TASK_ATTEMPT_RECORDED TASK_ANSWERED TASK_SENT_BACK "
@@ -70,6 +74,9 @@ _SUBJECTS = (
     "license boot retention lifecycle meta",
     "flags settings members chart ledgers rollout identities",
     "identities",
+    "RESULTS_REMOVED RETENTION_SET TIME_GAPS_ACCEPTED EXECUTION_TASK_COMPLETED EXECUTION_NEXT_WINDOW",
+    _CYCLE_STEPS,
+    f"{_CYCLE_STEPS} TASK_RETURNED COUNCIL_SEAT_CLAIMED COUNCIL_MEMBER_EJECTED CYCLE_INTERRUPTED",
 )
 """What a log favours: a random part of the transitions of some regions, or certain transitions."""
 _SMALL_LIMITS = {
@@ -88,6 +95,7 @@ _WEIGHTS = {
     **dict.fromkeys(("AGENTS_PAUSED", "TASK_DROPPED", "EXECUTION_PLAN_CHANGED", "TASKS_CONFIGURED"), 0.3),
     **dict.fromkeys(("BUDGETS_SET", "TASK_DELIVERY_SET", "TARGET_RESET", "CHECK_STARTED"), 0.4),
     **dict.fromkeys(("PROJECT_CLOSED", "BOOT_LICENSE_FAILED", "POLICY_BLOCK_CONFIRMED"), 0.2),
+    **dict.fromkeys(("ENVIRONMENT_TRIAL_RECORDED", "TIME_GAPS_ACCEPTED", "COUNCIL_BOARD_SET"), 0.1),
     "CHART_ACTIVATED": 0.0,
 }
 _BOARD_NEEDS = ("TASKS_ADDED", "TASK_CLAIMED", "TASK_REOPENED", "AGENTS_RESUMED")
@@ -149,7 +157,7 @@ class _Recorder(Solo):
             self.names[name] = self.principals[name] = name
 
     def item(self, sent: Mapping[str, Any], signed_by: str | None = None) -> ProposalItem:
-        votes = quorum.votes_in(sent["transition"], sent["inputs"], self.machine.cluster_id, sent["project"])
+        votes = quorum.extract_votes(sent["transition"], sent["inputs"], self.machine.cluster_id, sent["project"])
         voters = tuple(sorted({vote.voter for vote in votes}))
         return ProposalItem(
             canonical.encode({**sent, "signature": SIGNATURE}), sent["signer"] not in self.names, voters
@@ -158,7 +166,7 @@ class _Recorder(Solo):
     def accepts(self, item: ProposalItem) -> bool:
         """Say whether the proposal would be accepted, without applying it."""
         place = Place(self.machine.position.index + 1, TERM, self.now_ms * 1000)
-        return isinstance(self.machine.pending.open().judge(place, item)[0], Accepted)
+        return isinstance(self.machine.pending.create_top_overlay().evaluate_item(place, item)[0], Accepted)
 
     def feed(self, index: int, term: int, data: bytes) -> Applied:
         applied = super().feed(index, term, data)
@@ -174,20 +182,21 @@ class _Generator:
     def __init__(self, seed: int) -> None:
         self.rng = rng = Random(seed)
         self.subject = _SUBJECTS[seed % len(_SUBJECTS)].split()
-        self.rows = list(released_charts()[max(released_charts())].transitions())
+        self.rows = list(released_charts()[max(released_charts())].iter_transitions())
         self.regions = {row.region for row in self.rows if row.name in self.subject or row.region in self.subject}
-        versions = sorted(released_charts())
-        usable = [each for each in versions if each >= 3 or "tasks" not in self.regions]
+        self.has_board_council = "CYCLE_PLAN_LOCKED" in self.subject
+        oldest = 7 if self.has_board_council or "results" in self.regions else 3 if "tasks" in self.regions else 1
+        usable = [each for each in sorted(released_charts()) if each >= oldest]
         first = rng.choice([*usable, *usable[-2:] * 2, usable[-1]] if "tasks" in self.regions else usable)
         source = rng.choice(("always_open", "always_open", "tidal", "backbeat"))
         small_limits = {name: value for name, value in _SMALL_LIMITS.items() if seed % 3 == 0 and rng.random() < 0.8}
         self.setup = Setup(seed, first, rng.choice((1, 3, 3)), {"window_source": source}, small_limits)
         self.solo = _Recorder(self.setup)
         self.solo.project = rng.choice(("default", "atlas", "atlas"))
-        self.upgrade_chance = rng.choice((0, 0.002, 0.005, 0.03))
+        self.upgrade_chance = rng.choice((0, 0.002, 0.005, 0.03)) if len(usable) > 1 else 0
         self.likely_actor_chance = rng.choice((0.9, 0.9, 0.9, 0.4))
         self.detail = rng.choice((0.15, 0.3, 0.5, 0.7))
-        self.seats = rng.randrange(1, 4)
+        self.seats = rng.randrange(2 if self.has_board_council else 1, 4)
         self.open_tasks_max = rng.choice((1, 2, 4, 8))
         self.weights = self._weights(rng.choice((0.4, 0.7, 1.0, 4.0)))
 
@@ -199,6 +208,8 @@ class _Generator:
             is_drawn = row.region in self.subject and self.rng.random() < share * weight
             is_favoured = is_drawn or row.name in (*self.subject, *_BOARD_NEEDS)
             weights[row.name] = weight * (0.002 if row.region not in self.regions else 1 if is_favoured else 0.02)
+        if self.has_board_council:  # these would leave a cycle no time to merge anything
+            weights |= {"TASK_REOPENED": 0.1, "COUNCIL_MEMBER_EJECTED": weights["COUNCIL_MEMBER_EJECTED"] / 20}
         total = sum(weights.values())
         return {name: weight + total * _SIDE_STEPS.get(name, 0) / 2 for name, weight in weights.items()}
 
@@ -225,6 +236,8 @@ class _Generator:
             self._propose_named("BOOT_LICENSE_FAILED")
         elif regions.meta.phase == "ABSENT" and rng.random() < 0.7:
             self._propose_named("PROJECT_CREATED")
+        elif self.has_board_council and not is_halted and (step := self._find_council_step()) and rng.random() < 0.5:
+            self._propose_named(step)
         elif rng.random() < (0.6 if is_halted or is_unready else 0.25 if is_council else 0):
             with suppress(AssertionError, KeyError):  # it knows no way on from some states
                 steer.step(solo, seats=self.seats)
@@ -232,6 +245,18 @@ class _Generator:
             self._report_fact()
         else:
             self._propose(*self._choose())
+
+    def _find_council_step(self) -> str | None:
+        """Return a step that a council on the board needs now, and that ``steer`` does not take."""
+        council, execution = self.solo.regions().council, self.solo.regions().execution
+        if not council.board:
+            return "COUNCIL_BOARD_SET"
+        if council.phase == "PLAN_ROLES":
+            return "COUNCIL_PROFILES_LOADED"
+        if council.phase == "READY" or execution.phase == "IDLE":
+            return None
+        election = ("COUNCIL_ROLE_CLAIMED", "COUNCIL_QUORUM_CERT")
+        return self.rng.choice(election) if council.phase == "ELECT" else "COUNCIL_TOOLING_SYNCED"
 
     def _change_chart(self) -> None:
         """Activate another statechart. It is mostly a later one, but the rules also accept an earlier one."""
@@ -276,7 +301,7 @@ class _Generator:
     def _choose(self) -> tuple[Transition, str]:
         """Choose a transition, and the task that it is about. Most choices suit the present state."""
         rng, regions = self.rng, self.solo.regions()
-        rows = list(self.solo.chart.transitions())
+        rows = list(self.solo.chart.iter_transitions())
         tasks = dict(regions.tasks.entries.entries())
         is_full = regions.tasks.unfinished_count >= self.open_tasks_max
         for row in rng.choices(rows, [self.weights[each.name] for each in rows], k=30):
@@ -298,7 +323,7 @@ class _Generator:
         return rows[0], "unknown"
 
     def _propose_named(self, transition: str) -> None:
-        if row := self.solo.chart.project.resolve(transition):
+        if row := self.solo.chart.project.find_transition(transition):
             self._propose(row, "unknown")
 
     def _propose(self, row: Transition, task: str) -> None:
@@ -307,7 +332,8 @@ class _Generator:
         with suppress(AssertionError):
             if row.window and rng.random() < 0.9:
                 steer.await_window(solo, row.window)
-        window = steer.await_next_window(solo) if row.name == "EXECUTION_NEXT_WINDOW" and rng.random() < 0.7 else None
+        ends_cycle = row.name in ("EXECUTION_NEXT_WINDOW", "CYCLE_ENDED")
+        window = steer.await_next_window(solo) if ends_cycle and rng.random() < 0.7 else None
         is_careless = rng.random() < (0.06 if row.region == "tasks" else 0.2)
         keeps_refusal = is_careless or rng.random() < 0.25
         for _ in range(3):
@@ -322,7 +348,7 @@ class _Generator:
         """Make inputs. Careless ones are often malformed, or are those of another statechart."""
         rng, kind = self.rng, INPUTS[row.inputs]
         if is_careless and rng.random() < 0.15:
-            others = [each for chart in released_charts().values() for each in chart.transitions()]
+            others = [each for chart in released_charts().values() for each in chart.iter_transitions()]
             kind = INPUTS[rng.choice([each.inputs for each in others if each.name == row.name])]
         for _ in range(1 if is_careless and rng.random() < 0.5 else 8):
             maker = RandomInputs(self.solo, rng, row.name, task, self.detail)
@@ -359,7 +385,8 @@ class _Generator:
             return [each.owner for each in (task.attempts or ())[-2:]]
         if planned and transition in _BY_PLAN_OWNER:
             return [each for each in (planned.owner, planned.last_owner) if each]
-        if transition in ("EXECUTION_TASK_CLAIMED", "EXECUTION_APPROVAL_RECORDED"):
+        needs_seat = regions.council.board and transition in ("TASK_CLAIMED", "TASK_JUDGED")
+        if needs_seat or transition in ("EXECUTION_TASK_CLAIMED", "EXECUTION_APPROVAL_RECORDED"):
             return [each.principal for each in regions.council.members]
         return []
 

@@ -23,7 +23,7 @@ DAY_MS = 86_400_000
 COMMITS = tuple(digit * 40 for digit in "123456")
 HASHES = tuple(f"sha256-{digit * 64}" for digit in "abc")
 SIGNATURE = "5" * 128
-SPARE_KEYS = tuple(principal.name_of(key_of(f"spare-{n}").public_key().public_bytes_raw()) for n in range(60))
+SPARE_KEYS = tuple(principal.format_principal(key_of(f"spare-{n}").public_key().public_bytes_raw()) for n in range(60))
 CALLERS = ("whoosh:ada", "whoosh:bo", "whoosh:c d")
 SEVERITIES = ("low", "medium", "high", "critical", "quarantine", "quarantine")
 _TEXTS = ("one", "two", "three", "long " * 70)
@@ -31,6 +31,7 @@ _NODES = tuple(f"n{number}" for number in range(1, 10))
 _MALFORMED = ("x" * 5_000, -1, 2**40, None, [], {}, True)
 _WORDS: dict[str, tuple[Any, ...]] = {
     "action": tuple(state.SteeringAction),
+    "brief_owner": ("", *ROLES[:2]),
     "caches": (".cache", "build/out", "../out"),
     "change": ("c" * 64, "d" * 64),
     "check": ("make", "make test", ""),
@@ -165,7 +166,7 @@ class RandomInputs:
 
     def _field(self, parent: str, name: str) -> Any:
         """Return a value for the field ``name`` inside the field ``parent``, or None if any value will do."""
-        row = self.solo.chart.project.resolve(self.transition)
+        row = self.solo.chart.project.find_transition(self.transition)
         on_board = row is not None and row.region == "tasks"
         value = self._board_field(parent, name) if on_board else self._other_field(parent, name)
         return self.rng.choice(_WORDS[name]) if value is None and name in _WORDS else value
@@ -301,6 +302,10 @@ class RandomInputs:
                 return new if step.endswith("REQUESTED") else self._mostly(requested, new) or new
             case _, _, "task":
                 return self.task
+            case "RESULTS_REMOVED", _, "tasks":
+                return self._mostly(self.one_of(regions.results.entries), "unknown")
+            case _, _, "cycle":
+                return self._mostly(regions.cycle, 1, 9)
             case _, _, "tasks":
                 return self._mostly(self.one_of(regions.execution.tasks), "unknown")
             case "IDENTITY_REVOKED", _, "principal":
@@ -340,11 +345,23 @@ class RandomInputs:
             case "COUNCIL_PROFILES_LOADED":
                 return self._election_rules()
             case "COUNCIL_QUORUM_CERT":
-                return self._votes(quorum.APPROVE)
+                return self._votes(quorum.APPROVE_MOTION)
             case "COUNCIL_MEMBER_EJECTED":
-                return self._votes(quorum.EJECT + sent["role"])
+                return self._votes(quorum.EJECT_MOTION_PREFIX + sent["role"])
             case "COUNCIL_REELECTION_CALLED":
-                return self._votes(quorum.REELECT)
+                return self._votes(quorum.REELECT_MOTION)
+            case "COUNCIL_TOOLING_SYNCED" if regions.council.board:
+                return {"pins": {}}
+            case "ENVIRONMENT_TRIAL_RECORDED":
+                return {"setup": regions.tasks.rules.setup or "", "passed": True}
+            case "CYCLE_PLAN_LOCKED":
+                chances = {"OPEN": 0.6, "CLAIMED": 1, "DONE": 1}
+                tasks = regions.tasks.entries.entries()
+                return {"tasks": [name for name, task in tasks if rng.random() < chances.get(task.state, 0)]}
+            case "CYCLE_WORK_ACCEPTED":
+                done = [(name, task) for name, task in regions.tasks.entries.entries() if task.state == "DONE"]
+                work = [{"task": name, "commit": task.commit or task.evidence} for name, task in done]
+                return {"submissions": [each for each in work if rng.random() < 0.7]}
             case "POLICY_QUARANTINE_RELEASED":
                 return {
                     "findings": [{"rule": each.rule, "location": each.location} for each in regions.policy.findings]
@@ -391,6 +408,8 @@ class RandomInputs:
         unrevoked = [key for key in valid if not self.cluster.identities.entries[key].revoked]
         electors = unrevoked if self.rng.random() < 0.8 else [self.solo.principals[name] for name in ELECTORS]
         rules = {"electorate": electors, "threshold": quorum.majority(len(electors))}
+        if council.board:  # only a council that the nodes elect offers its seats
+            return rules | {"roles": list(ROLES[:2]), "formation": {"optional_roles": ["docs"]}}
         if council.planned_roles and self.rng.random() < 0.5:
             return rules | {"roles": list(council.planned_roles), "formation": None}
         return rules | {"roles": list(ROLES[: self.rng.randrange(1, 4)])}
@@ -402,7 +421,7 @@ class RandomInputs:
             for role, claim in council.claims.items()
             if claim.principal not in identities or not identities[claim.principal].revoked
         ]
-        members = quorum.member_set_hash(claims) if motion == quorum.APPROVE else council.member_set_hash
+        members = quorum.member_set_hash(claims) if motion == quorum.APPROVE_MOTION else council.member_set_hash
         voters = [each for each in council.electorate if self.rng.random() < 0.8]
         votes = [{"voter": voter, "vote": motion, "signature": SIGNATURE} for voter in voters]
         return {"member_set_hash": members, "votes": votes}
