@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import sqlite3
+import weakref
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
@@ -62,7 +63,9 @@ class WhooshDatabase:
 
     def __init__(self, path: str, roles: tuple[str, ...]) -> None:
         self._roles = roles
-        self.database = sqlite3.connect(path, isolation_level=None)
+        # The connection is closed with this object, by whichever thread collects it.
+        self.database = sqlite3.connect(path, isolation_level=None, check_same_thread=False)
+        weakref.finalize(self, self.database.close)
         self.database.row_factory = sqlite3.Row
         self.database.executescript(SCHEMA_SQL)
 

@@ -10,7 +10,7 @@ response to the offer is not used.
 Agents that register report their own addresses. So an address is parsed and rebuilt before it is used, and
 `OutboundRules` permit only those that match the operator's patterns or were discovered.
 
-When the fact that records an agent is about to expire, it is renewed if the agent's ``/health`` responds. This module
+When the fact that records an agent is about to expire, it is renewed if the agent passes a health check. This module
 must never keep anything that the next leader would miss: a new leader invites all agents again.
 """
 
@@ -18,7 +18,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import islice
 from typing import Any, NamedTuple
@@ -65,7 +65,9 @@ HEALTH_CHECKS_PER_LIFETIME = 20
 Checks are made only in the last third of the lifetime, which still leaves enough checks to tolerate a lost response.
 """
 ROLE_CLAIMED_TRANSITION = "COUNCIL_ROLE_CLAIMED"
-OPPORTUNITY, HEALTH = "/api/v1/opportunities/council", "/health"
+OPPORTUNITY = "/api/v1/opportunities/council"
+HEALTH_PATHS = ("/health", "/api/health")
+"""An agent is healthy if one of these routes responds with success. CHORUS has only the second."""
 
 _JSON_HEADERS = {"Content-Type": "application/json", "Accept": "application/json"}
 _log = structlog.get_logger(__name__)
@@ -251,13 +253,13 @@ class AgentInviter:
     async def _send_offer(self, forming: FormingCouncil, agent: str, endpoint: str) -> float:
         """Send an agent the offer to join a council. Return the seconds until the offer is repeated."""
         offer, _ = self._redact(build_council_offer(forming, self._whoosh.profiles))
-        await self._send_request(agent, "POST", endpoint, OPPORTUNITY, msgspec.json.encode(offer), forming.project.id)
+        await self._send_request(agent, "POST", endpoint, [OPPORTUNITY], msgspec.json.encode(offer), forming.project.id)
         return self._whoosh.rebroadcast_seconds
 
     async def _renew_fact_if_agent_healthy(self, leadership: LeaderTermContext, agent: str) -> float:
         """Check an agent's health, and renew its fact if it responds. Return the seconds until the next check."""
         fact = leadership.registry.get_newest_fact("agent", agent)
-        if fact is not None and await self._send_request(agent, "GET", fact.body["endpoint"], HEALTH):
+        if fact is not None and await self._send_request(agent, "GET", fact.body["endpoint"], HEALTH_PATHS):
             # A newer fact may have arrived during the request.
             latest = leadership.registry.get_newest_fact("agent", agent) or fact
             answer = await leadership.record_fact_if_changed_or_due(
@@ -268,12 +270,22 @@ class AgentInviter:
         return max(1.0, self._whoosh.agent_seconds / HEALTH_CHECKS_PER_LIFETIME)
 
     async def _send_request(
-        self, agent: str, method: str, endpoint: str, path: str, body: bytes | None = None, project: str | None = None
+        self,
+        agent: str,
+        method: str,
+        endpoint: str,
+        paths: Sequence[str],
+        body: bytes | None = None,
+        project: str | None = None,
     ) -> bool:
-        """Send an HTTP request to an agent. Return whether the agent responded with success or said that it is busy."""
+        """Send an HTTP request to an agent. Return whether the agent responded with success or said that it is busy.
+
+        If the agent refuses one of ``paths`` with a client error, try the next.
+        """
         base = parse_base_url(endpoint)
         if base is None:
             return self._record_failure(agent, "blocked", f"its endpoint {endpoint[:120]!r} is not http(s)://host:port")
+        path, *fallbacks = paths
         call = OutboundCall(self.name, method, base + path, body, _JSON_HEADERS, project, TIMEOUT_SECONDS)
         try:
             reply = await self._outside.send_request(call)
@@ -283,6 +295,8 @@ class AgentInviter:
             return self._record_failure(agent, "blocked", str(error))
         except UnreachableError as error:
             return self._record_failure(agent, "failed", str(error))
+        if fallbacks and 400 <= reply.status < 500:
+            return await self._send_request(agent, method, endpoint, fallbacks, body, project)
         if not 200 <= reply.status < 300:
             excerpt = " ".join(sanitize_text(reply.body[:120].decode("utf-8", "replace")).split())
             return self._record_failure(agent, "failed", f"{base}{path} answers {reply.status} {excerpt}".strip())

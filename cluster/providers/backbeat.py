@@ -418,7 +418,7 @@ def build_backbeat_status(
 
     ``tally`` counts the projects by activity. The status's state is the most frequent activity among the projects in
     execution, and its notes list all counts. Its hybrid logical clock value directly follows the frame's value. The
-    wall-clock part of that value, 16 bits whose meaning is not documented, is copied from the frame.
+    wall-clock part of that value is copied from the frame.
     """
     busy = [activity for activity in ACTIVITIES if tally.get(activity)]
     main_activity = max(busy, key=lambda activity: tally[activity]) if busy else "idle"

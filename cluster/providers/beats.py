@@ -5,6 +5,9 @@ since its schema names more fields than this module defines. Everything that the
 numbers that a fact cannot hold (above 2^53 - 1 in magnitude). The bodies of facts hold integers only, so tempo is in
 thousandths of a beat per minute, and times are in milliseconds.
 
+BACKBEAT's implementation notes differ from its schemas: the clock begins with Unix milliseconds, and the phase
+`execute` is called `work`. Both forms are accepted.
+
 The module `backbeat` decides what to do with a message that is new, old or from another cluster.
 """
 
@@ -32,7 +35,7 @@ CLUSTER_NAME_PATTERN = r"^[a-zA-Z0-9_-]{1,64}\Z"
 AGENT_NAME_PATTERN = r"^[a-zA-Z0-9_:-]{1,128}\Z"
 BeatIndex = Annotated[int, Meta(ge=0, le=INTEGER_MAX)]
 Count = Annotated[int, Meta(ge=0, le=INTEGER_MAX)]
-Hlc = Annotated[str, Meta(pattern=r"^[0-9a-fA-F]{4}(:[0-9a-fA-F]{4}){2}\Z")]
+Hlc = Annotated[str, Meta(pattern=r"^[0-9a-fA-F]{4,16}(:[0-9a-fA-F]{1,16}){2}\Z")]
 WindowId = Annotated[str, Meta(pattern=r"^[0-9a-fA-F]{32}\Z")]
 
 
@@ -55,6 +58,8 @@ class BeatFrame(
     metadata: dict[str, Any] = {}
 
     def __post_init__(self) -> None:
+        if self.phase == "work":
+            msgspec.structs.force_setattr(self, "phase", "execute")
         if self.phase not in BEAT_PHASES:
             raise ValueError(f"phase: expected one of {', '.join(BEAT_PHASES)}, got {self.phase[:20]!r}")
         if not math.isclose(self.tempo_bpm * 10, round(self.tempo_bpm * 10), rel_tol=0, abs_tol=1e-9):

@@ -93,9 +93,22 @@ def sort_brief_owner_first(profiles: Iterable[RoleProfile]) -> list[RoleProfile]
     return sorted(profiles, key=lambda profile: not profile.default_brief_owner)
 
 
-class _RoleFileEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Holds one role as it is written in the role file. ``skills`` means the same as ``capabilities``."""
+class _RoleDefaults(msgspec.Struct, frozen=True):
+    """Holds a role's ``defaults`` in CHORUS's format. The other defaults, such as its models, concern only agents."""
 
+    capabilities: _NameList | None = None
+
+
+class _RoleFileEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Holds one role as it is written in the role file. ``skills`` means the same as ``capabilities``.
+
+    The first four fields are CHORUS's. Its agents read ``tags`` and ``system_prompt`` from their own copy of the file.
+    """
+
+    name: _Name = ""
+    tags: tuple[str, ...] | None = None
+    system_prompt: str | None = None
+    defaults: _RoleDefaults | None = None
     display_name: _Name = ""
     description: Annotated[str, Meta(max_length=limits.TEXT_CHARS_MAX)] = ""
     prompt_key: _Name = ""
@@ -112,9 +125,17 @@ class _RoleFileEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def to_profile(self, name: str) -> RoleProfile:
         """Convert this entry to the profile of the role with the given name."""
-        members = {**msgspec.structs.asdict(self), "capabilities": self.capabilities or self.skills or ()}
-        del members["skills"]
-        return RoleProfile(name, **members)
+        return RoleProfile(
+            role_name=name,
+            display_name=self.display_name or self.name,
+            description=self.description,
+            prompt_key=self.prompt_key,
+            prompt_pack=self.prompt_pack,
+            capabilities=self.capabilities or self.skills or (self.defaults or _RoleDefaults()).capabilities or (),
+            brief_routing_hint=self.brief_routing_hint,
+            default_brief_owner=self.default_brief_owner,
+            core=self.core,
+        )
 
 
 def parse_role_profiles(content: bytes) -> Mapping[str, RoleProfile]:

@@ -42,6 +42,7 @@ class BackbeatSimulationSettings(NamedTuple):
     ``loss``, ``twice`` and ``disorder`` are the shares of frames, from 0 to 1, that are never sent, sent again, and
     sent after the next frame. ``jitter`` is the largest delay of a frame, as a share of its phase. The tempo changes
     every ``tempo_every`` beats. At beat ``restart_at``, the beat count starts again. For these two, 0 means never.
+    With ``unix_clock``, frames follow BACKBEAT's implementation notes instead of its schema.
     """
 
     cluster: str = "lab"
@@ -54,6 +55,7 @@ class BackbeatSimulationSettings(NamedTuple):
     disorder: float = 0.0
     tempo_every: int = 0
     restart_at: int = 0
+    unix_clock: bool = False
 
 
 class BeatPhase(NamedTuple):
@@ -130,7 +132,10 @@ def schedule_frames_and_reports(
         last = span
         for at_ms in _pick_random_send_times(score, span, entropy):
             heapq.heappush(
-                waiting, ScheduledMessage(at_ms, next(numbers), "beat", build_beat_frame(score.cluster, span))
+                waiting,
+                ScheduledMessage(
+                    at_ms, next(numbers), "beat", build_beat_frame(score.cluster, span, unix_clock=score.unix_clock)
+                ),
             )
     while waiting:
         yield heapq.heappop(waiting)
@@ -153,15 +158,16 @@ def _pick_random_send_times(score: BackbeatSimulationSettings, span: BeatPhase, 
     return [*times, at_ms + int(gap * 2 * length_ms)] if again < score.twice else times
 
 
-def build_beat_frame(cluster: str, span: BeatPhase) -> dict[str, Any]:
+def build_beat_frame(cluster: str, span: BeatPhase, *, unix_clock: bool = False) -> dict[str, Any]:
     """Build the BACKBEAT beat frame (message type INT-A) that announces the phase ``span``."""
+    wall = span.from_ms if unix_clock else span.from_ms // 1000 & 0xFFFF
     return {
         "type": "backbeat.beatframe.v1",
         "cluster_id": cluster,
         "beat_index": span.beat,
         "downbeat": span.downbeat,
-        "phase": span.phase,
-        "hlc": f"{span.from_ms // 1000 & 0xFFFF:04x}:{BEAT_PHASES.index(span.phase):04x}:0001",
+        "phase": "work" if unix_clock and span.phase == "execute" else span.phase,
+        "hlc": f"{wall:04x}:{BEAT_PHASES.index(span.phase):04x}:0001",
         "deadline_at": format_timestamp(span.to_ms),
         "tempo_bpm": span.tempo_bpm,
         "window_id": span.window,
@@ -313,6 +319,7 @@ def _report_phases_to_callback(
     "--tempo-every", default=0, show_default=True, help="Beats from one change of tempo to the next; 0: none."
 )
 @click.option("--restart-at", default=0, show_default=True, help="The beat at which the count starts again; 0: none.")
+@click.option("--unix-clock", is_flag=True, help="Follow BACKBEAT's notes: a clock in Unix time, and the phase `work`.")
 def main(
     url: str, login: Path | None, authorities: Path | None, cluster: str, tempo: float, beats: int, **how: Any
 ) -> None:

@@ -551,6 +551,17 @@ async def test_an_agent_that_answers_stays_registered(street: Street) -> None:
     assert held is not None and held.body["status"] == "idle"
 
 
+async def test_an_agent_of_chorus_is_healthy_on_its_own_route(street):
+    async def chorus(call):
+        return Reply(200 if call.url.endswith("/api/health") else 404, {}, b"")
+
+    street.register("ada", lasts_s=6)
+    street.doors["ada"] = chorus
+    async with street.running():
+        await street.pass_time(7)
+        assert street.is_present("ada") and street.provider.problem is None
+
+
 @pytest.mark.extended
 @pytest.mark.parametrize("way", [is_broken, is_gone])
 async def test_an_agent_that_does_not_answer_is_asked_again_and_then_expires(street: Street, way: Behaviour) -> None:

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from cluster.providers import beats
 from cluster.providers.beats import BarReport, BeatFrame, LegacyBeatFormatError
+from cluster.standins.backbeat import BeatPhase, build_beat_frame
 from swoosh import facts
 from swoosh.errors import Malformed
 from swoosh.limits import INTEGER_MAX
@@ -111,7 +112,7 @@ def test_a_message_with_a_missing_member_is_refused(document: dict[str, Any], na
         ("beat_index", True),
         ("beat_index", INTEGER_MAX + 1),
         ("downbeat", 1),
-        ("phase", "work"),
+        ("phase", "rest"),
         ("hlc", "0a10:0000"),
         ("hlc", "0a10:0000:0001\n"),
         ("hlc", "g000:0000:0000"),
@@ -217,3 +218,10 @@ def test_a_claim_fits_its_schema() -> None:
         "hlc": "0a10:0001:0001",
     }
     assert re.fullmatch(beats.AGENT_NAME_PATTERN, "swoosh-1") and not re.fullmatch(beats.AGENT_NAME_PATTERN, "a.b")
+
+
+def test_a_frame_that_follows_the_implementation_notes_gives_the_same_fact():
+    span = BeatPhase(7, False, "execute", FRAME["window_id"], 1.0, 0x19B8E000000, 0x19B8E004E20)
+    frame = build_beat_frame("lab", span, unix_clock=True)
+    assert (frame["phase"], frame["hlc"]) == ("work", "19b8e000000:0001:0001")
+    assert decode(frame).to_fact_body() == decode(build_beat_frame("lab", span)).to_fact_body()

@@ -87,3 +87,10 @@ def test_a_file_may_be_saved_by_any_editor() -> None:
     text = "roles:\n  dev:\n    core: true\n"
     for encoded in (text.encode("utf-8-sig"), text.encode("utf-16"), text.replace("\n", "\r\n").encode()):
         assert role_profiles.parse_role_profiles(encoded) == role_profiles.parse_role_profiles(text.encode())
+
+
+def test_a_role_may_have_the_format_of_chorus():
+    role = "{name: Map lead, tags: [maps], system_prompt: Plan., defaults: {capabilities: [gis], max_tasks: 2}}"
+    assert role_profiles.parse_role_profiles(f"roles: {{lead: {role}}}".encode()) == {
+        "lead": RoleProfile("lead", "Map lead", capabilities=("gis",))
+    }

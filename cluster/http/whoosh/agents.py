@@ -1,7 +1,7 @@
 """Serves WHOOSH's routes for agents: registration, status, and lists of the agents and their addresses.
 
 An agent is stored as a fact that this node signs. The fact says when an authorised caller last reported the agent. It
-expires unless the agent sends something, or responds to the leader on its own `/health` (providers/agents.py).
+expires unless the agent sends something, or passes the leader's health check (providers/agents.py).
 """
 
 from __future__ import annotations
