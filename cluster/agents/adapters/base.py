@@ -108,7 +108,7 @@ class AgentOutputReader(Protocol):
         ...
 
     def should_stop(self, now_ms: int) -> bool:
-        """Return whether the agent should be stopped, because it keeps retrying although it cannot succeed soon."""
+        """Return whether the agent should be stopped, because it has finished or cannot succeed soon."""
         ...
 
     def build_result(self, ended: CommandExit, tail: str, now_ms: int) -> FinishedAgentRun:

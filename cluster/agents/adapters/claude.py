@@ -156,6 +156,10 @@ class ClaudeAdapter(CodingAgent):
         """Create the conversation for a new run."""
         return ClaudeConversation(self)
 
+    def reports_success(self, record: Mapping[str, object]) -> bool:
+        """Return whether the record is a result without an error."""
+        return record.get("type") == "result" and record.get("is_error") is False
+
     def parse_events(self, record: object, now_ms: int) -> Iterator[AgentEvent]:
         """Translate one JSON record of Claude Code's output into events."""
         match record:
@@ -207,6 +211,7 @@ class ClaudeConversation(AgentEventReader, Conversation):
         self.pipes = CommandPipes()
         self._started_ms, self._sent, self._takes_messages = 0, 0, False
         self._unread: dict[str, str] = {}
+        self._has_background_tasks = False
         self._cost: int | None = None
         """The cost of this run so far, rounded. The result has the exact one."""
 
@@ -235,6 +240,10 @@ class ClaudeConversation(AgentEventReader, Conversation):
         """Return the run's usage so far."""
         return replace(super().usage, cost_micros=self._cost) if self._cost else super().usage
 
+    @property
+    def _has_pending_work(self) -> bool:
+        return self._has_background_tasks or bool(self._unread)
+
     def parse_line(self, line: str, now_ms: int) -> list[AgentEvent]:
         """Return the events in the next line of output."""
         if '"type":"result"' in line and not (line.startswith("{") and line.endswith("}")):
@@ -258,6 +267,8 @@ class ClaudeConversation(AgentEventReader, Conversation):
                 if cost_match := _SESSION_COST_PATTERN.match(said):
                     earlier = self._agent.resumed.usage.cost_micros if self._agent.resumed else None
                     self._cost = max((dollars_to_micros(float(cost_match[1])) or 0) - (earlier or 0), 0)
+            case {"type": "system", "subtype": "background_tasks_changed", "tasks": list(tasks)}:
+                self._has_background_tasks = bool(tasks)
             case {"type": "result"}:
                 self._cost = None
                 self.pipes.close()

@@ -209,6 +209,10 @@ class CodexAdapter(CodingAgent):
         found = _REJECTED_COMMAND_PATTERN.match(line[:4_000])
         return CommandDenied(found[1], _unwrap_shell_command(found[2])) if found else None
 
+    def reports_success(self, record: Mapping[str, object]) -> bool:
+        """Return whether the record completes a turn."""
+        return record.get("type") == "turn.completed"
+
     def parse_events(self, record: object, now_ms: int) -> Iterator[AgentEvent]:
         """Translate one JSON record of Codex's output into events. An item of the type ``error`` is only a warning."""
         match record:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import ClassVar
 
@@ -144,6 +144,10 @@ class GeminiAdapter(CodingAgent):
         if os.environ.get("GEMINI_API_KEY"):
             return BillingAccount("the API key in GEMINI_API_KEY")
         return BillingAccount("the API key that it has stored") if chosen else BillingAccount()
+
+    def reports_success(self, record: Mapping[str, object]) -> bool:
+        """Return whether the record is a successful result."""
+        return (record.get("type"), record.get("status")) == ("result", "success")
 
     def parse_events(self, record: object, now_ms: int) -> Iterator[AgentEvent]:
         """Translate one JSON record of Gemini CLI's output into events."""

@@ -163,6 +163,11 @@ class OpenCodeAdapter(CodingAgent):
         clouds = tuple(cloud for name, cloud in _CLOUDS_BY_PROVIDER.items() if provider.startswith(name))
         return BillingAccount(f"your account at its model provider {provider}", clouds)
 
+    def reports_success(self, record: Mapping[str, object]) -> bool:
+        """Return whether the record ends a step in which the model has called no tool."""
+        part = record.get("part")
+        return record.get("type") == "step_finish" and isinstance(part, dict) and part.get("reason") == "stop"
+
     def parse_events(self, record: object, now_ms: int) -> Iterator[AgentEvent]:
         """Translate one JSON record of OpenCode's output into events."""
         match record:

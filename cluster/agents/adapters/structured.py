@@ -50,6 +50,8 @@ LIMIT_WAIT_MS_MAX = 120_000
 
 An agent that would wait longer is stopped, so that other agents can take its task.
 """
+EXIT_WAIT_MS_MAX = 60_000
+"""Limits how long an agent that has reported success may take to exit. A hook or an MCP server can keep it alive."""
 REPLY_CHARS_MAX = 256 << 10
 _ERROR_CHARS, _PRINTED_LINES = 400, 12
 _REPORTED_NUMBER_MAX = 1 << 40
@@ -155,6 +157,10 @@ class CodingAgent(ABC):
         """Translate one JSON record of the agent's output into events. Yield nothing for an unknown record."""
 
     @abstractmethod
+    def reports_success(self, record: Mapping[str, object]) -> bool:
+        """Return whether this JSON record says that the agent has ended its turn without an error."""
+
+    @abstractmethod
     def detect_account(self, checkout: Path | None) -> BillingAccount:
         """Return the account that pays for work on this checkout, as far as the agent's files and variables show."""
 
@@ -241,6 +247,8 @@ class AgentEventReader:
         self._session_id: str | None = None
         self._session_usage: Usage | None = None
         """What the agent has last reported for its whole run or session."""
+        self._idle_since_ms: int | None = None
+        """When the agent printed its last record, if it has reported success and has done nothing since."""
 
     def parse_line(self, line: str, now_ms: int) -> list[AgentEvent]:
         """Return the events in the next line of output."""
@@ -254,6 +262,8 @@ class AgentEventReader:
         else:
             self._track_session_state(record, now_ms)
             events = list(self._agent.parse_events(record, now_ms))
+            is_idle = self._agent.reports_success(record) or (self._idle_since_ms is not None and not events)
+            self._idle_since_ms = now_ms if is_idle else None
         for event in events:
             if isinstance(event, PrintedLine):
                 self._printed.append(event.text[:_ERROR_CHARS])
@@ -323,10 +333,23 @@ class AgentEventReader:
         session = ResumableSession(self._session_id, self._session_usage or self.usage)
         return type(self._agent)(self._agent.program, self._agent.flags, session)
 
+    @property
+    def _has_pending_work(self) -> bool:
+        """Return whether the agent may begin another turn by itself."""
+        return False
+
+    def _has_been_finished_for(self, wait_ms: int, now_ms: int) -> bool:
+        since_ms = self._idle_since_ms
+        return since_ms is not None and now_ms - since_ms >= wait_ms and not self._has_pending_work
+
     def should_stop(self, now_ms: int) -> bool:
-        """Return whether the agent should be stopped, because it keeps retrying an invalid login, or is waiting too
-        long for a usage limit to reset.
+        """Return whether the agent should be stopped.
+
+        That is so if it has finished but does not exit, keeps retrying an invalid login, or is waiting too long for a
+        usage limit to reset.
         """
+        if self._has_been_finished_for(EXIT_WAIT_MS_MAX, now_ms):
+            return True
         if self._error is None or not self._error.retrying:
             return False
         if self._error.cause is AttemptCause.LOGIN:
@@ -336,6 +359,9 @@ class AgentEventReader:
     def build_result(self, ended: CommandExit, tail: str, now_ms: int) -> FinishedAgentRun:
         """Build the result of the finished run from its exit, reply and last error."""
         agent, error = self._agent, self._error
+        is_out_of_time = ended.stop in (CommandEndCause.TIMEOUT, CommandEndCause.SILENCE)
+        if self._has_been_finished_for(0 if is_out_of_time else EXIT_WAIT_MS_MAX, now_ms):
+            ended = CommandExit(CommandEndCause.EXITED, 0, ended.seconds)
         if error and error.retrying and ended.succeeded:
             error = None
         if error is None and not (self._has_events and ended.succeeded):

@@ -76,11 +76,8 @@ query($owner: String!, $name: String!, $number: Int!) {
     }
   }
 }"""
-_RULES_WITHOUT_UNNAMED_CHECKS = {
-    *("required_status_checks", "required_signatures", "required_linear_history", "pull_request", "merge_queue"),
-    *("creation", "update", "deletion", "non_fast_forward"),
-}
-"""Types of rules that are known to require no check beyond the named ones. With any other type, every check counts."""
+_RULES_WITH_UNNAMED_CHECKS = ("workflows", "required_deployments", "code_scanning", "code_quality")
+"""These types of rules require checks without naming them, so every check counts. GitHub itself enforces any other."""
 _BRANCH_PROTECTION_QUERY = """
 query($owner: String!, $name: String!, $ref: String!) {
   repository(owner: $owner, name: $name) { ref(qualifiedName: $ref) { refUpdateRule { requiresSignatures } } }
@@ -134,7 +131,7 @@ class GitHubClient(GitHubStyleClient):
             for rule in await self._read_rulesets(branch):
                 checks += (each["context"].text for each in rule["parameters"]["required_status_checks"].as_objects)
                 is_signed |= rule["type"].text == "required_signatures"
-                has_other_rules |= rule["type"].text not in _RULES_WITHOUT_UNNAMED_CHECKS
+                has_other_rules |= rule["type"].text in _RULES_WITH_UNNAMED_CHECKS
             protection = (await self._http.get(f"/branches/{quote(branch)}"))["protection"]
             if protection["required_status_checks"]["enforcement_level"].text != "off":
                 checks += protection["required_status_checks"]["contexts"].as_strings

@@ -7,6 +7,8 @@ the conclusion ``failure`` too, and only its steps show the difference.
 
 from __future__ import annotations
 
+import re
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -25,6 +27,10 @@ _CHECK_STATES_BY_CONCLUSION = {
 """A check run with any other conclusion is stopped."""
 _SETUP_STEP = 1
 """The number of a job's first step, in which GitHub prepares the runner."""
+_RUNNER_STEP_PATTERN = re.compile(
+    r"(?:Set up|Complete) (?:job|runner)|(?:Initialize|Stop) containers|Pull \S+[:/]\S+|Build \S+/\S+@\S+"
+)
+"""Matches the steps that the runner adds to a job. The API tells them from the workflow's steps only by their names."""
 _JOBLESS_WORKFLOW_CONCLUSIONS = ("action_required", "startup_failure")
 _CACHED_JOBS_MAX = 1_024
 
@@ -103,13 +109,15 @@ def _parse_job_as_check(run: LenientJson, workflow: LenientJson) -> ForgeCheck:
     if check.state is not ForgeCheckState.FAILED:
         return check
     may_fail = {"success": JobMayFail.YES, "": JobMayFail.NOT_YET_KNOWN}.get(workflow["conclusion"].text, JobMayFail.NO)
-    if "steps" in run.as_dict and not any(map(_is_failed_non_setup_step, run["steps"].as_objects)):
+    if "steps" in run.as_dict and not _has_step_of_workflow_failed(run["steps"].as_objects):
         return replace(check, state=ForgeCheckState.STOPPED, may_fail=may_fail, summary="none of its own steps failed")
     return replace(check, may_fail=may_fail)
 
 
-def _is_failed_non_setup_step(step: LenientJson) -> bool:
-    return step["conclusion"].text == "failure" and step["number"].number != _SETUP_STEP
+def _has_step_of_workflow_failed(steps: Sequence[LenientJson]) -> bool:
+    around_actions = {f"{when} {each['name'].text}" for each in steps for when in ("Pre", "Post")}
+    failed = (x["name"].text for x in steps if x["conclusion"].text == "failure" and x["number"].number != _SETUP_STEP)
+    return any(name not in around_actions and not _RUNNER_STEP_PATTERN.fullmatch(name) for name in failed)
 
 
 def _build_jobless_workflow_checks(workflows: list[LenientJson]) -> list[ForgeCheck]:

@@ -18,7 +18,7 @@ from cluster.agents.adapters.registry import (
     create_adapter,
     list_installed_agents,
 )
-from cluster.agents.adapters.structured import REPLY_CHARS_MAX, prepare_allowed_check_commands
+from cluster.agents.adapters.structured import EXIT_WAIT_MS_MAX, REPLY_CHARS_MAX, prepare_allowed_check_commands
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
 from swoosh.state import AttemptCause, AttemptRole, Usage
@@ -379,3 +379,20 @@ def test_fragments_make_one_message_of_bounded_size():
 
     assert fragments("APP", "ROVE") == "APPROVE"
     assert fragments(*["x" * REPLY_CHARS_MAX] * 3, "y") == "x" * (REPLY_CHARS_MAX - 1) + "y"
+
+
+@each_agent
+def test_an_agent_that_reports_success_and_does_not_exit_has_succeeded(name):
+    lines, later = recorded(name, "work"), NOW + EXIT_WAIT_MS_MAX
+    finished, working = fed(name, lines), fed(name, [*lines, *lines[: len(lines) // 2]])
+    assert finished.should_stop(later) and not finished.should_stop(later - 1)
+    assert finished.build_result(BAD, "", later).succeeded and finished.build_result(SILENT, "", NOW).succeeded
+    assert not finished.build_result(BAD, "", NOW).succeeded, "it has exited with an error by itself"
+    assert not working.should_stop(later) and not working.build_result(SILENT, "", later).succeeded
+
+
+def test_an_agent_is_not_finished_while_it_has_tasks_in_the_background():
+    change = {"type": "system", "subtype": "background_tasks_changed"}
+    lines = [change | {"tasks": [{"task_id": "a"}]}, *recorded("claude", "work")]
+    assert not fed("claude", lines).should_stop(NOW + EXIT_WAIT_MS_MAX)
+    assert fed("claude", [*lines, change | {"tasks": []}]).should_stop(NOW + EXIT_WAIT_MS_MAX)

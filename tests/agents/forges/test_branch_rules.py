@@ -52,3 +52,10 @@ async def test_a_private_repository_on_the_free_plan_has_no_rules_and_marks_draf
     for is_draft, title in ((False, "Title"), (True, "[Draft] Title")):
         await forge.set_pull_draft_state(pull.number, is_draft=is_draft)
         assert server.items[pull.number].title == title
+
+
+async def test_a_rule_that_requires_no_check_leaves_optional_checks_optional():
+    server = GitHubServer()
+    server.require("main", ["tests"])
+    server.protections["main"].other_rules = ("copilot_code_review", "max_file_size", "a_new_rule")
+    assert await server.client("grace").read_branch_rules("main") == BranchRules(("tests",))

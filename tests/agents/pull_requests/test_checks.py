@@ -79,6 +79,16 @@ def test_a_job_that_fails_outside_its_own_script_waits_for_a_person(server):
     on_virtual_time(run, server=server)
 
 
+@pytest.mark.parametrize("step", ["Initialize containers", "Post Run actions/cache@v4"])
+def test_a_failure_in_a_step_of_the_runner_waits_for_a_person(step):
+    async def run(team):
+        team.forge.deciding_step = step
+        team.forge.set_status((await delivered(team)).head, "failure", "tests", log="Too many requests")
+        await stays(team, MergerProblem.PULL_REQUEST_BLOCKED)
+
+    on_virtual_time(run, server=GitHubServer)
+
+
 @pytest.mark.parametrize("state", ["error", "a_new_state"])
 def test_a_status_that_is_no_plain_failure_waits_for_a_person(state):
     async def run(team):
@@ -88,7 +98,7 @@ def test_a_status_that_is_no_plain_failure_waits_for_a_person(state):
     on_virtual_time(run, server=GitHubServer)
 
 
-@pytest.mark.parametrize("rule", ["workflows", "a_new_rule"])
+@pytest.mark.parametrize("rule", ["workflows", "code_scanning"])
 def test_every_check_counts_if_a_rule_may_require_more_than_the_named_ones(rule):
     async def run(team):
         team.forge.require("main", ["tests"])

@@ -395,9 +395,20 @@ class GitHubServer(ForgeServer):
         jobs = (each for each in self.statuses if each.run == int(run) and each.state not in _WITHOUT_JOBS)
         self.paged(call, jobs, self._job_with_steps, member="jobs")
 
+    deciding_step = "Test"
+    """This step of a job has the job's conclusion."""
+
     def _job_with_steps(self, status):
         job = self._job(status)
-        steps = [{"number": 1, "conclusion": "success"}, {"number": 2, "conclusion": job["conclusion"]}]
+        names = ("Set up job", "Initialize containers", "Run actions/cache@v4", "Test", "Post Run actions/cache@v4")
+        steps = [
+            {
+                "number": number,
+                "name": name,
+                "conclusion": job["conclusion"] if name == self.deciding_step else "success",
+            }
+            for number, name in enumerate(names, 1)
+        ]
         return job | {"steps": [] if status.state == "no_runner" else steps}
 
     @route("GET", r"~/actions/jobs/(\d+)/logs")
