@@ -107,7 +107,7 @@ The module defines a function with the command's name, in which underscores repl
 _COMMON_COMMANDS = {
     *("up", "plan", "open", "report", "take", "stop", "tasks", "task", "review", "pause", "resume", "usage"),
     *("agent", "mcp", "invite", "join", "doctor", "dev", "init", "serve", "status", "chaos"),
-    *("projects", "explain"),
+    *("projects", "explain", "audit"),
 }
 """Names the commands that `swoosh --help` lists, together with the commands of plugins.
 
@@ -141,7 +141,7 @@ class _LazyCommandGroup(click.Group):
         if more := len(known) - len(shown):
             formatter.write_paragraph()
             formatter.write_text(
-                f"`swoosh --help-all` lists {more} more commands: for budgets, the merge queue, audits, councils and "
+                f"`swoosh --help-all` lists {more} more commands: for budgets, the merge queue, receipts, councils and "
                 "operating a cluster. `swoosh COMMAND --help` explains one."
             )
 

@@ -118,7 +118,7 @@ class UserBranchFollower:
         default_branch = shlex.quote(await self._repository.find_default_branch() or "BRANCH")
         message = (
             f"there is no branch {base} any more, so agents get no new commits of yours; "
-            f"name the new one: `swoosh up --base {default_branch}`"
+            f"stop SWOOSH, and name the new one: `swoosh up --base {default_branch}`"
         )
         self._warnings.raise_warning_once(
             MergeWarning(MergerProblem.BASE_MISSING, message), about=(base, default_branch)

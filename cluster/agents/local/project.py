@@ -23,6 +23,7 @@ from cluster.agents.policy.startup.start import (
     SetCoreRulesStep,
     build_rule_update_steps,
 )
+from cluster.agents.policy.text import format_name_list
 from cluster.agents.take.manual_merge import list_commits_by_people
 from cluster.agents.take.untaken import list_untaken_work
 from cluster.network.repositories import parse_repository_address
@@ -61,14 +62,29 @@ async def choose_default_base(home: RepositoryHome, wanted: str | None) -> str:
     return branch
 
 
-async def can_follow_new_base(home: RepositoryHome, board: Board, base: str) -> bool:
-    """Return whether a merger can move the target branch to the new ``base`` branch by itself, because the target
-    branch has no work that would have to be carried over.
+async def has_user_left_deleted_base(home: RepositoryHome, rules: TaskRules, current: str) -> bool:
+    """Return whether the base branch is gone, and agents can go on from the checked-out branch ``current``.
+
+    A base that is shared through a remote is not this user's alone to replace.
+    """
+    if home.remote or rules.delivery or not (rules.base and current) or current.startswith("swoosh/"):
+        return False
+    tips = await SharedBranches(home.git_folder).read_branch_tips(rules.base, current)
+    return current in tips and rules.base not in tips
+
+
+async def describe_move_to_new_base(home: RepositoryHome, board: Board, base: str) -> str:
+    """Say that agents now begin on the branch ``base``, and which work the merger will rebuild on it.
+
+    Raises:
+        ValueError: no merger has recorded which commits of the target are the old base's, and ``base`` lacks some.
     """
     seen, queue = await board.read_with_queue()
-    if home.remote or not queue.following or queue.foreign:
-        return False
-    return not await list_untaken_work(home, BoardSnapshot(replace(seen.rules, base=base), seen.tasks), queue)
+    if not queue.following:
+        await raise_if_target_ahead_of_new_base(home, seen.rules, base)
+    untaken = await list_untaken_work(home, BoardSnapshot(replace(seen.rules, base=base), seen.tasks), queue)
+    work = f", with the work that you have not taken: {format_name_list([each.task for each in untaken])}"
+    return f"Agents move from {seen.rules.base} to {base}{work if untaken else ''}."
 
 
 async def raise_if_target_ahead_of_new_base(home: RepositoryHome, rules: TaskRules, base: str) -> None:
@@ -93,8 +109,8 @@ async def raise_if_target_ahead_of_new_base(home: RepositoryHome, rules: TaskRul
             rename = f"push {home.remote} {ends[1]}:refs/heads/OLD-NAME :{DEFAULT_TARGET_BRANCH}"
         raise ValueError(
             f"{DEFAULT_TARGET_BRANCH} has {more} commits that {base} lacks, and would bring them there. "
-            "Merge them first if "
-            f"you need them; then let agents start again from {base}: git {rename}"
+            f"To keep them, merge them into {base} with `git merge {ends[1]}`. To set them aside, so that "
+            f"`swoosh take` no longer offers them: git {rename}"
         )
 
 

@@ -244,10 +244,15 @@ class _SwooshUpRun:
         options, agents = start.options.rules, self.request.agents
         stored = await self._apply_delivery_rule()
         home = self.page.home = self.home
+        if start.rights.may_merge and await project.has_user_left_deleted_base(home, stored, base):
+            say(f"There is no branch {stored.base} any more.")
+            options = replace(options, base=base)
         tried = RulesAfterTrialRun(apply_rule_options(options, stored, base=base, target=DEFAULT_TARGET_BRANCH))
-        is_new_base = tried.rules.base != stored.base and not stored.delivery
-        if is_new_base and not await project.can_follow_new_base(home, board, tried.rules.base):
-            await project.raise_if_target_ahead_of_new_base(home, stored, tried.rules.base)
+        if tried.rules.base != stored.base and not stored.delivery:
+            if stored.base:
+                say(await project.describe_move_to_new_base(home, board, tried.rules.base))
+            else:
+                await project.raise_if_target_ahead_of_new_base(home, stored, tried.rules.base)
         if start.tries_rules and self.remote_is_usable.is_set():
             workspaces = WorkspaceFactory(home, self.clock, self.sandbox)
             trials = TrialRunner(workspaces, self.request.check_seconds, say, self.request.confirm)

@@ -23,6 +23,7 @@ SHORT_COMMIT_DIGITS = 10
 """A commit hash is shortened to this many digits in messages, which is enough to identify the commit."""
 _TERMINAL_ESCAPE_PATTERN = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)?|[@-Z\\-_])")
 """This matches the escape sequences for colours, cursor movements and window titles (ECMA-48)."""
+_SEPARATOR_ROW_PATTERN = re.compile(r"(?<!\S)([-=_*#~!^─━═⎯])\1{7,}+")
 
 
 @cache
@@ -77,6 +78,11 @@ def to_short_line(text: str, chars: int = SHORT_LINE_CHARS_MAX) -> str:
     """Convert the text to one line like ``to_one_line``, and leave out the middle if it is longer than ``chars``."""
     line = to_one_line(text)
     return line if len(line) <= chars else f"{line[: chars // 2 - 2]} … {line[1 - chars // 2 :]}"
+
+
+def to_short_reason(text: str) -> str:
+    """Shorten the reason for a failure like ``to_short_line``, without the separator rows that test runners print."""
+    return to_short_line(_SEPARATOR_ROW_PATTERN.sub("", text))
 
 
 def format_name_list(names: Sequence[str], most: int = 30) -> str:

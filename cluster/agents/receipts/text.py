@@ -59,7 +59,7 @@ def format_command_on_one_line(command: str) -> str:
 
 
 def format_audit_report(result: AuditResult, *, all_others: bool) -> Iterator[str]:
-    """Yield the audit's report: a summary, failures and exceptions, the other commits, and each merge and change."""
+    """Yield the audit's report: a summary, failures and exceptions, each merge and change, and the other commits."""
     copied = {each.merge.submission_key for each in result.changes if each.verified}
     merges = [each for each in result.merges if not (each.verified and each.submission_key in copied)]
     receipts = {each.commit: each for each in merges} | {each.commit: each.merge for each in result.changes}
@@ -74,11 +74,11 @@ def format_audit_report(result: AuditResult, *, all_others: bool) -> Iterator[st
             result, _TITLE_BY_EXCEPTIONAL_STATUS, len(result.others) if all_others else _EXCEPTIONS_SHOWN
         ),
         _format_work_with_serious_findings(receipts),
+        *(_format_audit_entry(each, each.task, describe_audited_merge(each)) for each in merges),
+        *(_format_audit_entry(each, each.merge.task, _describe_change(each)) for each in result.changes),
         *_format_unverified_groups(
             result, _TITLE_BY_ORDINARY_STATUS, len(result.others) if all_others else _OTHERS_SHOWN
         ),
-        *(_format_audit_entry(each, each.task, describe_audited_merge(each)) for each in merges),
-        *(_format_audit_entry(each, each.merge.task, _describe_change(each)) for each in result.changes),
     ]
     for index, lines in enumerate(filter(None, map(list, paragraphs))):
         yield from ["", *lines] if index else lines

@@ -6,7 +6,7 @@ from cluster.agents.following.prune import delete_old_history, find_old_history
 from cluster.agents.git.branches import SharedBranches
 from cluster.agents.home import find_repository_home
 from cluster.agents.local.greeting import _format_take_instructions, format_other_branch_warning
-from cluster.agents.local.project import can_follow_new_base
+from cluster.agents.local.project import describe_move_to_new_base
 from cluster.agents.local.records import build_report_from_record
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.commits.change_trailer import SubmissionReference
@@ -264,13 +264,13 @@ async def test_agents_move_to_another_branch_once_their_work_is_taken(story):
     home, board = await find_repository_home(story.atlas.path), story.board()
     story.atlas.git("branch", "next")
     await story.merged(one={"one": "1"})
-    assert not await can_follow_new_base(home, board, "next")
+    assert (await describe_move_to_new_base(home, board, "next")).endswith("that you have not taken: one.")
     story.squash()
     await story.merge()
     story.atlas.git("switch", "--quiet", "next")
     story.atlas.commit({"spec": "text"})
     assert (await format_other_branch_warning(home, TaskRules("main")))[0].endswith("swoosh up --base next")
-    assert await can_follow_new_base(home, board, "next")
+    assert await describe_move_to_new_base(home, board, "next") == "Agents move from main to next."
     await board.configure(TaskRules("next"))
     await story.merge()
     assert (story.files(), await story.needs()) == ({"spec"}, {})

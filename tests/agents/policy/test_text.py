@@ -1,6 +1,7 @@
 """Text from programs and people stays text, and brings no secret to the board."""
 
 from cluster.agents.policy import text
+from cluster.agents.policy.text import to_short_reason
 from swoosh import canonical
 
 
@@ -22,3 +23,8 @@ def test_a_title_becomes_one_line():
 
 def test_a_secret_is_found_in_the_form_in_which_it_would_be_sent():
     assert "Q7ZR" not in text.sanitize_text("A\N{KELVIN SIGN}IA" + "Q7ZR4NW2KD5HT3VB")
+
+
+def test_a_short_reason_has_no_room_for_separator_rows():
+    output = f"{'a traceback ' * 30}\nFAILED test_tax.py::test_rate - assert 7 == 19\n{' 1 failed ':=^80}"
+    assert to_short_reason(output).endswith("FAILED test_tax.py::test_rate - assert 7 == 19 1 failed")

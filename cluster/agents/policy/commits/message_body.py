@@ -23,6 +23,11 @@ Git would take a line that begins with ``#`` for a comment, and ``---`` for the 
 """
 _GIT_SYNTAX_LINE_PATTERN = re.compile(r"^ *(?=[\w-]+ *:(?!//)|BREAKING CHANGE|#|---|diff -|From )", re.MULTILINE)
 """This matches a line that could be mistaken for a trailer, a comment or the start of a patch."""
+_FURTHER_WORK_PATTERN = re.compile(
+    r"(?:^[^\w\n]*+|(?<=[.!]) [*`]*+)(?i:further work)[*`]*+(?::|$).*+(?:\n(?![^\w\n]*+[A-Z ]{5,}+[*`:]).++)*",
+    re.MULTILINE,
+)
+"""Matches the paragraph in which an agent names further work. That is for the report, and no part of the change."""
 _BULLET_PATTERN = re.compile(r"\s*(?:(?:[-*+]|\d+[.)])\s+)?")
 
 
@@ -32,7 +37,8 @@ def format_commit_body(task: BoardTask, summary: str) -> str:
     The agent's ``summary`` says what was done and why. Without one, the task's text serves, unless a planner wrote that
     text as instructions for the agent.
     """
-    return sanitize_for_forge(_sanitize_body_text(summary.strip() or ("" if task.part_of else task.text)))
+    summary = _FURTHER_WORK_PATTERN.sub("", summary).strip()
+    return sanitize_for_forge(_sanitize_body_text(summary or ("" if task.part_of else task.text)))
 
 
 def _sanitize_body_text(text: str) -> str:

@@ -166,7 +166,8 @@ def build_rewritten_files_warning(paths: Sequence[str], *, has_check: bool) -> M
         if has_check
         else f"The setup rewrites {names}, and that change is not merged"
     )
-    return MergeWarning(MergerProblem.FILES_REWRITTEN, text, advice="Run it in your checkout, and commit the result.")
+    advice = "Run it in your checkout, and read `git diff`. Commit the result only if it is right."
+    return MergeWarning(MergerProblem.FILES_REWRITTEN, text, advice=advice)
 
 
 def build_submission_error_warning(task: str, why: str) -> MergeWarning:

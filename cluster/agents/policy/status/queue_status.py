@@ -20,7 +20,7 @@ from cluster.agents.policy.text import (
     format_count_with_noun,
     format_name_list,
     to_one_line,
-    to_short_line,
+    to_short_reason,
 )
 from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
 from swoosh.hlc import duration_text
@@ -200,7 +200,7 @@ def explain_why_not_merged(status: TaskStatus) -> str | None:
     """
     match status:
         case MergeDelayed(reason):
-            return to_short_line(reason)
+            return to_short_reason(reason)
         case AwaitingForgeMerge(url, closed=closed) if closed:
             return (
                 f"is a draft at {to_one_line(url)}, "

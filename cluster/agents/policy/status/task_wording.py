@@ -62,6 +62,7 @@ from cluster.agents.policy.text import (
     format_name_list,
     to_one_line,
     to_short_line,
+    to_short_reason,
 )
 from swoosh import budgets, limits
 from swoosh.board_council import ClaimObstacle
@@ -139,16 +140,16 @@ def explain_wait_from_status(status: TaskStatus) -> str | None:
     """
     match status:
         case ReadyToClaim(TaskReturnReason(reason, AttemptOutcome.BLOCKED)):
-            return f"no longer blocked: {to_short_line(reason)}"
+            return f"no longer blocked: {to_short_reason(reason)}"
         case ReadyToClaim(last) | RetryLimitReached(last=last):
             return describe_last_return_reason(last) if last else None
         case WaitingForDependencies(tasks):
             return f"after {', '.join(tasks)}"
         case BlockedAfterGivingUp(reason, after) if after:
-            return f"after {', '.join(after)}; blocked: {to_short_line(reason)}"
+            return f"after {', '.join(after)}; blocked: {to_short_reason(reason)}"
         case BlockedAfterGivingUp(reason, merges=merges):
             more = "1 more task is" if merges == 1 else f"{merges} more tasks are"
-            return f"blocked until {more} finished, or nothing else is under way: {to_short_line(reason)}"
+            return f"blocked until {more} finished, or nothing else is under way: {to_short_reason(reason)}"
         case NoMatchingWorker(labels):
             return f"{describe_missing_worker(labels)}; start one: {format_start_worker_command(labels)}"
         case NoMatchingMember():
@@ -168,7 +169,7 @@ def explain_wait_from_status(status: TaskStatus) -> str | None:
         case EndedWithQuestion(question):
             return f"question: {to_short_line(question)}"
         case StuckUntilRetry(code, reason):
-            return f"{get_stuck_label(code)}: {to_short_line(reason)}"
+            return f"{get_stuck_label(code)}: {to_short_reason(reason)}"
         case PlanProposed(tasks):
             return f"a plan of {format_count_with_noun(len(tasks), 'task')} waits for you to accept it"
         case InReview(holds):
@@ -193,7 +194,7 @@ def describe_last_return_reason(last: TaskReturnReason | ReturnedQuestionAnswere
         return "no reason was given"
     if isinstance(last, ReturnedQuestionAnswered):
         return f"answered: {to_short_line(last.answer)}"
-    reason = to_short_line(last.reason)
+    reason = to_short_reason(last.reason)
     return (
         f"{_format_outcome_with_cause(last.outcome, last.cause, last.until_ms)}: {reason}" if last.outcome else reason
     )
@@ -309,7 +310,7 @@ def capitalize_first_letter(text: str) -> str:
 
 
 def _append_reason(text: str, reason: str) -> str:
-    return f"{text}: {to_short_line(reason)}" if reason.strip() else text
+    return f"{text}: {to_short_reason(reason)}" if reason.strip() else text
 
 
 # --- what a person can do ---------------------------------------------------------------------------------------------
@@ -493,7 +494,7 @@ def format_attempt_line(attempt: Attempt) -> str:
     what, outcome = format_attempt_title(attempt.role, attempt.number), describe_attempt_outcome(attempt)
     took = duration_text(max(1_000, attempt.ended_ms - attempt.started_ms))
     line = f"{what} by {to_one_line(attempt.agent)}: {outcome} after {took}; {format_attempt_usage(attempt.usage)}"
-    return f"{line}; {to_short_line(attempt.reason)}" if attempt.reason else line
+    return f"{line}; {to_short_reason(attempt.reason)}" if attempt.reason else line
 
 
 def format_attempt_title(role: str, number: int) -> str:

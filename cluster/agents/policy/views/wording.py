@@ -21,7 +21,7 @@ from cluster.agents.policy.status.task_status import (
     StuckUntilRetry,
     TaskStatus,
 )
-from cluster.agents.policy.text import to_short_line
+from cluster.agents.policy.text import to_short_line, to_short_reason
 from cluster.agents.policy.views.source import BoardViewInputs
 from swoosh.state import AgentInputRequest
 
@@ -60,5 +60,5 @@ def explain_wait_for_page(found: TaskStatus, source: BoardViewInputs) -> str | N
 
 
 def _format_reason_sentence(text: str) -> str:
-    line = to_short_line(text)
+    line = to_short_reason(text)
     return line and format_as_sentence(line)

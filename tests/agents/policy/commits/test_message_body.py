@@ -47,3 +47,8 @@ def test_no_text_becomes_active_wherever_its_line_is_wrapped(text):
 def test_a_long_text_is_cut_and_leaves_no_part_of_a_secret():
     body = format_commit_body(TASK, "word " * (BODY_TEXT_CHARS_MAX // 5 - 2) + KEY + " more" * 500)
     assert body.endswith("…") and KEY[:8] not in body and max(map(len, body.splitlines())) <= BODY_LINE_WIDTH
+
+
+@pytest.mark.parametrize("more", ["\nFURTHER WORK: add\na cache", " FURTHER WORK: a cache", "\n**FURTHER WORK:** none"])
+def test_further_work_is_no_part_of_the_change(more):
+    assert format_commit_body(TASK, f"It parses.{more}\n\nIt is fast.") == "It parses.\n\nIt is fast."
