@@ -56,6 +56,17 @@ class SetupInterrupted(SetupFailed):
     """
 
 
+class SetupFailureUnexplained(SetupInterrupted):
+    """Reports that a package manager has exited with an error that names no known cause.
+
+    Only further runs, with and without the work, can show the cause. ``failure`` is the message without its advice.
+    """
+
+    def __init__(self, failure: str, advice: str) -> None:
+        super().__init__(f"{failure}\n{advice}")
+        self.failure = failure
+
+
 class DependencyMergeMissing(RepositoryError):
     """Reports that the base branch lacks the merge commit of one of a task's dependencies.
 

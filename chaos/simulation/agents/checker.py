@@ -40,6 +40,9 @@ class FakeChecker:
             run.has_conflicted = True
         return conflicts
 
+    async def do_dependencies_differ(self, before: str, after: str) -> bool:
+        return False  # the simulated project has no packages
+
     async def read_tree_id(self, commit: str) -> str:
         return self._objects.commits[commit].tree
 

@@ -169,6 +169,9 @@ class FakeMergeRepository:
             self._require(commit)
             return self._objects.commits[commit].tree
 
+    async def do_dependencies_differ(self, before: str, after: str) -> bool:
+        return False  # the simulated project has no packages
+
     async def list_changed_files(self, one: str, other: str) -> Sequence[str]:
         async with self._call("changed_files"):
             self._require(one, other)

@@ -17,7 +17,9 @@ class CheckStatus(Enum):
     PROGRAM_MISSING = auto()
     SETUP_FAILED = auto()
     SETUP_INCONCLUSIVE = auto()
-    """The setup has failed, and the files are not known to be the cause."""
+    """The setup was killed, has timed out, or could not reach its registry."""
+    SETUP_UNEXPLAINED = auto()
+    """A package manager has exited with an error that names no known cause."""
 
 
 @dataclass(frozen=True, slots=True)

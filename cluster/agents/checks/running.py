@@ -124,7 +124,9 @@ async def run_setup_and_check(
 
 def _describe_failed_setup(script: str, ended: CommandExit, output: CommandOutputFile) -> CheckResult:
     status, text = CheckStatus.SETUP_FAILED, f"the setup command {_format_failure(script, ended, output)}"
-    if (cause := classify_setup_failure(script, ended, output.read_raw_tail())) is not SetupFailureCause.PROJECT:
+    if (cause := classify_setup_failure(script, ended, output.read_raw_tail())) is SetupFailureCause.UNKNOWN:
+        status = CheckStatus.SETUP_UNEXPLAINED
+    elif cause is not SetupFailureCause.PROJECT:
         status, text = CheckStatus.SETUP_INCONCLUSIVE, f"{text}\n{ADVICE_BY_SETUP_FAILURE[cause]}"
     return CheckResult(status, text, has_command_finished=False)
 

@@ -28,6 +28,7 @@ from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerger
 from cluster.agents.policy import text
 from cluster.agents.workspace.factory import WorkspaceFactory
+from cluster.agents.workspace.lock_files import do_dependencies_differ
 from cluster.agents.workspace.repository import GitRepository
 from cluster.agents.workspace.snapshot import diff_tree_entries
 from cluster.agents.workspace.workspace import GitWorkspace
@@ -54,6 +55,10 @@ class GitEvidenceChecker:
         async with TrialMerger(workspaces) as merges:
             merged = await merges.cherry_pick_change(tip, base, commit, rules, runs_tools=True)
         return merged.files if isinstance(merged, MergeConflict) else ()
+
+    async def do_dependencies_differ(self, before: str, after: str) -> bool:
+        """Return whether the files of ``after`` may need other packages from a registry than those of ``before``."""
+        return await do_dependencies_differ(self._git, before, after)
 
     async def read_tree_id(self, commit: str) -> str:
         """Return the id of a commit's tree."""

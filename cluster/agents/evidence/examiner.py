@@ -5,13 +5,14 @@ The ``PreReviewTestRunner`` makes each run.
 As in the merge queue, a submission is blamed for a failed check only after three runs: the submission fails, its base
 commit passes, and the submission fails again while no other check runs. So a flaky test, an outage or a port that two
 checks share never counts as a failed attempt. Nor does an outdated copy of the packages: the last two runs reinstall
-them.
+them. The same rule holds for a failed setup, unless the work changes dependencies: the base's may come from a cache.
 """
 
 from __future__ import annotations
 
 import asyncio
 from dataclasses import dataclass, replace
+from enum import Enum, auto
 
 from cluster.agents.evidence.interfaces import PreReviewTestRunner
 from cluster.agents.evidence.policy.conclusions import NOT_RUN_RESULT, SLOW_CHECK_SECONDS, EvidenceMode, RunResults
@@ -19,12 +20,14 @@ from cluster.agents.evidence.policy.diff import ClassifiedDiff, FileCombination
 from cluster.agents.evidence.policy.file_roles import FileRole
 from cluster.agents.evidence.policy.reports import find_missing_tests
 from cluster.agents.evidence.policy.results import RunResult
-from cluster.agents.interfaces import RepositoryError
+from cluster.agents.interfaces import RepositoryError, SetupFailureUnexplained
 from cluster.agents.policy import text
 from cluster.agents.policy.rules import join_check_commands
 from swoosh.state import RunKind, RunOutcome, TaskRules
 
 _CACHED_TREES_MAX = 64
+_FAILS_CHECK = "the work fails the check, which passes without it"
+_FAILS_SETUP = "the work fails the setup, which passes without it"
 _CheckResultCacheKey = tuple[str, str]
 """Identifies a cached check result by the id of a git tree and the hash of the commands that ran on that tree."""
 
@@ -51,6 +54,14 @@ class FailureCausedByWork:
     """
 
     reason: str
+
+
+class SetupDiagnosis(Enum):
+    """Says why a submission is not blamed for a setup that has failed with it."""
+
+    FAILS_WITHOUT_WORK = auto()
+    PASSES_NOW = auto()
+    UNKNOWN = auto()
 
 
 class SubmissionExaminer:
@@ -108,7 +119,7 @@ class SubmissionExaminer:
         if self.will_run_check(work):
             base, submitted = results[RunKind.BASE], results[RunKind.SUBMISSION] = await self._check_base_and_work(work)
             if submitted.failed and base.passed:
-                return _build_examination_failure("the work fails the check, which passes without it", submitted)
+                return _build_examination_failure(_FAILS_CHECK if submitted.starts else _FAILS_SETUP, submitted)
         if command := work.acceptance:
             before, after = await self._run_acceptance_before_and_after(work, command)
             if after.failed:
@@ -117,6 +128,17 @@ class SubmissionExaminer:
         if submitted.passed:
             results |= await self._run_old_new_file_combinations(work, base, submitted)
         return results
+
+    async def diagnose_failed_setup(
+        self, base: str, commit: str, rules: TaskRules
+    ) -> FailureCausedByWork | SetupDiagnosis:
+        """Find out why the setup has just failed on ``commit``: run it on ``base``, and then on ``commit`` again."""
+        work = ExaminedWork(base, commit, ClassifiedDiff((), rules), rules)
+        if not (await self._run_check_or_command(work, base, "true", reinstall=True)).starts:
+            return SetupDiagnosis.FAILS_WITHOUT_WORK
+        if (again := await self._run_check_or_command(work, commit, "true", alone=True)).starts:
+            return SetupDiagnosis.PASSES_NOW
+        return _build_examination_failure(_FAILS_SETUP, again) if again.failed else SetupDiagnosis.UNKNOWN
 
     async def _check_base_and_work(self, work: ExaminedWork) -> tuple[RunResult, RunResult]:
         """Run the check, and return the results for the base and for the submission."""
@@ -306,6 +328,10 @@ class SubmissionExaminer:
                 with_report=with_report,
                 reinstall=reinstall or alone,
             )
+        except SetupFailureUnexplained as error:
+            if files == work.commit and not await checker.do_dependencies_differ(work.base, work.commit):
+                return RunResult(RunOutcome.BUILD_FAILED, output=text.sanitize_text(error.failure))
+            return RunResult(RunOutcome.UNKNOWN, output=text.sanitize_text_beginning(str(error)))
         except (RepositoryError, OSError) as error:
             return RunResult(RunOutcome.UNKNOWN, output=text.sanitize_text_beginning(str(error)))
 

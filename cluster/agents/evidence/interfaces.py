@@ -21,6 +21,10 @@ class PreReviewTestRunner(Protocol):
         """Return the files in which the change from ``base`` to ``commit`` conflicts with the current target branch."""
         ...
 
+    async def do_dependencies_differ(self, before: str, after: str) -> bool:
+        """Return whether the files of ``after`` may need other packages from a registry than those of ``before``."""
+        ...
+
     async def read_tree_id(self, commit: str) -> str:
         """Return the id of a commit's tree."""
         ...

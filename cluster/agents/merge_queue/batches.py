@@ -241,7 +241,9 @@ class BatchTester:
         block the others.
         """
         try:
-            await self._checks.run_and_record_check(snapshot, CheckPurpose.BATCH, merged, tasks)
+            await self._checks.run_and_record_check(
+                snapshot, CheckPurpose.BATCH, merged, tasks, onto=snapshot.queue.commit
+            )
         except (RepositoryError, OSError) as error:
             self._merges.clear()  # git may have pruned the cached commits
             self._batch_size_limit = max(1, len(tasks) // 2)

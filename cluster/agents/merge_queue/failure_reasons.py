@@ -124,4 +124,5 @@ class FailureExplainer:
             return None
         if checks := snapshot.get_recorded_check_results(merged.tree).list_checks_of_tree(merged.tree):
             return checks[-1].passed
-        return (await self._checks.run_and_record_check(snapshot, CheckPurpose.DIAGNOSIS, merged, [name])).passed
+        result = await self._checks.run_and_record_check(snapshot, CheckPurpose.DIAGNOSIS, merged, [name], onto=commit)
+        return result.passed

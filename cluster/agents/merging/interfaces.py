@@ -209,6 +209,10 @@ class MergeRepository(Protocol):
         """Return the id of a change, which stays the same if the change is applied to another base."""
         ...
 
+    async def do_dependencies_differ(self, before: str, after: str) -> bool:
+        """Return whether the files of ``after`` may need other packages from a registry than those of ``before``."""
+        ...
+
     async def read_tree_id(self, commit: str) -> str:
         """Return the id of a commit's tree."""
         ...

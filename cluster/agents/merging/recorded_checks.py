@@ -24,6 +24,7 @@ _OUTCOMES_BY_CHECK_STATUS = {
     CheckStatus.PASSED: CheckOutcome.PASSED,
     CheckStatus.SETUP_FAILED: CheckOutcome.SETUP_FAILED,
     CheckStatus.SETUP_INCONCLUSIVE: CheckOutcome.SETUP_FAILED,
+    CheckStatus.SETUP_UNEXPLAINED: CheckOutcome.SETUP_FAILED,
 }
 _TASKS_NAMED_MAX = 5
 
@@ -45,11 +46,12 @@ class CheckRecorder:
         merged: TrialMerge,
         tasks: Sequence[str] = (),
         *,
+        onto: str | None = None,
         retest: bool = False,
     ) -> CheckResult:
         """Run the project's check on the trial merge ``merged``, and record it in the log.
 
-        The merge contains the submissions of ``tasks``.
+        The merge contains the submissions of ``tasks``, on top of the commit ``onto``.
 
         When the check starts, also record the current reasons for delays. Otherwise an outdated reason could suggest,
         during a long check, that a person must act. A ``retest`` of files that are known to fail leaves the reasons
@@ -69,8 +71,11 @@ class CheckRecorder:
         if rules.check or rules.setup:
             self._backoff.raise_while_paused(key := (merged.tree, rules.check_hash, purpose))
             result = await self._repository.check(merged.commit, rules, self._seconds, announce)
-            if tasks and result.status is CheckStatus.SETUP_INCONCLUSIVE:
-                advice = "SWOOSH keeps trying. If the work is the cause, send it back with `swoosh task retry`."
+            if tasks and await self._may_be_outage(result, onto, merged):
+                advice = (
+                    "It is unknown whether the work is the cause, so SWOOSH keeps trying. If it is, send it back with "
+                    "`swoosh task retry`."
+                )
                 raise self._backoff.begin_pause(key, f"{result.text}\n{advice}")
         counted = tasks if purpose is CheckPurpose.BATCH else ()
         check = FinishedCheck(
@@ -101,3 +106,9 @@ class CheckRecorder:
             blameless = f", so {format_name_list(tasks, _TASKS_NAMED_MAX)} is not to blame" if len(tasks) == 1 else ""
             self._notes.notify(f"the check is flaky: it failed and then passed on the same files{blameless}")
         return result
+
+    async def _may_be_outage(self, result: CheckResult, onto: str | None, merged: TrialMerge) -> bool:
+        """Return whether the setup has failed in a way that runs with and without the work cannot explain."""
+        if result.status is CheckStatus.SETUP_UNEXPLAINED:
+            return onto is None or await self._repository.do_dependencies_differ(onto, merged.commit)
+        return result.status is CheckStatus.SETUP_INCONCLUSIVE

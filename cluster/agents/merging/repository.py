@@ -27,6 +27,7 @@ from cluster.agents.policy.commits.model import CommitChange, FileEdit, HistoryC
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.store import ReceiptStore
 from cluster.agents.workspace.factory import WorkspaceFactory
+from cluster.agents.workspace.lock_files import do_dependencies_differ
 from cluster.runtime.clock import Clock
 from swoosh.hashing import compute_hex_digest, is_commit
 from swoosh.state import TaskRules
@@ -166,6 +167,10 @@ class GitMergeRepository:
 
     async def _get_or_create_change_base_commit(self, change: CommitChange) -> str:
         return change.before or await self.write_merger_commit(await self._git("mktree"), [], "No files\n")
+
+    async def do_dependencies_differ(self, before: str, after: str) -> bool:
+        """Return whether the files of ``after`` may need other packages from a registry than those of ``before``."""
+        return await do_dependencies_differ(self._git, before, after)
 
     async def read_tree_id(self, commit: str) -> str:
         """Return the id of a commit's tree."""

@@ -58,7 +58,9 @@ class PullCheckRunner:
                     failure = self._checks.acceptance.find_failure(snapshot, name, trial.result)
                     return TaskFailure(failure.explain(base)) if failure else check
             case decision.CheckBatch():
-                await self._checks.run_and_record_check(snapshot, CheckPurpose.BATCH, trial.result, [name])
+                await self._checks.run_and_record_check(
+                    snapshot, CheckPurpose.BATCH, trial.result, [name], onto=trial.start.commit
+                )
             case decision.CheckTargetAlone():
                 await self._checks.run_and_record_check(
                     snapshot, CheckPurpose.TARGET, trial.start, retest=results.is_target_broken

@@ -13,7 +13,15 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from cluster.agents.councils.seats import LocalCouncilMember
-from cluster.agents.interfaces import AgentExecution, AgentIdentity, AgentJob, RepositoryError, SubmissionDiff
+from cluster.agents.evidence.examiner import FailureCausedByWork, SetupDiagnosis
+from cluster.agents.interfaces import (
+    AgentExecution,
+    AgentIdentity,
+    AgentJob,
+    RepositoryError,
+    SetupFailed,
+    SubmissionDiff,
+)
 from cluster.agents.policy import text
 from cluster.agents.policy.attempts import agent_requests, outcomes, supervision
 from cluster.agents.policy.attempts.permissions import is_untrusted_task
@@ -129,7 +137,7 @@ class Reviewer(PoolAgent):
             self.say(f"reviews {name}: {text.to_one_line(task.title)}")
             self.update_status(AgentActivity.REVIEWING, name, "prepares its workspace")
             review.approved = await self._load_approved_diff(review)
-            result = await self._run_review_and_read_verdict(review, change)
+            result = await self._review_or_diagnose_setup(review, change)
         except WorkStopped as stopped:
             if stopped.ending.cause == AttemptCause.STOPPED:
                 return await self._finish_as_too_late(review, stopped.ending.reason)
@@ -165,6 +173,29 @@ class Reviewer(PoolAgent):
             with suppress(RepositoryError):
                 return await self.pool.repository.read_submission_diff(commit, "", review.rules)
         return None
+
+    async def _review_or_diagnose_setup(
+        self, review: _ReviewState, change: SubmissionDiff | None
+    ) -> ReviewerApproval | ReviewerRejection | Ending | AgentUnavailability:
+        """Review the submission. If its setup fails, blame the machine only if that also happens without the work."""
+        try:
+            return await self._run_review_and_read_verdict(review, change)
+        except SetupFailed as error:
+            if change is None or not review.rules.setup:
+                raise
+            failure = str(error)
+        diagnosing = self.pool.examiner.diagnose_failed_setup(change.since, review.task.commit, review.rules)
+        match await await_unless_stopped(self.pool.clock, diagnosing, partial(self._find_stop_reason, review)):
+            case FailureCausedByWork(reason):
+                return ReviewerRejection(reason)
+            case SetupDiagnosis.FAILS_WITHOUT_WORK:
+                return AgentUnavailability(AttemptCause.MACHINE, failure)
+            case SetupDiagnosis.PASSES_NOW:
+                with suppress(SetupFailed):
+                    return await self._run_review_and_read_verdict(review, change)
+            case SetupDiagnosis.UNKNOWN:
+                pass
+        return outcomes.build_failed_ending(failure)
 
     async def _run_review_and_read_verdict(
         self, review: _ReviewState, change: SubmissionDiff | None

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from cluster.agents.git.command import Git, build_author_variables, join_nul_terminated
 from cluster.agents.home import RepositoryHome
-from cluster.agents.interfaces import SetupFailed, SetupInterrupted
+from cluster.agents.interfaces import SetupFailed, SetupFailureUnexplained, SetupInterrupted
 from cluster.agents.policy.paths import matches_path_patterns
 from cluster.agents.policy.runs import CommandEndCause
 from cluster.agents.policy.submissions import gate_rules
@@ -124,6 +124,10 @@ class CommitHookRunner:
                 raise
             try:  # the work may need packages that the base commit does not
                 await self._workspace.run_setup(self._rules)
+            except SetupFailureUnexplained:
+                if await self._workspace.do_dependencies_differ(self._workspace.base, tree):
+                    raise
+                raise refusal from None  # the hook has had all packages
             except SetupInterrupted:
                 raise
             except SetupFailed as failure:

@@ -16,7 +16,7 @@ from typing import Protocol
 
 from cluster.agents.git.command import Git
 from cluster.agents.interfaces import SetupFailed
-from cluster.agents.policy.ecosystems.files import MANIFEST_FILE_PATTERNS
+from cluster.agents.policy.ecosystems.files import LOCK_FILE_NAMES, MANIFEST_FILE_PATTERNS
 from cluster.agents.policy.ecosystems.locks import LockFile, does_edit_change_dependencies, find_nearest_lock_files
 from cluster.agents.policy.paths import matches_path_patterns
 from cluster.agents.workspace.private import NO_HOOKS_OPTIONS
@@ -76,6 +76,12 @@ async def find_dependency_changes(git: Git, before: str, after: str, commands: s
         else set[str]()
     )
     return DependencyChanges(manifests, find_nearest_lock_files(manifests, paths, commands), changed)
+
+
+async def do_dependencies_differ(git: Git, before: str, after: str) -> bool:
+    """Return whether the git tree ``after`` may need other packages from a registry than ``before``."""
+    changes = await find_dependency_changes(git, before, after)
+    return bool(changes.manifests) or any(matches_path_patterns(LOCK_FILE_NAMES, path) for path in changes.changed)
 
 
 async def update_lock_files(workspace: SandboxedWorkspace, changes: DependencyChanges, commands: str) -> list[str]:

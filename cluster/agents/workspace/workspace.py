@@ -26,6 +26,7 @@ from cluster.agents.interfaces import (
     SandboxMode,
     SavedWork,
     SetupFailed,
+    SetupFailureUnexplained,
     SetupInterrupted,
 )
 from cluster.agents.policy.ecosystems.failures import ADVICE_BY_SETUP_FAILURE, SetupFailureCause, classify_setup_failure
@@ -37,7 +38,7 @@ from cluster.agents.workspace import agent_settings, includes, ports, private
 from cluster.agents.workspace.folders import delete_folders
 from cluster.agents.workspace.ignored import list_ignored_source_files
 from cluster.agents.workspace.location import choose_workspace_root
-from cluster.agents.workspace.lock_files import find_dependency_changes, update_lock_files
+from cluster.agents.workspace.lock_files import do_dependencies_differ, find_dependency_changes, update_lock_files
 from cluster.agents.workspace.python_path import build_python_path_variables
 from cluster.agents.workspace.records import (
     AttemptStartState,
@@ -232,6 +233,10 @@ class GitWorkspace:
         )
         installation = SetupRun(*parts, partial(self._run_setup_command, command, output))
         return await installation.install_packages(SETUP_TIMEOUT_SECONDS, is_untouched=is_first, reinstall=reinstall)
+
+    async def do_dependencies_differ(self, before: str, after: str) -> bool:
+        """Return whether the files of ``after`` may need other packages from a registry than those of ``before``."""
+        return await do_dependencies_differ(self._create_git_runner(), before, after)
 
     async def update_dependencies(self, saved: SavedWork, rules: TaskRules) -> bool:
         """If the ``saved`` work changes the project's dependencies, update the lock files and installed packages.
@@ -457,4 +462,6 @@ def _raise_if_failed(what: str, script: str, ended: CommandExit, output: Command
     message = f"{what} {ended} (all output: {output.path}):\n{output.read_sanitized_tail() or 'it printed nothing'}"
     if (cause := classify_setup_failure(script, ended, output.read_raw_tail())) is SetupFailureCause.PROJECT:
         raise SetupFailed(message)
+    if cause is SetupFailureCause.UNKNOWN:
+        raise SetupFailureUnexplained(message, ADVICE_BY_SETUP_FAILURE[cause])
     raise SetupInterrupted(f"{message}\n{ADVICE_BY_SETUP_FAILURE[cause]}")

@@ -10,6 +10,7 @@ from cluster.agents.evidence.policy.conclusions import EvidenceMode, build_submi
 from cluster.agents.evidence.policy.diff import ClassifiedDiff
 from cluster.agents.evidence.policy.reports import NoReportReason, RunnerReport
 from cluster.agents.evidence.policy.results import RunResult
+from cluster.agents.interfaces import SetupFailureUnexplained
 from cluster.agents.policy.ecosystems.dependencies import find_added_packages
 from cluster.agents.policy.ecosystems.settings import (
     InseparableSettingsError,
@@ -27,6 +28,7 @@ PASS = RunResult(RunOutcome.PASSED, RunnerReport(("a", "b")), starts=1)
 FAIL = RunResult(RunOutcome.FAILED, RunnerReport(("a",), ("b",)), "b is wrong", starts=1)
 BROKEN = RunResult(RunOutcome.BUILD_FAILED, starts=1)
 HANG = RunResult(RunOutcome.TIMED_OUT, starts=1)
+NO_SETUP = SetupFailureUnexplained("invalid syntax", "The cause is unknown.")
 
 
 def edit(path, added="new", removed="old", **more):
@@ -42,6 +44,11 @@ class Checker:
 
     def __init__(self, **results):
         self.results, self.calls = {name: list(each) for name, each in results.items()}, []
+
+    changes_dependencies = False
+
+    async def do_dependencies_differ(self, before, after):
+        return self.changes_dependencies
 
     async def read_tree_id(self, commit):
         return commit
@@ -101,6 +108,8 @@ def kinds(evidence):
         ([NEW_TEST], {name: [replace(PASS, report=NoReportReason.MISSING)] for name in ("base", "work")}, ""),
         ([NEW_TEST], {name: [replace(PASS, rewritten=("uv.lock",))] for name in ("base", "work")}, ""),
         ([NEW_TEST], {"work": [FAIL, PASS]}, "flaky"),
+        ([NEW_TEST], {"work": [NO_SETUP, PASS]}, "flaky"),
+        ([CODE], {"work": [NO_SETUP], "base": [PASS, NO_SETUP]}, "check_unknown"),
         ([CODE], {"work": [HANG]}, "check_unknown"),
         ([CODE], {"work": [FAIL], "base": [PASS, FAIL]}, "check_unknown"),  # an outage
         ([SETTINGS], {}, "check_changed"),
@@ -127,6 +136,14 @@ async def test_work_goes_back_if_it_fails_its_base_passes_and_it_fails_again_alo
     checker = Checker(work=[FAIL])
     assert "(b). b is wrong" in (await examined(checker, CODE, TEST)).reason
     assert checker.calls == ["base", "work", "base", "work alone"]
+
+
+async def test_work_that_fails_the_setup_twice_goes_back_unless_it_changes_dependencies():
+    checker = Checker(work=[NO_SETUP])
+    assert (await examined(checker, CODE)).reason == "the work fails the setup, which passes without it. invalid syntax"
+    assert checker.calls == ["base", "work", "base", "work alone"]
+    checker.changes_dependencies = True
+    assert kinds(await examined(checker, CODE)) == "check_unknown"
 
 
 async def test_a_base_that_has_failed_in_an_outage_does_not_excuse_later_work():

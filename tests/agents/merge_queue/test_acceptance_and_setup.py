@@ -43,7 +43,7 @@ async def test_a_command_that_fails_once_is_repeated_and_the_batch_needs_one_che
 @pytest.mark.parametrize(("setup", "command"), [("uv sync", "true"), ("", "echo >>~/runs; verify")])
 async def test_an_unknown_result_delays_only_its_task_and_is_retried_after_a_pause(story, tmp_path, setup, command):
     story.clock.monotonic = lambda: story.clock.ahead
-    script(tmp_path / "bin" / "uv", "test ! -e a || { echo >>~/runs; verify; }")
+    script(tmp_path / "bin" / "uv", "test ! -e a || { echo >>~/runs; echo 502 Bad Gateway; verify; }")
     await story.rules(setup=setup)
     await submit(story, a=command, b="true")
     merger = await story.merger()
@@ -58,3 +58,14 @@ async def test_an_unknown_result_delays_only_its_task_and_is_retried_after_a_pau
     story.clock.ahead += RETEST_SECONDS
     await merger.process_pending_work()
     assert story.merges() == ["b", "a"]
+
+
+@pytest.mark.parametrize(("more", "expected"), [({}, ("OPEN", 1)), ({"requirements.txt": "rich"}, ("ACCEPTED", 0))])
+async def test_work_that_breaks_the_setup_goes_back_unless_it_changes_dependencies(story, tmp_path, more, expected):
+    script(tmp_path / "bin" / "uv", "! cat a")
+    await story.rules(setup="uv sync")
+    sure(await story.board().add([{"id": "a", "title": "a"}]))
+    await story.work("a", {"a": "invalid syntax", **more})
+    await story.merge()
+    task = (await story.tasks())["a"]
+    assert (task.state, task.failures) == expected and "invalid syntax" in (task.delay or task.reasons[-1])

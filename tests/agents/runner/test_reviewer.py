@@ -165,3 +165,22 @@ async def test_a_submission_is_judged_after_fewer_approvals_are_wanted(story):
     sure(await story.board().configure(TaskRules("main", "merged", approvals=1)))
     assert await story.review("carol", "true")
     assert (await story.task("parser")).state == "ACCEPTED"
+
+
+@pytest.mark.parametrize(
+    ("setup", "state", "outcome"),
+    [
+        ("test ! -e parser.py", "OPEN", "submitted"),
+        ("echo 502 Bad Gateway; test ! -e parser.py", "DONE", "failed"),
+        ('! mkdir "$XDG_CACHE_HOME/once"', "ACCEPTED", "submitted"),
+        ("false", "DONE", "unavailable"),
+    ],
+)
+async def test_a_reviewer_pauses_only_if_the_setup_fails_without_the_work_too(story, setup, state, outcome):
+    sure(await story.board().change_rules(setup=f"echo uv builds | tr b B; {setup}"))
+    async with story.agent("bob", "true", kind=Reviewer, once=True) as bob:
+        await bob.run()
+        assert bool(bob.availability.cooldown) == (outcome == "unavailable")
+    task = await story.task("parser")
+    assert (task.state, task.attempts[-1].outcome) == (state, outcome)
+    assert ("uv Builds" in "".join((*task.reasons, task.attempts[-1].reason))) == (state != "ACCEPTED")

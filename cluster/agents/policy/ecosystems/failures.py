@@ -1,8 +1,8 @@
 """Decides whether a project's files are the cause of a failed setup command or lock file update.
 
-That a package manager works without a change proves little: the old packages are in its cache, and only the new ones
-need the registry. So the files are blamed only if its message blames them. A message that is missing here makes the
-work wait for a person, and never counts as a failed attempt.
+If work changes dependencies, it proves little that the package manager works without it: the old packages are in its
+cache, and only the new ones need the registry. So such work is blamed only if the message blames its files, and
+otherwise waits for a person. For other work, runs with and without it settle an ``UNKNOWN`` cause.
 """
 
 from __future__ import annotations
@@ -17,7 +17,8 @@ _KILLED_EXIT_CODES = (128 + 9, 128 + 15)
 """A shell or a sandbox reports SIGKILL and SIGTERM with these exit codes."""
 _NETWORK_ERROR_PATTERN = re.compile(
     r"ENOTFOUND\b|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|dns error|connection refused|(?: not|n't) resolve host"
-    r"|failure in name resolution|network is unreachable|all attempts to connect|no such host|service unavailable",
+    r"|failure in name resolution|network is unreachable|all attempts to connect|no such host|service unavailable"
+    r"|bad gateway|gateway time-?out|internal server error|too many requests|code E(?:5\d\d|429)\b",
     re.IGNORECASE,
 )
 _ACCESS_DENIED_PATTERN = re.compile(r"\b(?:Unauthorized|Forbidden)\b")

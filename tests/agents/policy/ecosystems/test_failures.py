@@ -10,7 +10,7 @@ from cluster.agents.policy.runs import CommandEndCause, CommandExit
     ("script", "output", "cause"),
     [
         ("npm ci", "npm error code E404", "PROJECT"),
-        ("npm ci", "npm error code E429", "UNKNOWN"),
+        ("npm ci", "npm error code E429", "NO_NETWORK"),
         ("npm ci", "npm error path /atlas\nnpm error command failed", "PROJECT"),
         ("npm ci", "npm error path /atlas/node_modules/browser\nnpm error command failed", "UNKNOWN"),
         ("pip install .", "the requirement pad==3 (from versions: 1.0, 2.0)", "PROJECT"),
@@ -18,7 +18,7 @@ from cluster.agents.policy.runs import CommandEndCause, CommandExit
         ("uv lock", "pad was not found in the package registry\nhint: (401 Unauthorized)", "UNKNOWN"),
         ("python3 generate.py", "ModuleNotFoundError", "PROJECT"),
         ("make deps", "Could not resolve host", "NO_NETWORK"),
-        ("./bootstrap", "npm error code E429", "UNKNOWN"),
+        ("./bootstrap", "npm error code EINTEGRITY", "UNKNOWN"),
     ],
 )
 def test_the_cause_of_a_failed_setup(script, output, cause):
