@@ -581,6 +581,40 @@ paths:
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
+  /rollout/retirement:
+    get:
+      tags: [reads]
+      operationId: rolloutRetirement
+      summary: "What would break if WHOOSH were retired now"
+      description: "The node reads WHOOSH's lists for this. The response is 404 if it has no `whoosh.legacy_url`."
+      responses:
+        "200":
+          description: "The risks, including whatever could not be checked"
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [since_ms, risks]
+                properties:
+                  since_ms: {type: integer, description: "Since when all nodes have recorded calls, in milliseconds since 1970"}
+                  risks:
+                    type: array
+                    items:
+                      type: object
+                      required: [kind, problem, advice]
+                      properties:
+                        kind: {enum: [part, route, caller, work, webhook, mesh, helper, setting, unchecked]}
+                        problem: {type: string}
+                        advice: {type: string}
+                        calls:
+                          type: object
+                          description: "The number of such calls, with the time and the caller of the last one"
+                          properties: {count: {type: integer}, last_ms: {type: integer}, address: {type: string}}
+        "401": {$ref: "#/components/responses/Unsigned"}
+        "404": {$ref: "#/components/responses/Refused"}
+        "500": {$ref: "#/components/responses/Refused"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
   /health:
     get:
       tags: [health]
@@ -1404,7 +1438,7 @@ paths:
       responses:
         <<: *whooshGet
         "200":
-          description: Agents that reported a peer address
+          description: The content of the file `whoosh.bootstrap_peers`, and the agents that reported a peer address
           content:
             application/json:
               schema:
@@ -2662,6 +2696,7 @@ components:
             p99_ms: {type: integer}
             nodes: {type: array, items: {type: string}, description: "The nodes that have `whoosh.legacy_url`"}
             missing: {type: array, items: {type: string}, description: The nodes that did not answer}
+        task_statuses: {type: object, additionalProperties: {type: string}, description: "What WHOOSH's own statuses mean, from `whoosh.task_statuses`"}
         untold: {type: integer, description: "How many changes could not be passed on to WHOOSH, summed over all nodes"}
         left_to_whoosh: {type: integer, description: "How many calls of switched parts only WHOOSH could answer, summed over all nodes"}
         age_s: {type: [number, "null"], description: "The age of this report in seconds. It is null while the node catches up"}

@@ -14,7 +14,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, NamedTuple
-from urllib.parse import quote
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -22,8 +21,10 @@ from msgspec.structs import replace
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.event import MirroredEvent, ShadowEventResult, apply_shadow_event, replace_board_tasks
 from cluster.from_whoosh.fields import find_differences
-from cluster.from_whoosh.legacy import DocumentReader, WhooshReadError, read_all_pages
+from cluster.from_whoosh.legacy import DocumentReader, WhooshReadError
+from cluster.from_whoosh.lists import read_all_pages
 from cluster.from_whoosh.record import WhooshComparisonResults
+from cluster.network.repositories import is_same_repository
 from cluster.providers import lenient
 from cluster.runtime.clock import Clock
 from swoosh.chart import Chart
@@ -78,46 +79,59 @@ class EventReplayResult(NamedTuple):
     is_overdue: bool
 
 
-class WhooshProjectsAndTasks(NamedTuple):
-    """Holds the projects and tasks that WHOOSH lists."""
+class WhooshProjectsAndTasks:
+    """Holds the projects and tasks that WHOOSH lists.
 
-    projects: JsonDocuments
-    tasks: JsonDocuments
+    Tasks that name no listed project are compared in a project of their repository, so that they stay where they are
+    when WHOOSH gets another project.
+    """
+
+    def __init__(self, projects: JsonDocuments, tasks: JsonDocuments) -> None:
+        self.projects = {legacy.get_project_id(each): each for each in projects}
+        self._tasks: dict[str, list[dict[str, Any]]] = {}
+        self._project_by_task: dict[str, str] = {}
+        self._project_by_issue: dict[str, str] = {}
+        ids = legacy.index_project_ids(projects)
+        for task in tasks:
+            name = lenient.sanitize_text(ids.get(legacy.get_unmodified_id_field(task, "project_id", "council_id"), ""))
+            if not name and (repository := legacy.get_repository(task)):
+                row = legacy.build_repository_project_row(repository)
+                name = row["id"]
+                self.projects.setdefault(name, row)
+                if address := legacy.get_issue_address(task):
+                    self._project_by_issue[legacy.normalize_issue_address(address)] = name
+            self._tasks.setdefault(name, []).append(task)
+            self._project_by_task[legacy.get_unmodified_id_field(task, *legacy.TASK_ID_FIELDS)] = name
 
     def find_project_id_for_event(self, event: MirroredEvent) -> str:
         """Return the id of the WHOOSH project that ``event`` concerns, or an empty string if WHOOSH lists no
         matching project.
         """
         if event.task:
-            return next(
-                (self._find_project_id_for_task(task) for task in self.tasks if str(task.get("id")) == event.task), ""
-            )
-        for document in self.projects:
-            name = legacy.get_project_id(document)
-            if (
-                event.project in (name, lenient.get_first_text_field(document, "name", "project_name"))
-                and event.project
-            ):
-                return name
-            if not event.project and lenient.get_first_text_field(document, "repository") in event.repositories:
+            return self._project_by_task.get(event.task, "")
+        if event.issue_address in self._project_by_issue:
+            return self._project_by_issue[event.issue_address]
+        for name, row in self.projects.items():
+            names = (name, row.get("council_id"), lenient.get_first_text_field(row, "name", "project_name"))
+            if event.project in names if event.project else _is_about_repository_of(event, row):
                 return name
         return ""
 
     def list_project_tasks(self, name: str) -> JsonDocuments:
         """Return the tasks of one project."""
-        return [task for task in self.tasks if self._find_project_id_for_task(task) == name]
+        return self._tasks.get(name, ())
 
-    def _find_project_id_for_task(self, task: Mapping[str, Any]) -> str:
-        """Return the id of the project to which WHOOSH's ``task`` belongs.
 
-        If the task names no project, find the project with the task's repository.
-        """
-        named, where = (
-            lenient.get_first_text_field(task, "project_id", "council_id"),
-            lenient.get_first_text_field(task, "repository"),
-        )
-        there = (legacy.get_project_id(each) for each in self.projects if where and each.get("repository") == where)
-        return named or next(there, "")
+def _is_about_repository_of(event: MirroredEvent, project: Mapping[str, Any]) -> bool:
+    return any(is_same_repository(each, legacy.get_repository(project)) for each in event.repositories)
+
+
+def _translate_task_status(row: dict[str, Any], meanings: Mapping[str, str]) -> dict[str, Any]:
+    """Return a task's row with SWOOSH's word for its status. Raise ``WhooshReadError`` if there is none."""
+    status = lenient.get_first_text_field(row, "status").lower()
+    if (status := meanings.get(status, status)) not in legacy.KNOWN_STATUSES:
+        raise WhooshReadError(f"WHOOSH's tasks cannot be compared: {legacy.explain_unknown_status(status)}")
+    return {**row, "status": status}
 
 
 class ShadowComparison:
@@ -151,17 +165,20 @@ class ShadowComparison:
             self._arrived.append(event)
             self.record = self.record.with_event_arrival_time(event.part, event.at_ms)
 
-    async def run_comparison_round(self, read: DocumentReader, now_ms: int) -> None:
+    async def run_comparison_round(
+        self, read: DocumentReader, now_ms: int, statuses: Mapping[str, str] = MappingProxyType({})
+    ) -> None:
         """Run one round of the comparison with WHOOSH.
 
-        Compare each project that has new events, and one other project in turn.
+        Compare each project that has new events, and one other project in turn. ``statuses`` maps WHOOSH's own statuses
+        of tasks to SWOOSH's.
 
         A short outage of WHOOSH leaves no gap in the comparison, because the events wait for a later round.
         """
         if self.has_nothing_left_to_compare and now_ms - self._read_ms < IDLE_POLL_INTERVAL_MS:
             return
         try:
-            await self._compare_due_projects(read, now_ms)
+            await self._compare_due_projects(read, now_ms, statuses)
         except WhooshReadError as error:
             if now_ms - self._read_ms >= OUTAGE_THRESHOLD_MS:
                 self.record = self.record.with_comparison_gap_recorded(now_ms, str(error))
@@ -170,23 +187,19 @@ class ShadowComparison:
             self._read_ms = now_ms
             self.record = self.record.with_completed_round_recorded(now_ms)
 
-    async def _compare_due_projects(self, read: DocumentReader, now_ms: int) -> None:
-        listed, tasks = await read_all_pages(read, "projects"), await read_all_pages(read, "tasks")
-        names = [legacy.get_project_id(document) for document in listed]
-        new = [document for document in listed if legacy.get_project_id(document) not in self._shadows]
-        for name in names:
-            self._shadows.setdefault(name, ShadowProject(self._first_regions))
-        self._assign_events_to_projects(
-            WhooshProjectsAndTasks(listed, tasks),
-            {lenient.get_first_text_field(each, "repository"): each for each in new},
-            now_ms,
-        )
+    async def _compare_due_projects(self, read: DocumentReader, now_ms: int, statuses: Mapping[str, str]) -> None:
+        projects, tasks = await read_all_pages(read, "projects"), await read_all_pages(read, "tasks")
+        listed = WhooshProjectsAndTasks(projects, [_translate_task_status(each, statuses) for each in tasks])
+        new = [document for document in projects if legacy.get_project_id(document) not in self._shadows]
+        for name, row in listed.projects.items():
+            if name not in self._shadows:
+                needs_no_request = self._first_regions is not None and legacy.is_repository_project(row)
+                first = legacy.build_project_regions(row, (), ()) if needs_no_request else self._first_regions
+                self._shadows[name] = ShadowProject(first)
+        self._assign_events_to_projects(listed, new, now_ms)
         self._first_regions = ProjectRegions()
-        for name in self._select_projects_to_compare(names):
-            there = await self._read_whoosh_project(
-                read, name, WhooshProjectsAndTasks(listed, tasks).list_project_tasks(name)
-            )
-            await self._compare_project(name, there, now_ms)
+        for name in self._select_projects_to_compare(list(listed.projects)):
+            await self._compare_project(name, await self._read_whoosh_project(read, name, listed), now_ms)
 
     @property
     def has_nothing_left_to_compare(self) -> bool:
@@ -198,21 +211,19 @@ class ShadowComparison:
 
     # --- which project ------------------------------------------------------------------------------------------------
 
-    def _assign_events_to_projects(
-        self, listed: WhooshProjectsAndTasks, new: Mapping[str, dict[str, Any]], now_ms: int
-    ) -> None:
+    def _assign_events_to_projects(self, listed: WhooshProjectsAndTasks, new: JsonDocuments, now_ms: int) -> None:
         """Add each newly arrived event to the waiting events of its shadow project.
 
         If WHOOSH does not list the event's task or project yet, keep the event for a later round.
 
         If a request creates a project without naming an id, WHOOSH chooses the id. Such a project is looked up in
-        ``new``, which maps repositories to the projects that have just appeared.
+        ``new``, the projects that have just appeared, by its repository.
         """
         arrived, self._arrived = self._arrived, []
         for event in arrived:
             name = listed.find_project_id_for_event(event)
             if not name and event.may_create_project:
-                name = next((legacy.get_project_id(new[each]) for each in event.repositories if each in new), "")
+                name = next((legacy.get_project_id(each) for each in new if _is_about_repository_of(event, each)), "")
             if not name and now_ms - event.at_ms < self._patience_ms:
                 self._arrived.append(event)
             elif name or event.project:
@@ -233,12 +244,16 @@ class ShadowComparison:
         fresh = [name for name, each in shadows if each.regions is None or each.regions.meta.phase == "ABSENT"]
         return list(dict.fromkeys((*busy, *fresh[:NEW_PROJECTS_PER_ROUND])))
 
-    async def _read_whoosh_project(self, read: DocumentReader, name: str, tasks: JsonDocuments) -> ProjectRegions:
-        council = await read(f"/api/v1/councils/{quote(name, safe='')}")
-        if council is None:
+    async def _read_whoosh_project(
+        self, read: DocumentReader, name: str, listed: WhooshProjectsAndTasks
+    ) -> ProjectRegions:
+        row = listed.projects.get(name, {"id": name})
+        path = legacy.format_council_path(row)
+        council = None if legacy.is_repository_project(row) else await read(path)
+        if council is None and name not in listed.projects:
             return ProjectRegions()
-        artifacts = await read(f"/api/v1/councils/{quote(name, safe='')}/artifacts")
-        return legacy.build_project_regions(council, tasks, lenient.get_object_list_field(artifacts or {}, "artifacts"))
+        artifacts = await legacy.read_council_artifacts(read, row) if council else []
+        return legacy.build_project_regions(row | (council or {}), listed.list_project_tasks(name), artifacts)
 
     # --- one project --------------------------------------------------------------------------------------------------
 

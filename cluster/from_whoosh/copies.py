@@ -19,7 +19,7 @@ from cluster.from_whoosh import legacy
 from cluster.from_whoosh.event import MirroredEvent
 from cluster.from_whoosh.parts import WHOOSH_PARTS, WhooshPartName
 from cluster.http import responses
-from cluster.http.whoosh import briefs, councils, issues, results, teams, webhooks
+from cluster.http.whoosh import briefs, councils, ingest, issues, results, teams
 from cluster.http.whoosh.results import ReportedTaskOutcome
 from cluster.http.whoosh.unserved import UNSERVED_ROUTES
 from cluster.providers import lenient
@@ -162,7 +162,7 @@ def _build_webhook_event(whoosh: WhooshSettings, now_ms: int, _: str, said: _Bod
         )
     return (
         _build_ingestion_event(whoosh, now_ms, "", said)
-        if event.is_open and webhooks.GITEA_TASK_LABEL in event.labels
+        if event.is_open and ingest.GITEA_TASK_LABEL in event.labels
         else None
     )
 

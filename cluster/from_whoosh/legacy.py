@@ -6,12 +6,14 @@ The comparison and the import read WHOOSH's responses only through this module.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import cache
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
 import msgspec
 
 from cluster.http import responses
+from cluster.http.whoosh.ingest import derive_repository_project_id
 from cluster.network.outbound import (
     OutboundBlocked,
     OutboundCall,
@@ -19,7 +21,9 @@ from cluster.network.outbound import (
     OutboundHttpTransport,
     UnreachableError,
 )
+from cluster.network.repositories import is_same_repository
 from cluster.node.node import Node
+from cluster.node.task_index import STATUS
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from swoosh import limits
@@ -39,7 +43,6 @@ from swoosh.state import (
     Tasks,
 )
 
-ROWS_PER_PAGE = 500
 DocumentReader = Callable[[str], Awaitable[Any]]
 """Is a function that reads a path of WHOOSH's API and returns the JSON document, or None if the path does not exist.
 
@@ -69,7 +72,7 @@ def build_whoosh_reader(node: Node, sockets: OutboundHttpTransport) -> DocumentR
 def parse_whoosh_response(path: str, status: int, body: bytes) -> dict[str, Any] | None:
     """Parse the JSON object in WHOOSH's response to a GET of ``path``.
 
-    Return None if ``status`` says that the resource does not exist.
+    Return None if ``status`` says that the resource does not exist. Return a bare list as the field `items`.
 
     Raises:
         WhooshReadError: The response is an error, or is not a JSON object.
@@ -78,22 +81,11 @@ def parse_whoosh_response(path: str, status: int, body: bytes) -> dict[str, Any]
         return None
     try:
         if responses.is_ok_status(status):
-            return msgspec.json.decode(body, type=dict[str, Any])
+            document = msgspec.json.decode(body, type=dict[str, Any] | list[Any] | None)
+            return document if isinstance(document, dict) else {"items": document}
     except DECODE_OR_DEPTH_ERRORS as error:
         raise WhooshReadError(f"the response to GET {path} is not a JSON object: {error}") from None
     raise WhooshReadError(f"GET {path} was answered with status {status}")
-
-
-async def read_all_pages(read: DocumentReader, name: str) -> list[dict[str, Any]]:
-    """Read all rows of WHOOSH's paginated list ``/api/v1/NAME``, where NAME is ``name``."""
-    found: list[dict[str, Any]] = []
-    while True:
-        document = await read(f"/api/v1/{name}?limit={ROWS_PER_PAGE}&offset={len(found)}") or {}
-        rows = lenient.get_object_list_field(document, name)
-        found += rows
-        total = document.get("total")
-        if not rows or not isinstance(total, int) or len(found) >= total:
-            return found
 
 
 STATE_BY_WHOOSH_STATUS = {
@@ -103,9 +95,16 @@ STATE_BY_WHOOSH_STATUS = {
     "completed": "DONE",
     "done": "DONE",
 }
-"""Maps a task's status in WHOOSH to its state in SWOOSH. Any other status counts as open."""
+"""Maps a task's status in WHOOSH to its state in SWOOSH. The other known statuses count as open."""
+KNOWN_STATUSES = frozenset({*STATE_BY_WHOOSH_STATUS, *STATUS.values()})
 
 
+def explain_unknown_status(status: str) -> str:
+    """Say that a task's ``status`` is not understood, and how to configure its meaning."""
+    return f"the status {status[:40]!r} is unknown; say what it means in whoosh.task_statuses of every node"
+
+
+TASK_ID_FIELDS = ("id", "task_id")
 PROJECT_ID_FIELDS = ("id", "project_id", "council_id")
 """Lists the fields of WHOOSH's documents that may hold the id of a project or council."""
 
@@ -124,14 +123,52 @@ def get_unmodified_id_field(document: Mapping[str, Any], *names: str) -> str:
     return next((str(each) for each in values if isinstance(each, str | int) and each != ""), "")
 
 
+def get_repository(document: Mapping[str, Any]) -> str:
+    """Return the repository of WHOOSH's project, council or task, as a URL if the document shows one."""
+    nested = lenient.get_object_field(document, "repository")
+    named = lenient.get_first_text_field(document, "repository_url", "repo_url", "repository")
+    named = named or lenient.get_first_text_field(nested, "clone_url", "html_url", "full_name")
+    of_issue = normalize_issue_address(get_issue_address(document)).rpartition("/issues/")[0]
+    return of_issue if not named or (":" not in named and is_same_repository(named, of_issue)) else named
+
+
+def get_issue_address(document: Mapping[str, Any]) -> str:
+    """Return the URL of the issue from which WHOOSH has made a task or a project."""
+    return lenient.get_first_text_field(document, "issue_url", "gitea_issue_url", "html_url")
+
+
+def format_council_path(project: Mapping[str, Any]) -> str:
+    """Return the path of the council that belongs to a row of the list of projects."""
+    return f"/api/v1/councils/{quote(get_unmodified_id_field(project, 'council_id', *PROJECT_ID_FIELDS), safe='')}"
+
+
+async def read_council_artifacts(read: DocumentReader, project: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Read the artifacts of the council that belongs to a row of the list of projects."""
+    document = await read(f"{format_council_path(project)}/artifacts")
+    return lenient.get_object_list_field(document or {}, "artifacts", "items")
+
+
+def build_repository_project_row(repository: str) -> dict[str, Any]:
+    """Build a row for the project that SWOOSH gives to the tasks of a repository, which need none in WHOOSH."""
+    return {"id": derive_repository_project_id(repository), "repository": repository}
+
+
+def is_repository_project(project: Mapping[str, Any]) -> bool:
+    """Return whether the row describes a project that only holds a repository's tasks, and has no council."""
+    repository = get_repository(project)
+    return bool(repository) and get_project_id(project) == derive_repository_project_id(repository)
+
+
 def build_project_regions(
     council: Mapping[str, Any], tasks: Sequence[Mapping[str, Any]], artifacts: Sequence[Mapping[str, Any]]
 ) -> ProjectRegions:
     """Build a project as SWOOSH would store it, from WHOOSH's responses about its council, tasks and artifacts."""
     core, optional = _list_role_names(council, "core_roles"), _list_role_names(council, "optional_roles")
-    brief = lenient.get_first_text_field(council, "project_brief", "brief")
+    brief = lenient.get_first_text_field(council, "project_brief", "brief", "description")
     board = {
-        derive_task_name(lenient.get_first_text_field(task, "id")): _convert_to_board_task(parse_task_row(task))
+        derive_task_name(lenient.get_first_text_field(task, *TASK_ID_FIELDS)): _convert_to_board_task(
+            parse_task_row(task)
+        )
         for task in tasks
     }
     submitted = [
@@ -143,7 +180,7 @@ def build_project_regions(
         meta=MetaRegion(
             phase="CREATED",
             brief=brief or get_project_id(council),
-            repository=lenient.get_first_text_field(council, "repository"),
+            repository=get_repository(council),
             planned_roles=core,
             formation=Formation(tuple(sorted(optional)), lenient.parse_time_field_ms(council, "formation_deadline")),
         ),
@@ -208,6 +245,7 @@ class WhooshListedTask(NamedTuple):
     agent: str = ""
     evidence: str = ""
     result: str = ""
+    names_project: bool = False
 
     @property
     def state(self) -> str:
@@ -238,26 +276,37 @@ def parse_task_row(row: Mapping[str, Any], project: str = "") -> WhooshListedTas
     """Parse a row of WHOOSH's task list that belongs to the given project."""
     named = (lenient.get_first_text_field(label, "name") for label in lenient.get_object_list_field(row, "labels"))
     title, text = (
-        lenient.get_first_text_field(row, "title", "description") or "task",
-        lenient.get_first_text_field(row, "description"),
+        lenient.get_first_text_field(row, "title", "task_title", "description") or "task",
+        lenient.get_first_text_field(row, "description", "task_description", "body"),
     )
     result = row.get("result")
     return WhooshListedTask(
-        id=get_unmodified_id_field(row, "id"),
-        name=get_unmodified_id_field(row, "id").removeprefix(f"{project}."),
+        id=get_unmodified_id_field(row, *TASK_ID_FIELDS),
+        name=get_unmodified_id_field(row, *TASK_ID_FIELDS).removeprefix(f"{project}."),
         title=title,
-        address=lenient.get_first_text_field(row, "issue_url"),
+        address=get_issue_address(row),
         text="" if text == title else text,
-        repository=lenient.get_first_text_field(row, "repository"),
+        repository=get_repository(row),
         labels=tuple(filter(None, (*lenient.get_text_list_field(row, "labels"), *named))),
         priority=lenient.get_first_text_field(row, "priority"),
         status=lenient.get_first_text_field(row, "status").lower(),
-        agent=lenient.get_first_text_field(row, "claimed_by"),
+        agent=lenient.get_first_text_field(row, "claimed_by", "agent_id"),
         evidence=lenient.get_first_text_field(row, "evidence"),
         result=msgspec.json.encode(result).decode()
         if isinstance(result, dict | list)
         else lenient.get_first_text_field(row, "result"),
+        names_project=bool(get_unmodified_id_field(row, "project_id", "council_id")),
     )
+
+
+def index_project_ids(projects: Sequence[Mapping[str, Any]]) -> dict[str, str]:
+    """Map the id of each project, and that of its council, to the project's id."""
+    return {
+        alias: get_unmodified_id_field(each, *PROJECT_ID_FIELDS)
+        for field in reversed(PROJECT_ID_FIELDS)
+        for each in projects
+        if (alias := get_unmodified_id_field(each, field))
+    }
 
 
 def group_tasks_by_project(
@@ -265,18 +314,20 @@ def group_tasks_by_project(
 ) -> dict[str, list[WhooshListedTask]]:
     """Group WHOOSH's ``tasks`` by the id of their project, exactly as WHOOSH writes that id.
 
-    A task that names no project belongs to the project that has the task's repository.
+    A task that names none of the ``projects`` belongs to the first one that has the task's repository, or else to a new
+    project for that repository. If it has no repository either, it is listed under the empty string.
     """
-    owners = {
-        lenient.get_first_text_field(each, "repository"): get_unmodified_id_field(each, *PROJECT_ID_FIELDS)
-        for each in reversed(projects)
-    }
-    owners.pop("", None)
+    ids = index_project_ids(projects)
+    owners = [(get_repository(each), get_unmodified_id_field(each, *PROJECT_ID_FIELDS)) for each in projects]
+
+    @cache
+    def find_owner(repository: str) -> str:
+        listed = (name for address, name in owners if name and is_same_repository(address, repository))
+        return repository and next(listed, derive_repository_project_id(repository))
+
     found: dict[str, list[WhooshListedTask]] = {}
     for row in tasks:
-        project = get_unmodified_id_field(row, "project_id", "council_id") or owners.get(
-            lenient.get_first_text_field(row, "repository"), ""
-        )
+        project = ids.get(get_unmodified_id_field(row, "project_id", "council_id")) or find_owner(get_repository(row))
         found.setdefault(project, []).append(parse_task_row(row, project))
     return found
 

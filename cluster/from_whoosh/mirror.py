@@ -135,7 +135,9 @@ class RequestMirror:
         if node.raft.leader == node.config.node_id and node.health.has_caught_up:
             self.add_batch_to_comparison(batch)
             assert self._comparison is not None
-            await self._comparison.run_comparison_round(self._read, node.signer.now_ms)
+            await self._comparison.run_comparison_round(
+                self._read, node.signer.now_ms, node.config.whoosh.status_meanings
+            )
             self.record = self._comparison.record
             return
         self._comparison = None

@@ -12,17 +12,26 @@ plan.
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum, auto
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
+from msgspec.structs import replace
+
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.golden import HttpExchange, RequestSender
-from cluster.from_whoosh.legacy import DocumentReader, WhooshListedTask, read_all_pages
+from cluster.from_whoosh.inventory import (
+    LeftRow,
+    MigrationProjectData,
+    MigrationSystemData,
+    RowKind,
+    match_projects,
+    read_data_for_migration,
+)
+from cluster.from_whoosh.legacy import DocumentReader, WhooshListedTask
 from cluster.from_whoosh.task_matching import collapse_to_markdown_line, format_brief_item, match_tasks_across_systems
-from cluster.network.repositories import normalize_repository_address
+from cluster.network.repositories import is_same_repository, normalize_repository_address
 from cluster.providers import lenient
 from swoosh.errors import Malformed
 from swoosh.hlc import format_timestamp
@@ -34,11 +43,13 @@ COPY_ROUNDS_MAX = 5
 
 Agents, projects, roles, tasks and results need one round each, because each kind of item depends on the previous kind.
 """
+UNLISTED_RESULT = "accepted, but not listed afterwards; it may have been removed, or share its id with another"
 UNKNOWN_AGENT = "unknown"
 """Is the agent name under which a task is completed at the target system if the source lists the task as completed
 without an agent. Without a completion, agents would do the task again.
 """
-_ISSUE_ADDRESS_PATTERN = re.compile(r"/issues/.|[-/=#][0-9]+$")
+_PAST_DEADLINE_MS = 3_600_000
+"""A council that WHOOSH has formed gets a deadline at least this far in the past, whatever the nodes' clocks say."""
 
 
 class TaskDestination(Enum):
@@ -49,36 +60,12 @@ class TaskDestination(Enum):
     WHOOSH = auto()
 
 
-class MigrationProjectData(NamedTuple):
-    """Holds the data that WHOOSH or a cluster has about one project.
-
-    ``council`` is the system's response about the project's council. ``regions`` is the project state that is derived
-    from that response. ``tasks`` lists the project's tasks.
-    """
-
-    council: Mapping[str, Any]
-    regions: ProjectRegions
-    tasks: Sequence[WhooshListedTask]
-
-
-class MigrationSystemData(NamedTuple):
-    """Holds the data of WHOOSH or of a cluster for a migration: the system's projects under that system's own ids, and
-    the registration data of its agents.
-
-    WHOOSH's project ids may contain any characters. `lenient.derive_project_id` turns such an id into the cluster's id,
-    and leaves the cluster's own ids unchanged. So two ids mean the same project if that function gives the same result
-    for both.
-    """
-
-    projects: Mapping[str, MigrationProjectData]
-    agents: Mapping[str, Mapping[str, Any]]
-
-
 class MigrationStep(NamedTuple):
     """Describes how to copy one missing item to the target system of a migration.
 
     ``what`` names the item, and ``becomes`` says what it becomes there. ``request`` creates the item. If it is None, an
-    operator has to add the item. ``adds`` is the task that the step adds, if any.
+    operator has to add the item. ``adds`` is the task that the step adds, if any. If the item is a row of one of the
+    source's lists, ``kind`` names that list.
     """
 
     project: str
@@ -86,59 +73,35 @@ class MigrationStep(NamedTuple):
     becomes: str
     request: HttpExchange | None = None
     adds: WhooshListedTask | None = None
+    kind: RowKind | None = None
+
+    @property
+    def label(self) -> str:
+        """Name the item for a reader who does not see its project."""
+        return f"project {self.project}" if self.kind is RowKind.PROJECTS else self.what
 
 
 StepResults = dict[MigrationStep, str]
 """Maps each step of a migration to the text of its result, such as "done" or the reason for a refusal."""
 
 
-async def read_data_for_migration(
-    read: DocumentReader, *, like: MigrationSystemData | None = None, of_cluster: bool = False
-) -> MigrationSystemData:
-    """Read the projects, councils, tasks and agents of WHOOSH or of a cluster.
+def set_formation_deadlines(whoosh: MigrationSystemData, now_ms: int) -> MigrationSystemData:
+    """Return WHOOSH's data with the deadlines that its councils get in the cluster.
 
-    If ``like`` is given, read only the projects that ``like`` also has.
-
-    Set ``of_cluster`` if the system is a cluster. Issues that earlier releases stored there only as ingested sources
-    are then returned as tasks.
+    Only a council that is still forming keeps a deadline in the future. For the others, the cluster then neither asks
+    agents nor plans the brief a second time (`was_council_formed_by_whoosh`).
     """
-    wanted = None if like is None else set(map(lenient.derive_project_id, like.projects))
-    agents = {
-        lenient.get_first_text_field(each, "agent_id", "id"): each for each in await read_all_pages(read, "agents")
-    }
-    rows, projects = await read_all_pages(read, "tasks"), await read_all_pages(read, "projects")
-    tasks, found = legacy.group_tasks_by_project(projects, rows), {}
-    for document in projects:
-        name = legacy.get_unmodified_id_field(document, *legacy.PROJECT_ID_FIELDS)
-        if not name.strip() or (wanted is not None and lenient.derive_project_id(name) not in wanted):
-            continue
-        council = await read(f"/api/v1/councils/{quote(name, safe='')}") or {}
-        project = MigrationProjectData(council, legacy.build_project_regions(council, (), ()), tasks.get(name, ()))
-        stored = _find_issues_without_task(await _read_ingested_sources(read, name), project) if of_cluster else ()
-        found[name] = project._replace(tasks=[*project.tasks, *stored])
-    return MigrationSystemData(found, agents)
 
+    def set_deadline(project: MigrationProjectData) -> MigrationProjectData:
+        meta, past_ms = project.regions.meta, now_ms - _PAST_DEADLINE_MS
+        assert meta.formation is not None
+        until_ms = meta.formation.until_ms
+        if project.council.get("status") in ("planned", "forming") and not 0 < until_ms <= now_ms:
+            return project
+        formation = replace(meta.formation, until_ms=min(until_ms or past_ms, past_ms))
+        return project._replace(regions=replace(project.regions, meta=replace(meta, formation=formation)))
 
-async def _read_ingested_sources(read: DocumentReader, name: str) -> tuple[str, ...]:
-    state = await read(f"/state?project={quote(name, safe='')}&projection=Ingestion") or {}
-    return tuple(state.get("projection", {}).get("Ingestion", {}).get("SourceSet", ()))
-
-
-def _find_issues_without_task(sources: Sequence[str], held: MigrationProjectData) -> Iterator[WhooshListedTask]:
-    """Yield a task for each issue that the project has ingested, but has no task for yet.
-
-    ``held`` is the project's data. Only the ``sources`` that look like the URL of an issue count.
-    """
-    known = {task.normalized_issue_address for task in held.tasks}
-    for key, source in {legacy.normalize_issue_address(each): each for each in sources}.items():
-        # A source with git+ is a commit of a worker.
-        if key in known or source.startswith("git+") or not _ISSUE_ADDRESS_PATTERN.search(key):
-            continue
-        has_issues = any(each.startswith(f"{key}/") for each in (*known, *sources) if each != source)
-        if not has_issues and normalize_repository_address(source) != normalize_repository_address(
-            held.regions.meta.repository
-        ):
-            yield WhooshListedTask(id=source, name=lenient.derive_project_id(source), title=source, address=source)
+    return whoosh._replace(projects={name: set_deadline(each) for name, each in whoosh.projects.items()})
 
 
 async def copy_missing_items(
@@ -151,8 +114,10 @@ async def copy_missing_items(
     """
     for _ in range(COPY_ROUNDS_MAX):
         due = list(plan_migration_steps(held, await read_data_for_migration(target, like=held), to))
-        new = [step for step in due if step.request is not None and results.get(step) != "done"]
+        new = [step for step in due if step.request is not None and results.get(step) not in ("done", UNLISTED_RESULT)]
         for step in due:
+            if step.kind and results.get(step) == "done":
+                results[step] = UNLISTED_RESULT
             results.setdefault(step, "for an operator" if step.request is None else "not done")
         for step in new:
             await _execute_migration_step(step, ask, results)
@@ -197,13 +162,14 @@ class _ProjectInBothSystems(NamedTuple):
     """Holds one project's data in both systems of a migration.
 
     ``name`` and ``held`` are the project's id and data in the source system. ``known`` and ``there`` are its id and
-    data in the target system.
+    data in the target system. ``siblings`` are the target's other projects with the same repository.
     """
 
     name: str
     held: MigrationProjectData
     known: str
     there: MigrationProjectData
+    siblings: Sequence[MigrationProjectData]
 
 
 def plan_migration_steps(
@@ -213,31 +179,27 @@ def plan_migration_steps(
     in which the items can be created.
     """
     yield from _plan_agent_registration_steps(source, target)
-    ids = {
-        lenient.derive_project_id(name): name for name in sorted(target.projects, key=_is_invalid_cluster_project_id)
-    }
+    ids = match_projects(source, target)
     for name, held in sorted(source.projects.items()):
         own = lenient.derive_project_id(name)
-        there = target.projects[ids[own]] if own in ids else MigrationProjectData({}, ProjectRegions(), ())
-        pair = _ProjectInBothSystems(name, held, ids.get(own, own), there)
-        if own not in ids:
+        there = target.projects[ids[name]] if name in ids else MigrationProjectData({}, ProjectRegions(), ())
+        siblings = [
+            each
+            for each in (target.projects.values() if held.tasks else ())
+            if each.tasks and each is not there and is_same_repository(each.repository, held.repository)
+        ]
+        pair = _ProjectInBothSystems(name, held, ids.get(name, own), there, siblings)
+        if name not in ids and not held.is_for_repository:
             council = "with its council" if to is TaskDestination.WHOOSH else "whose council the cluster forms"
             yield MigrationStep(
                 name,
                 "project",
                 f"a project {council}",
                 _build_post_request("/api/v1/projects", _build_project_body(own, held)),
+                kind=RowKind.PROJECTS,
             )
         yield from _plan_role_claim_steps(pair)
         yield from _plan_task_steps(pair, to)
-
-
-def _is_invalid_cluster_project_id(name: str) -> bool:
-    """Return whether the project id ``name`` is not valid in a cluster, so that the cluster uses an id derived from it.
-
-    If WHOOSH has projects under both ``name`` and the derived id, the project with ``name`` is the original.
-    """
-    return lenient.derive_project_id(name) != name
 
 
 def _plan_agent_registration_steps(source: MigrationSystemData, target: MigrationSystemData) -> Iterator[MigrationStep]:
@@ -250,12 +212,18 @@ def _plan_agent_registration_steps(source: MigrationSystemData, target: Migratio
     for agent in sorted((claiming | source.agents.keys()) - target.agents.keys()):
         registration = {"capabilities": [], **source.agents.get(agent, {}), "agent_id": agent}
         yield MigrationStep(
-            "", f"agent {agent}", "a registered agent", _build_post_request("/api/v1/agents/register", registration)
+            "",
+            f"agent {agent}",
+            "a registered agent",
+            _build_post_request("/api/v1/agents/register", registration),
+            kind=RowKind.AGENTS if agent in source.agents else None,
         )
 
 
 def _plan_role_claim_steps(pair: _ProjectInBothSystems) -> Iterator[MigrationStep]:
-    for role, claim in sorted(pair.held.regions.council.claims.items()):
+    core = pair.held.regions.meta.planned_roles
+    # Optional roles go first, because the cluster elects a council as soon as its core roles are claimed.
+    for role, claim in sorted(pair.held.regions.council.claims.items(), key=lambda each: (each[0] in core, each[0])):
         if role in pair.there.regions.council.claims:
             continue  # whoever has it there keeps it
         asked = {"agent_id": claim.agent, "role_name": role}
@@ -264,9 +232,11 @@ def _plan_role_claim_steps(pair: _ProjectInBothSystems) -> Iterator[MigrationSte
 
 
 def _plan_task_steps(pair: _ProjectInBothSystems, to: TaskDestination) -> Iterator[MigrationStep]:
-    matches, own = (
-        match_tasks_across_systems(pair.held.tasks, pair.there.tasks),
-        normalize_repository_address(pair.held.regions.meta.repository),
+    matches, own = _match_tasks(pair), normalize_repository_address(pair.held.repository)
+    place = (
+        {"repository": pair.there.repository or pair.held.repository}
+        if pair.held.is_for_repository
+        else {"project_id": pair.known}
     )
     numbers = {derive_task_id(each.name.removeprefix("issue-")) for each in pair.there.tasks}
     # Issues of several repositories may share a number. Those of the project's own go first, and keep theirs.
@@ -277,13 +247,37 @@ def _plan_task_steps(pair: _ProjectInBothSystems, to: TaskDestination) -> Iterat
         what = f"issue {task.address}" if task.id == task.address else f"task {task.id}"
         if task.id in matches:
             yield from _plan_claim_and_result_steps(pair.name, task, matches[task.id])
-        elif task.status == "cancelled":
-            continue
-        elif to is not TaskDestination.BRIEF:
-            body = {"project_id": pair.known, **_build_ingest_body(task, own, numbers)}
-            yield MigrationStep(pair.name, what, "a task", _build_post_request("/api/v1/tasks/ingest", body), task)
+        elif to is not TaskDestination.BRIEF or pair.held.is_for_repository:
+            body = {**place, **_build_ingest_body(task, own, numbers)}
+            lacks_agent = task.state == "CLAIMED" and not task.agent
+            becomes = "an open task, because its row names no agent" if lacks_agent else "a task"
+            yield MigrationStep(
+                pair.name, what, becomes, _build_post_request("/api/v1/tasks/ingest", body), task, RowKind.TASKS
+            )
         elif task.state != "DONE":
-            yield MigrationStep(pair.name, what, "an open item of the Design Brief for `swoosh worker run`", adds=task)
+            yield MigrationStep(
+                pair.name,
+                what,
+                "an open item of the Design Brief for `swoosh worker run`",
+                adds=task,
+                kind=RowKind.TASKS,
+            )
+
+
+def _match_tasks(pair: _ProjectInBothSystems) -> dict[str, WhooshListedTask]:
+    """Map the id of each task of a project to the same task in the target system.
+
+    If either system has placed a task only by its repository, it may be in any project of that repository.
+    """
+    matches = match_tasks_across_systems(pair.held.tasks, pair.there.tasks)
+    for sibling in pair.siblings:
+        is_by_repository = pair.held.is_for_repository or sibling.is_for_repository
+        rest = [each for each in pair.held.tasks if each.id not in matches]
+        names_project = {each.id: each.names_project for each in rest}
+        for name, other in match_tasks_across_systems(rest, sibling.tasks).items():
+            if is_by_repository or not (names_project[name] and other.names_project):
+                matches[name] = other
+    return matches
 
 
 def _build_ingest_body(task: WhooshListedTask, own: str, numbers: set[str]) -> dict[str, Any]:
@@ -298,7 +292,7 @@ def _build_ingest_body(task: WhooshListedTask, own: str, numbers: set[str]) -> d
         "title": task.title,
         **{name: value for name, value in given.items() if value},
     }
-    if own and task.repository and normalize_repository_address(task.repository) != own:  # it has numbers of its own
+    if own and task.repository and not is_same_repository(task.repository, own):  # it has numbers of its own
         return {"issue": issue, "repository": task.repository}
     number = (
         lenient.derive_project_id(task.address or f"task {task.id}")
@@ -342,7 +336,7 @@ def _build_project_body(name: str, held: MigrationProjectData) -> dict[str, Any]
     meta, formation = held.regions.meta, held.regions.meta.formation
     asked = {
         "project_id": name,
-        "project_name": lenient.get_first_text_field(held.council, "project_name") or name,
+        "project_name": lenient.get_first_text_field(held.council, "project_name", "name") or name,
         "project_brief": meta.brief,
         "repository": meta.repository,
         "core_roles": roles("core_roles"),
@@ -357,6 +351,15 @@ def _build_post_request(path: str, said: Mapping[str, Any]) -> HttpExchange:
 
 
 # --- open tasks -------------------------------------------------------------------------------------------------------
+
+
+def list_tasks_missing_from_briefs(source: MigrationSystemData, target: MigrationSystemData) -> list[LeftRow]:
+    """List the completed tasks that the cluster lacks, and that an import into Design Briefs does not copy."""
+    return [
+        LeftRow(RowKind.TASKS, step.adds.id, "it is completed; import without --briefs to copy it", is_wanted=False)
+        for step in plan_migration_steps(source, target, TaskDestination.BOARD)
+        if step.adds and step.adds.state == "DONE" and not source.projects[step.project].is_for_repository
+    ]
 
 
 def build_design_briefs(results: StepResults) -> dict[str, str]:

@@ -17,9 +17,11 @@ from typing import Any
 from urllib.parse import quote, unquote
 
 from cluster.from_whoosh import legacy
-from cluster.from_whoosh.legacy import DocumentReader, WhooshListedTask, WhooshReadError, read_all_pages
+from cluster.from_whoosh.legacy import DocumentReader, WhooshListedTask, WhooshReadError
+from cluster.from_whoosh.lists import read_all_pages
 from cluster.from_whoosh.task_matching import match_tasks_across_systems
 from cluster.http.whoosh import tasks
+from cluster.network.repositories import is_same_repository
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.runtime.clock import Clock, run_with_timeout
@@ -109,20 +111,27 @@ class TaskIdTranslator:
             rows = [
                 row
                 for row in await read_all_pages(self._read, "tasks")
-                if legacy.get_unmodified_id_field(row, "id") not in known
+                if legacy.get_unmodified_id_field(row, *legacy.TASK_ID_FIELDS) not in known
             ]
             listed = legacy.group_tasks_by_project(projects, rows)
-            ids = (
+            ids = {
                 legacy.get_unmodified_id_field(each, *legacy.PROJECT_ID_FIELDS)
                 for each in projects
                 if found.project in _derive_candidate_ids(each)
-            )
+            }
             new = [
                 WhooshListedTask(task_id, name, task.title, task.source)
                 for name, task in found.regions.tasks.entries.entries()
                 if not task.removed and (task_id := f"{found.project}.{name}") not in self._theirs
             ]
-            matched = match_tasks_across_systems(new, [task for project in ids for task in listed.get(project, ())])
+            repository = found.regions.meta.repository
+            candidates = [
+                task
+                for project, project_tasks in listed.items()
+                for task in project_tasks
+                if project in ids or (not task.names_project and is_same_repository(task.repository, repository))
+            ]
+            matched = match_tasks_across_systems(new, candidates)
             self._theirs |= {task_id: task.id for task_id, task in matched.items()}
 
 

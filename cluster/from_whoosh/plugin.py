@@ -7,28 +7,36 @@ The call counters start at zero whenever the node starts. All data that must sur
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from typing import Any
 
 import msgspec
 from aiohttp import web
+from msgspec.msgpack import Decoder
+from msgspec.structs import replace
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
-from cluster.from_whoosh import gate, legacy, mirror, parts
+from cluster.from_whoosh import gate, legacy, mirror, parts, retirement
 from cluster.from_whoosh.calls import WhooshCallStats
 from cluster.from_whoosh.mirror import MIRRORED_BATCH_CALL, RequestMirror
 from cluster.from_whoosh.parts import WHOOSH_PARTS
 from cluster.from_whoosh.record import ComparisonSummary, build_empty_summary
 from cluster.from_whoosh.stop_signs import RolloutLimitMonitor
 from cluster.from_whoosh.to_whoosh import WhooshProxy
+from cluster.from_whoosh.traffic import NodeTraffic
 from cluster.http import responses
-from cluster.http.members import MemberReportCollector
+from cluster.http.members import CachedValue, MemberReportCollector
 from cluster.http.middleware import UNCHECKED_PATH_PREFIXES
 from cluster.http.request import METRICS_APP_KEY
+from cluster.http.watch import WATCHER_REGISTRY
 from cluster.network.outbound import OutboundHttpTransport
-from cluster.network.peer_calls import PeerConnections
+from cluster.network.peer_calls import PeerCall, PeerConnections
 from cluster.node.node import Node
 from cluster.proposals.chart_support import LeaderObjection
 from swoosh.entry import Item
+from swoosh.outcome import Code
 from swoosh.regions.registry import ROUTE_MODES
+
+TRAFFIC_CALL = PeerCall[str, NodeTraffic | None]("/peer/whoosh-traffic", None, Decoder(NodeTraffic | None))
 
 
 class Plugin:
@@ -48,10 +56,15 @@ class Plugin:
     ) -> None:
         self._node, self._member_reports = node, member_reports
         self.url = node.config.whoosh.legacy_url
-        read = legacy.build_whoosh_reader(node, sockets)
+        self._read = read = legacy.build_whoosh_reader(node, sockets)
         self.mirror = RequestMirror(node, read, peers)
         self.to_whoosh = WhooshProxy(node, sockets, self.mirror.enqueue_request_copy, read)
-        self.run, self.peer_calls = self.mirror.run, ((MIRRORED_BATCH_CALL, self.mirror.handle_peer_batch),)
+        self.run, self.peer_calls = (
+            self.mirror.run,
+            ((MIRRORED_BATCH_CALL, self.mirror.handle_peer_batch), (TRAFFIC_CALL, self._serve_traffic)),
+        )
+        self._app: web.Application | None = None
+        self._retirement = CachedValue(node, self._check_retirement)
         self.providers = (
             (RolloutLimitMonitor(lambda: self.mirror.summary, self._fetch_call_stats_by_node_start),)
             if self.url
@@ -79,9 +92,45 @@ class Plugin:
         """
         app[METRICS_APP_KEY].register_collector(self._collect_metrics)
         app[UNCHECKED_PATH_PREFIXES] += (mirror.MIRROR_PATH_PREFIX,)
-        app.router.add_routes([*self.mirror.build_routes(), web.get("/rollout", self.get_rollout)])
+        app.router.add_routes(
+            [
+                *self.mirror.build_routes(),
+                web.get("/rollout", self.get_rollout),
+                web.get("/rollout/retirement", self.get_retirement),
+            ]
+        )
         if self.url:
+            self._app = app
             self.to_whoosh.add_middleware(app)
+
+    async def get_retirement(self, _: web.Request) -> web.Response:
+        """Respond with what would break if WHOOSH were retired now."""
+        if not self.url:
+            return responses.build_refusal_response(Code.NOT_FOUND, "this node has no WHOOSH: set whoosh.legacy_url")
+        return responses.build_ok_response(await self._retirement.get())
+
+    async def _check_retirement(self) -> dict[str, Any]:
+        assert self._app is not None, "the application serves this request"
+        others = await self._member_reports.broadcast_peer_call(TRAFFIC_CALL)
+        traffic = [each for each in (self._get_own_traffic(), *others) if each is not None]
+        risks = [
+            *retirement.find_configuration_risks(self._node),
+            *retirement.find_traffic_risks(traffic, [peer.id for peer in self._node.raft.list_peer_statuses()]),
+            *retirement.find_comparison_risks(self.mirror.record),
+            *await retirement.find_data_risks(self._app, self._read, traffic),
+        ]
+        return {"since_ms": max(each.since_ms for each in traffic), "risks": msgspec.to_builtins(risks)}
+
+    async def _serve_traffic(self, _: web.Request, peer: str, question: str) -> NodeTraffic | None:
+        return self._get_own_traffic()
+
+    def _get_own_traffic(self) -> NodeTraffic | None:
+        """Return the calls that this node has recorded, or None if it is no proxy for a WHOOSH."""
+        if self._app is None:
+            return None
+        return replace(
+            self.to_whoosh.recorder.traffic, has_helper=self._app[WATCHER_REGISTRY].has_follower_of_all_projects
+        )
 
     async def _fetch_call_stats_by_node_start(self) -> dict[str, WhooshCallStats]:
         """Fetch the counts of calls to WHOOSH's routes from all responding members that are configured with a WHOOSH.
@@ -128,6 +177,7 @@ class Plugin:
                     "nodes": sorted(member for member, each in calls.items() if each.start),
                     "missing": sorted(peer.id for peer in node.raft.list_peer_statuses() if peer.id not in calls),
                 },
+                "task_statuses": node.config.whoosh.status_meanings,
                 "untold": total_calls.untold,
                 "left_to_whoosh": total_calls.left_to_whoosh,
                 "age_s": round(node.health.compute_staleness_seconds(), 1) if node.health.has_caught_up else None,

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import Any, Literal, get_args
 
 import aiohttp
@@ -25,6 +25,7 @@ from cluster.from_whoosh.simulated_records import (
     get_first_text_field,
 )
 from cluster.runtime.clock import Clock, SystemClock
+from cluster.runtime.together import cancel_and_wait
 from cluster.standins.serving import add_control_routes, serve_until_stopped
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 
@@ -39,6 +40,7 @@ another value is stored. With `late`, the change is made after `late_seconds`. W
 next change.
 """
 ROLE_OFFER_INTERVAL_SECONDS = 2.0
+POLL_INTERVAL_SECONDS = 5.0
 DEFAULT_CORE_ROLES = ("tech-lead", "developer")
 
 
@@ -149,10 +151,13 @@ EVENT_KIND_BY_PATH = {
 """Maps the path of each POST route of the simulated WHOOSH to the kind of write request that it makes."""
 
 
-def build_whoosh_app(whoosh: SimulatedWhoosh, clock: Clock) -> web.Application:
+def build_whoosh_app(
+    whoosh: SimulatedWhoosh, clock: Clock, *, peers: Sequence[str] = (), polled: Sequence[str] = ()
+) -> web.Application:
     """Build the web application that serves WHOOSH's routes for the simulated WHOOSH.
 
-    While the application runs, it offers open council roles to registered agents.
+    While the application runs, it offers open council roles to registered agents, and reads the issues of the
+    ``polled`` repositories. ``peers`` are the multiaddrs of agents that it knows without a registration.
     """
     records = whoosh.records
     app = web.Application(middlewares=[_build_request_counting_middleware(whoosh)])
@@ -186,14 +191,21 @@ def build_whoosh_app(whoosh: SimulatedWhoosh, clock: Clock) -> web.Application:
     get("/api/v1/tasks", lambda request: listed("tasks", records.read_tasks(request.query.get("status", ""))))
     get("/api/v1/tasks/{id}", lambda request: records.read_task(request.match_info["id"]))
     get("/api/v1/agents", agents)
+    mesh = [{"multiaddrs": [each]} for each in peers]
+    get("/api/v1/bootstrap-peers", lambda _: WhooshJsonResponse(200, {"bootstrap_peers": mesh}))
+    get("/api/v1/topology", lambda _: WhooshJsonResponse(200, {"nodes": mesh}))
     for path in ("/health", "/api/v1/status", "/admin/health/details"):
         get(path, lambda _: WhooshJsonResponse(200, {"status": "ok", "service": "whoosh", "version": "simulated"}))
     add_control_routes(app, whoosh)
 
     async def offering(_: web.Application) -> AsyncIterator[None]:
-        offers = asyncio.ensure_future(_offer_open_roles_forever(records, clock))
+        loops = [
+            _offer_open_roles_forever(records, clock),
+            *(_poll_gitea_forever(records, url, clock) for url in polled),
+        ]
+        running = [asyncio.ensure_future(each) for each in loops]
         yield
-        offers.cancel()
+        await cancel_and_wait(running)
 
     app.cleanup_ctx.append(offering)
     return app
@@ -236,23 +248,38 @@ def _build_write_request_handler(
 
 def _build_webhook_handler(whoosh: SimulatedWhoosh) -> Callable[[web.Request], Awaitable[web.Response]]:
     async def post(request: web.Request) -> web.Response:
-        """A Design Brief issue creates a project; an issue labelled `bzzz-task` becomes a task."""
-        body = await _read_json_body(request)
-        issue, where = body.get("issue") or {}, body.get("repository") or {}
-        labels = {label.get("name") for label in issue.get("labels") or ()}
-        if "chorus-entrypoint" in labels:
-            prefix = get_first_text_field(where, "full_name", "name").replace("/", ".").lower()
-            name = f"{prefix}-{get_first_text_field(issue, 'number')}"
-            brief = f"{get_first_text_field(issue, 'title')}\n\n{get_first_text_field(issue, 'body')}".strip()
-            created = {"project_brief": brief, "repository": get_first_text_field(where, "clone_url", "html_url")}
-            return _build_json_response(
-                whoosh.apply_request_with_next_fault(WhooshWriteRequest("project", name, created))
-            )
-        if "bzzz-task" in labels:
-            return _build_json_response(whoosh.apply_request_with_next_fault(WhooshWriteRequest("ingest", "", body)))
+        if event := _convert_issue_to_write_request(await _read_json_body(request)):
+            return _build_json_response(whoosh.apply_request_with_next_fault(event))
         return _build_json_response(WhooshJsonResponse(200, {"success": True, "ignored": True}))
 
     return post
+
+
+def _convert_issue_to_write_request(body: dict[str, Any]) -> WhooshWriteRequest | None:
+    """Return what the issue in a webhook's ``body`` asks for: a project for a Design Brief, a task, or nothing."""
+    issue, where = body.get("issue") or {}, body.get("repository") or {}
+    labels = {label.get("name") for label in issue.get("labels") or ()}
+    if "chorus-entrypoint" in labels:
+        prefix = get_first_text_field(where, "full_name", "name").replace("/", ".").lower()
+        brief = f"{get_first_text_field(issue, 'title')}\n\n{get_first_text_field(issue, 'body')}".strip()
+        created = {"project_brief": brief, "repository": get_first_text_field(where, "clone_url", "html_url")}
+        return WhooshWriteRequest("project", f"{prefix}-{get_first_text_field(issue, 'number')}", created)
+    return WhooshWriteRequest("ingest", "", body) if "bzzz-task" in labels else None
+
+
+async def _poll_gitea_forever(records: WhooshDatabase, url: str, clock: Clock) -> None:
+    """Read the newest open issues of the repository at ``url`` in Gitea's API, periodically and until cancelled."""
+    timeout = aiohttp.ClientTimeout(total=POLL_INTERVAL_SECONDS)
+    async with aiohttp.ClientSession(timeout=timeout, raise_for_status=True) as session:
+        while True:
+            try:
+                repository = await (await session.get(url)).json()
+                for issue in await (await session.get(f"{url}/issues?type=issues")).json():
+                    if event := _convert_issue_to_write_request({"issue": issue, "repository": repository}):
+                        records.apply_request(event, clock.wall_us() // 1000)
+            except (aiohttp.ClientError, OSError, ValueError) as error:
+                click.echo(f"{url} cannot be polled: {error}", err=True)
+            await clock.sleep(POLL_INTERVAL_SECONDS)
 
 
 def _build_activity_websocket_handler(
@@ -328,8 +355,23 @@ async def _offer_open_roles_forever(records: WhooshDatabase, clock: Clock) -> No
     show_default=True,
     help="The delay of the fault `late`, in seconds.",
 )
+@click.option("--peer", "peers", multiple=True, metavar="MULTIADDR", help="A bootstrap peer that it has discovered.")
+@click.option(
+    "--poll",
+    "polled",
+    multiple=True,
+    metavar="URL",
+    help="A public repository whose issues it reads by itself: GITEA/api/v1/repos/OWNER/NAME.",
+)
 def main(
-    host: str, port: int, database: str, roles: tuple[str, ...], plant: tuple[InjectedFault, ...], late_seconds: float
+    host: str,
+    port: int,
+    database: str,
+    roles: tuple[str, ...],
+    plant: tuple[InjectedFault, ...],
+    late_seconds: float,
+    peers: tuple[str, ...],
+    polled: tuple[str, ...],
 ) -> None:
     """Run a simulated WHOOSH, to rehearse a rollout.
 
@@ -343,6 +385,6 @@ def main(
     whoosh = SimulatedWhoosh(WhooshDatabase(database, roles), WhooshFaultSettings(plant, late_seconds), clock)
 
     async def made() -> web.Application:
-        return build_whoosh_app(whoosh, clock)
+        return build_whoosh_app(whoosh, clock, peers=peers, polled=polled)
 
     serve_until_stopped(made(), listening, f"WHOOSH at http://{host}:{listening.getsockname()[1]}")

@@ -13,12 +13,14 @@ import weakref
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
+from swoosh.hashing import compute_hex_digest
 from swoosh.hlc import format_timestamp
 
 SCHEMA_SQL = """
 CREATE TABLE IF NOT EXISTS projects(
     id TEXT PRIMARY KEY, brief TEXT, repository TEXT, core_roles TEXT, optional_roles TEXT, deadline TEXT,
     created TEXT);
+CREATE TABLE IF NOT EXISTS repositories(id TEXT PRIMARY KEY, url TEXT);
 CREATE TABLE IF NOT EXISTS claims(project TEXT, role TEXT, agent TEXT, PRIMARY KEY(project, role));
 CREATE TABLE IF NOT EXISTS tasks(
     id TEXT PRIMARY KEY, project TEXT, title TEXT, issue_url TEXT, status TEXT, agent TEXT, evidence TEXT);
@@ -159,7 +161,8 @@ class WhooshDatabase:
     def ingest(self, subject: str, said: Mapping[str, Any], _: str) -> WhooshJsonResponse:
         """Add the issue in the request body ``said`` as a task.
 
-        Use the project that the request names, or else the project that has the request's repository.
+        Use the project that the request names, or else the project that has the request's repository. If the
+        repository has none, the task has no project, and the table `repositories` says where it belongs.
         """
         issue = said["issue"] if isinstance(said.get("issue"), dict) else said
         named, where = (
@@ -169,6 +172,9 @@ class WhooshDatabase:
         project = self._query_first_row(
             "SELECT id FROM projects WHERE id = ? OR (? = '' AND repository = ?)", named, named, where
         )
+        if project is None and where and not named:
+            project = {"id": compute_hex_digest("repository", where.encode(errors="replace"))[:12]}
+            self._upsert_row("repositories", id=project["id"], url=where)
         if project is None:
             return build_error_response(404, f"there is no project {named or where}")
         url, title = (
@@ -318,8 +324,9 @@ class WhooshDatabase:
 
     def _query_tasks(self, condition: str, *values: str) -> list[dict[str, Any]]:
         joined = (
-            "SELECT tasks.*, repository, body, labels, priority, result FROM tasks "
-            "JOIN projects ON projects.id = project "
+            "SELECT tasks.*, projects.id AS project_id, coalesce(repository, url) AS repository, "
+            "body, labels, priority, result FROM tasks "
+            "LEFT JOIN projects ON projects.id = project LEFT JOIN repositories ON repositories.id = project "
             "LEFT JOIN issues ON issues.task = tasks.id LEFT JOIN results ON results.task = tasks.id"
         )
         return [
@@ -347,7 +354,7 @@ def _format_task_row(held: Mapping[str, Any]) -> dict[str, Any]:
         "status": held["status"],
         "priority": held["priority"] or "normal",
         "repository": held["repository"],
-        "project_id": held["project"],
+        "project_id": held["project_id"],
         "labels": json.loads(held["labels"] or "[]"),
         "claimed_by": held["agent"] or None,
         "evidence": held["evidence"] or None,

@@ -9,9 +9,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Hashable, Iterator, Sequence
 
-from cluster.agents.plans.brief import parse_brief_plan
 from cluster.from_whoosh.legacy import WhooshListedTask
-from swoosh.task_ids import derive_task_id
+from swoosh.task_ids import derive_task_id, slugify
 
 _MatchKey = Callable[[WhooshListedTask], Hashable]
 
@@ -57,8 +56,11 @@ def _get_task_name(task: WhooshListedTask) -> str:
 
 def _derive_task_name_in_council_plan(task: WhooshListedTask) -> str:
     """Return the name that ``task`` would get in a council's plan if it were imported as an item of a Design Brief."""
-    [planned] = parse_brief_plan(format_brief_item(task)).tasks
-    return planned
+    return slugify(_format_name_mark(task))
+
+
+def _format_name_mark(task: WhooshListedTask) -> str:
+    return collapse_to_markdown_line(re.sub(r"[\s{}]+", "-", task.name))
 
 
 def _format_number_and_title(task: WhooshListedTask) -> str:
@@ -71,7 +73,7 @@ def _get_task_title(task: WhooshListedTask) -> str:
 
 def format_brief_item(task: WhooshListedTask) -> str:
     """Format a task as an open item of a Design Brief."""
-    mark = re.sub(r"[\s{}]+", "-", task.name)
+    mark = _format_name_mark(task)
     return f"{collapse_to_markdown_line(f'- [ ] {task.title} {{#{mark}}}')}\n"
 
 

@@ -24,8 +24,10 @@ from msgspec.structs import replace
 
 from cluster.from_whoosh.calls import WhooshCallStats
 from cluster.from_whoosh.legacy import DocumentReader
+from cluster.from_whoosh.mesh import MeshFallback
 from cluster.from_whoosh.names import ProjectIdTranslator, TaskIdTranslator
 from cluster.from_whoosh.parts import find_api_part_for_path, get_routing_mode
+from cluster.from_whoosh.traffic import TrafficRecorder
 from cluster.http import responses
 from cluster.http.access import is_whoosh_path
 from cluster.http.legacy_proxy import HeaderPairs, build_forwarded_headers, relay_response
@@ -72,6 +74,7 @@ class WhooshProxy:
 
     Attributes:
         calls: Counts the calls of WHOOSH's routes on this node since its start.
+        recorder: Records the calls that would fail without WHOOSH.
     """
 
     def __init__(self, node: Node, http: OutboundHttpTransport, offer: MirrorCallback, read: DocumentReader) -> None:
@@ -80,6 +83,7 @@ class WhooshProxy:
         self.calls = WhooshCallStats(start=f"{node.config.node_id} {node.clock.wall_us()}" if self._url else "")
         self._names = ProjectIdTranslator(node.machine.has_project, read, node.clock)
         self._tasks = TaskIdTranslator(node, read)
+        self._mesh, self.recorder = MeshFallback(read, node.clock), TrafficRecorder(node)
 
     def add_middleware(self, app: web.Application) -> None:
         """Add the middleware that routes each request to WHOOSH or SWOOSH to ``app``.
@@ -100,6 +104,7 @@ class WhooshProxy:
             or request.path in SWOOSH_ONLY_PATHS
             or request.headers.get(ANSWERED_BY_HEADER) == "swoosh"
         ):
+            self.recorder.record_if_unrouted(request)
             return await handler(request)
         if node.machine.position.index == 0:
             return responses.build_catching_up_response(["this node does not know yet who answers WHOOSH's callers"])
@@ -121,12 +126,14 @@ class WhooshProxy:
             body = await read_limited_body(
                 request, limits.BATCH_BODY_BYTES_MAX, node.clock, request.app[LIMITS_APP_KEY].body
             )
+        self.recorder.record_if_webhook(request, body)
         if by == "swoosh":
             response = await handler(request)
             if LATE_RESPONSE_KEY in request:
                 _ = node.spawn(self._send_to_whoosh_after_final_outcome(request, body))
                 return response
-            if not _is_unknown_to_swoosh(response):
+            if not _is_unknown_to_swoosh(response) and not await self._mesh.should_whoosh_answer(request, response):
+                self.recorder.record_own_response(request, body, response)
                 if changes:
                     await self._send_to_whoosh_if_accepted(response, request, body)
                 return response
@@ -135,9 +142,10 @@ class WhooshProxy:
                 await run_with_timeout(node.clock, SYNC_TIMEOUT_SECONDS, handler(request))
         request[IS_PROXIED_REQUEST_KEY] = True
         if request.headers.get("Upgrade", "").lower() == "websocket":
-            return await self._proxy_websocket(request)
+            return await self._proxy_websocket(request, is_switched=by == "swoosh")
         path, body = await self._translate_ids(request, body)
         answer = await self._send_to_whoosh(request, path, body, compared=by != "legacy" and changes)
+        self.recorder.record_whoosh_response(request, body, answer.status, is_switched=by == "swoosh")
         if by == "swoosh" and answer.status != HTTPStatus.NOT_FOUND:
             self.calls = replace(self.calls, left_to_whoosh=self.calls.left_to_whoosh + 1)
         ending = asyncio.ensure_future(self._wait_until_outbound_blocked())
@@ -228,7 +236,7 @@ class WhooshProxy:
             answer.close()
             await clock.sleep(pause)
 
-    async def _proxy_websocket(self, request: web.Request) -> web.WebSocketResponse:
+    async def _proxy_websocket(self, request: web.Request, *, is_switched: bool) -> web.WebSocketResponse:
         """Relay messages between a caller's WebSocket and a WebSocket to WHOOSH, until either closes or the
         cluster's license no longer allows outbound traffic.
         """
@@ -240,6 +248,7 @@ class WhooshProxy:
         there = await self._http.open_websocket(
             url, [pair for pair in headers if not pair[0].lower().startswith("sec-")]
         )
+        self.recorder.record_whoosh_response(request, b"", HTTPStatus.SWITCHING_PROTOCOLS, is_switched=is_switched)
         try:
             await here.prepare(request)
             with suppress(ConnectionError):
@@ -271,10 +280,11 @@ class WhooshProxy:
 
 
 def _is_unknown_to_swoosh(response: web.StreamResponse) -> bool:
-    """Return whether SWOOSH's ``response`` is a 404 about a project, task or other resource that SWOOSH does not
-    have, but WHOOSH might have.
+    """Return whether SWOOSH's ``response`` is about a project, task, route or method that SWOOSH does not have, but
+    WHOOSH might have.
     """
-    return response.status == HTTPStatus.NOT_FOUND and responses.IS_AUTHORITATIVE_404_KEY not in response
+    is_missing = response.status in (HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED)
+    return is_missing and responses.IS_AUTHORITATIVE_404_KEY not in response
 
 
 async def _relay_websocket_messages(

@@ -23,6 +23,7 @@ from cluster.security.bearer_tokens import (
     InvalidTokenError,
     identify_caller,
 )
+from cluster.security.webhook_seals import WebhookVerifier
 from swoosh.inputs import is_printable
 from swoosh.outcome import ADVICE, Code
 
@@ -140,6 +141,13 @@ def _build_forbidden_origin_error(origin: str) -> HttpAccessDenied:
     )
 
 
+def create_webhook_verifiers(request: web.Request, forge: str) -> list[WebhookVerifier]:
+    """Create a verifier of the request's signature for each secret that this node has for ``forge``."""
+    config = request.app[NODE_APP_KEY].config
+    secrets = [config.issues.secrets_by_forge.get(forge, ""), config.whoosh.gitea_secret if forge == "gitea" else ""]
+    return [WEBHOOK_READERS[forge].create_signature_verifier(secret, request.headers) for secret in secrets if secret]
+
+
 async def read_and_verify_webhook(request: web.Request, forge: str, take: Callable[[bytes], None]) -> None:
     """Read the body of a webhook request, and verify by its signature that ``forge`` sent it.
 
@@ -152,11 +160,7 @@ async def read_and_verify_webhook(request: web.Request, forge: str, take: Callab
         EarlyResponse: The sender has sent too many requests.
     """
     node, name = request.app[NODE_APP_KEY], WEBHOOK_READERS[forge].name
-    config, key = node.config, f"issues.{forge}_secret"
-    secrets = [config.issues.secrets_by_forge.get(forge, ""), config.whoosh.gitea_secret if forge == "gitea" else ""]
-    verifiers = [
-        WEBHOOK_READERS[forge].create_signature_verifier(secret, request.headers) for secret in secrets if secret
-    ]
+    key, verifiers = f"issues.{forge}_secret", create_webhook_verifiers(request, forge)
     if not verifiers:
         charge_whoosh_rate_limit(request, "")
         do = f"an operator sets {key} of every node to the secret of the webhook"

@@ -76,6 +76,7 @@ class ReaderEventQueue:
         self._events: deque[TransitionEvent] = deque()
         self._woken: asyncio.Future[object] = asyncio.get_running_loop().create_future()
         self.over = False
+        self.follows_all_projects = project == ALL_PROJECTS_WILDCARD
 
     def add_events(self, events: Iterable[TransitionEvent]) -> None:
         """Queue the events for this reader."""
@@ -147,6 +148,7 @@ class SamplingWatcher(ReaderEventQueue):
 
     def __init__(self, recent: RecentEventBuffer, most: int) -> None:
         super().__init__(recent.project)
+        self.follows_all_projects = False
         self._recent = recent
         self._most = most
         self._count = 0
@@ -181,6 +183,11 @@ class WatcherRegistry:
     @property
     def open_count(self) -> int:
         return len(self._open)
+
+    @property
+    def has_follower_of_all_projects(self) -> bool:
+        """Return whether a reader gets every event of all projects, as `swoosh helper` does."""
+        return any(each.follows_all_projects for each in self._open)
 
     @property
     def refusal_reason(self) -> str | None:

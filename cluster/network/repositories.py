@@ -4,6 +4,7 @@ equal.
 
 from __future__ import annotations
 
+from functools import lru_cache
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -38,6 +39,7 @@ def parse_repository_address(text: str) -> str:
     return repository
 
 
+@lru_cache(maxsize=4_096)
 def normalize_repository_address(address: str) -> str:
     """Reduce a repository's address to its host and path, which are the same over HTTPS and SSH, and with or
     without ``.git``.
@@ -48,3 +50,9 @@ def normalize_repository_address(address: str) -> str:
     except ValueError:
         return address
     return f"{host}/{path}".lower() if host and path else address
+
+
+def is_same_repository(one: str, other: str) -> bool:
+    """Return whether two addresses name the same repository. Either may be just ``OWNER/NAME``, without a host."""
+    shorter, longer = sorted(map(normalize_repository_address, (one, other)), key=len)
+    return bool(shorter) and shorter in (longer, longer.partition("/")[2])

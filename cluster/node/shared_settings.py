@@ -50,6 +50,8 @@ def collect_shared_settings(config: NodeConfig) -> dict[str, Any]:
         "whoosh.agents": sorted(set(whoosh.agents)),
         "whoosh.discover": sorted(set(whoosh.discover)),
         "whoosh.roles": list(whoosh.profiles.values()),  # a council's roles keep this order
+        "whoosh.task_statuses": whoosh.status_meanings,
+        "whoosh.bootstrap_peers": dict(whoosh.mesh),
         "issues.label": issues.label,
         "issues.authors": sorted(set(issues.authors)),
         **{f"issues.{forge}_secret": str(secret) for forge, secret in issues.secrets_by_forge.items()},

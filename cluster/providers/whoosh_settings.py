@@ -10,12 +10,13 @@ import re
 from collections.abc import Iterator, Mapping
 from string import ascii_letters, digits
 from types import MappingProxyType
+from typing import Any
 from urllib.parse import urlsplit
 
 from msgspec.structs import asdict, replace
 
 from cluster.network.outbound import extract_host_and_port
-from cluster.providers import role_profiles
+from cluster.providers import lenient, role_profiles
 from cluster.providers.role_profiles import RoleProfile
 from cluster.providers.system import ConfigFileReader, is_http_url, parse_and_prefix_errors
 from cluster.runtime.section import (
@@ -29,8 +30,10 @@ from cluster.runtime.section import (
 from cluster.security import bearer_tokens
 from cluster.security.bearer_tokens import BearerAccessConfig
 from swoosh.addresses import COMPONENT_CHARS, Address
+from swoosh.errors import Malformed
+from swoosh.hlc import HLC
 from swoosh.inputs import is_printable
-from swoosh.state import ProjectRegions
+from swoosh.state import MetaRegion, ProjectRegions
 
 WHOOSH_PRINCIPAL_PREFIX = "whoosh:"
 """Begins the principal of each caller or agent that has no key of its own, and for which the nodes sign."""
@@ -62,6 +65,8 @@ class WhooshConfigTable(ConfigSection, frozen=True):
     """Addresses (`host:port`, `*` as wildcard) where registered agents may be reached."""
     discover: Live[tuple[str, ...]] = ()
     """Agents that get offers without registering: `host:port` (one agent for each address of the host) or a URL."""
+    bootstrap_peers: Live[str] = ""
+    """JSON file with a response for `GET /api/v1/bootstrap-peers`, such as WHOOSH's. Registered agents are added."""
     roles: Live[str] = ""
     """File that describes the roles of a council."""
     formation_seconds: PositiveInt = 1_800
@@ -74,10 +79,20 @@ class WhooshConfigTable(ConfigSection, frozen=True):
     """URL of the WHOOSH that this cluster is to replace."""
     legacy_token: Live[SealedFile] = ""
     """Sealed file with a bearer token that may read from that WHOOSH."""
+    task_statuses: Live[tuple[str, ...]] = ()
+    """WHOOSH's own task statuses, as in `pending=open`; each means `open`, `claimed`, `completed` or `cancelled`."""
+
+    @property
+    def status_meanings(self) -> dict[str, str]:
+        """Map each of WHOOSH's own statuses of tasks to SWOOSH's."""
+        return {theirs: ours for theirs, _, ours in (each.lower().rpartition("=") for each in self.task_statuses)}
 
     def faults(self) -> Iterator[str]:
         if self.legacy_url and not is_http_url(self.legacy_url):
             yield "whoosh.legacy_url: expected http(s)://host[:port], without a password"
+        for entry in self.task_statuses:
+            if not re.fullmatch(r".*=(open|claimed|completed|cancelled)", entry):
+                yield f"whoosh.task_statuses: expected STATUS=open, claimed, completed or cancelled, got {entry[:80]!r}"
         for role in self.anonymous:
             if role not in bearer_tokens.WHOOSH_ROLES:
                 yield f"whoosh.anonymous: expected some of {', '.join(bearer_tokens.WHOOSH_ROLES)}, got {role[:80]!r}"
@@ -123,9 +138,15 @@ class WhooshConfigTable(ConfigSection, frozen=True):
             profiles = parse_and_prefix_errors(
                 f"whoosh.roles: {self.roles}", role_profiles.parse_role_profiles, files.read("whoosh.roles", self.roles)
             )
+        mesh: Mapping[str, Any] = {}
+        if self.bootstrap_peers:
+            content = files.read("whoosh.bootstrap_peers", self.bootstrap_peers)
+            mesh = parse_and_prefix_errors(
+                f"whoosh.bootstrap_peers: {self.bootstrap_peers}", _parse_peers_file, content
+            )
         provider = bearer_tokens.JwtProvider(keys, self.issuer, self.audience)
         access = BearerAccessConfig(tokens=tokens, anonymous=frozenset(self.anonymous), provider=provider)
-        return WhooshSettings(**asdict(table), access=access, profiles=profiles)
+        return WhooshSettings(**asdict(table), access=access, profiles=profiles, mesh=mesh)
 
 
 class WhooshSettings(WhooshConfigTable, frozen=True):
@@ -137,10 +158,20 @@ class WhooshSettings(WhooshConfigTable, frozen=True):
     """Says which callers of WHOOSH's routes are accepted."""
     profiles: Mapping[str, RoleProfile] = MappingProxyType({})
     """Holds the profiles of the council roles in this node's role file, by name."""
+    mesh: Mapping[str, Any] = MappingProxyType({})
+    """Holds the content of the file `bootstrap_peers`, whose fields are served as they are."""
 
 
 DISABLED_WHOOSH_SETTINGS = WhooshSettings()
 """With these default settings, no caller of WHOOSH's routes is accepted and no agent is invited to a council."""
+
+
+def _parse_peers_file(content: bytes) -> dict[str, Any]:
+    document = lenient.parse_json_object(content)
+    has_peers = any(isinstance(each, list) and each for each in document.values())
+    if not has_peers or not isinstance(document.get("bootstrap_peers", []), list):
+        raise Malformed('it lists no peers; expected a list as in {"bootstrap_peers": [{"multiaddrs": ["/ip4/…"]}]}')
+    return document
 
 
 def parse_base_url(endpoint: str) -> str | None:
@@ -170,6 +201,14 @@ def get_project_name(project_id: str, regions: ProjectRegions) -> str:
     """
     formations = (regions.council.formation, regions.meta.formation)
     return next((each.project_name for each in formations if each is not None and each.project_name), project_id)
+
+
+def was_council_formed_by_whoosh(meta: MetaRegion) -> bool:
+    """Return whether a project was imported after WHOOSH had formed its council, and so had handed out its brief.
+
+    The deadline for forming such a council is earlier than the project, which WHOOSH's routes allow only in an import.
+    """
+    return meta.formation is not None and 0 < meta.formation.until_ms < HLC.parse(meta.created_hlc).ms
 
 
 def format_council_address(project_id: str, agent_id: str = "any", role: str = "any", task: str = "council") -> str:

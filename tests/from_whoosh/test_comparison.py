@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-from cluster.from_whoosh.comparison import WhooshProjectsAndTasks
 from cluster.from_whoosh.event import MirroredEvent
 from cluster.from_whoosh.fields import FieldDifference
 from cluster.from_whoosh.legacy import WhooshReadError
@@ -48,11 +47,25 @@ async def test_a_project_from_its_council_to_its_submission_has_no_difference(pa
     )
 
 
-def test_a_task_may_be_of_a_project_without_a_repository() -> None:
-    listed = WhooshProjectsAndTasks(
-        [{"id": "borea"}, {"id": "atlas", "repository": "r"}], [{"id": "7", "repository": "r"}]
-    )
-    assert listed.list_project_tasks("atlas") == [{"id": "7", "repository": "r"}]
+async def test_tasks_without_a_project_are_compared_also_after_their_repository_has_got_one(pair):
+    pair.post(INGEST, {"repository": ATLAS["repository"], "issue": ISSUE})
+    assert await pair.rounds() == [] and pair.record.summary["ingestion"].compared == 1
+    [task] = pair.whoosh.records.read_tasks("")
+    assert task["project_id"] is None
+    pair.post(PROJECTS, ATLAS)
+    pair.post(f"/api/v1/tasks/{task['id']}/claim", {"agent_id": "ada"})
+    assert await pair.rounds() == [] and pair.record.summary["execution"].compared == 1
+    pair.post(f"/api/v1/tasks/{task['id']}/complete", {"agent_id": "ada"}, copied=False)
+    assert [each.there for each in await pair.rounds(15)] == ["DONE"]
+
+
+async def test_an_unknown_status_is_a_gap_until_its_meaning_is_configured(pair):
+    pair.post(INGEST, {"repository": ATLAS["repository"], "issue": ISSUE})
+    pair.whoosh.records.database.execute("UPDATE tasks SET status = 'pending'")
+    await pair.rounds(20)
+    assert "'pending' is unknown" in pair.record.gap and not pair.record.summary["execution"].clean_since_ms
+    await pair.comparison.run_comparison_round(pair.read, pair.now_ms, {"pending": "open"})
+    assert pair.record.summary["execution"].clean_since_ms
 
 
 async def test_tasks_of_a_project_with_spaces_in_its_name_are_compared(pair: Pair) -> None:

@@ -7,10 +7,13 @@ from typing import Any
 
 import aiohttp
 import pytest
+from aiohttp import web
 
+from cluster.from_whoosh import simulated
 from cluster.from_whoosh.simulated import SimulatedWhoosh, WhooshFaultSettings, build_whoosh_app
 from cluster.from_whoosh.simulated_records import WhooshDatabase
 from cluster.runtime.clock import SystemClock
+from tests.from_whoosh import conftest
 from tests.helpers.web import served
 
 ATLAS = {"project_id": "atlas", "project_brief": "Index it.", "repository": "https://git.example/atlas"}
@@ -80,3 +83,20 @@ async def test_a_fault_is_planted_by_its_name(caller: Caller) -> None:
     assert await caller.members() == {}, "test_comparison.py has what each fault does"
     status, said = await caller.send("PATCH", "/control", plant=["burnt"])
     assert status == 400 and "burnt" in said["error"]
+
+
+async def test_it_polls_gitea_and_knows_peers_that_never_registered(pair):
+    async def respond(request):
+        return web.json_response(
+            [conftest.issue(1)] if request.path.endswith("/issues") else {"clone_url": "https://r/maps"}
+        )
+
+    gitea, peer = web.Application(), "/ip4/192.0.2.1/tcp/9000"
+    gitea.router.add_get("/{path:.*}", respond)
+    async with served(gitea) as api:
+        app = simulated.build_whoosh_app(pair.whoosh, SystemClock(), peers=[peer], polled=[api])
+        async with served(app) as url, aiohttp.ClientSession(f"{url}/api/v1/") as session:
+            while not (tasks := (await (await session.get("tasks")).json())["tasks"]):
+                pass
+            assert peer in await (await session.get("bootstrap-peers")).text()
+    assert [(each["project_id"], each["repository"]) for each in tasks] == [(None, "https://r/maps")]

@@ -19,10 +19,11 @@ from cluster.cli.queries import fetch_active_chart
 from cluster.from_whoosh.parts import WHOOSH_PARTS
 from cluster.from_whoosh.stop_signs import STOP_SIGN_SOURCES
 from swoosh.chart import parse_strict_yaml
-from swoosh.client import Key, Outcome
+from swoosh.client import ClientError, Key, Outcome
 from swoosh.errors import ChartError
 from swoosh.hlc import format_timestamp
 from swoosh.regions.registry import ROUTE_MODES, RolloutPlan
+from swoosh.text import replace_unprintable
 
 STATUS_COLUMNS = ("PART", "ROUTE", "COMPARED", "DIFFERENCES", "LACKS FOR A SWITCH")
 MINUTE_MS = 60_000
@@ -38,11 +39,14 @@ def rollout() -> None:
 def status(connection: CommandConnection) -> None:
     """Show which system answers each part of WHOOSH's API.
 
-    It also shows what each part still needs before it can be switched. Exit 1 if the rollout is halted.
+    It also shows what each part still needs before it can be switched, and what retiring WHOOSH would break. Exit 1 if
+    the rollout is halted.
     """
     rollout_status = run_async_command(_fetch_rollout_status(connection))
     if _is_rollout_complete(rollout_status):
         rollout_status |= {"halted": None, "lacks": {part: [] for part in rollout_status["lacks"]}}
+    if rollout_status["replaces"]:
+        rollout_status["retirement"] = run_async_command(_fetch_retirement_risks(connection))
     halted, missing = rollout_status["halted"], rollout_status["calls"].get("missing")
     if connection.is_json_output:
         print_json(rollout_status)
@@ -77,8 +81,35 @@ def status(connection: CommandConnection) -> None:
             click.echo(f"No answer from {', '.join(missing)}, so changes and calls there are not counted")
         if halted:
             click.echo(f"Halted: {halted['sign']}, {halted['value']} by {halted['source']}; resume with a new plan")
+        if rollout_status["replaces"]:
+            _print_retirement_risks(rollout_status["retirement"])
     if halted:
         raise click.exceptions.Exit(1)
+
+
+async def _fetch_retirement_risks(connection: CommandConnection) -> dict[str, Any]:
+    async with connection.create_client() as client:
+        try:
+            return dict(await client.get("/rollout/retirement"))
+        except ClientError as error:
+            advice = "ask a node of this release that has whoosh.legacy_url"
+            return {"risks": [{"kind": "unchecked", "problem": f"Nothing was checked: {error}", "advice": advice}]}
+
+
+def _print_retirement_risks(retirement: dict[str, Any]) -> None:
+    click.echo(
+        "\nBefore you retire WHOOSH:" if retirement["risks"] else "\nThe nodes have seen nothing that needs WHOOSH."
+    )
+    for risk in retirement["risks"]:
+        calls = risk.get("calls")
+        usage = (
+            f" (calls: {calls['count']:,}, last at {format_timestamp(calls['last_ms'])} from {calls['address']})"
+            if calls
+            else ""
+        )
+        click.echo(replace_unprintable(f"- {risk['problem']}{usage}. To do: {risk['advice']}."))
+    if since_ms := retirement.get("since_ms"):
+        click.echo(f"Calls before {format_timestamp(since_ms)}, when a node last started, may be missing.")
 
 
 @rollout.command(epilog="Example: swoosh rollout check council")

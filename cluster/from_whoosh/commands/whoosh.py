@@ -14,9 +14,13 @@ from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import read_user_file
 from cluster.cli.output import print_json, print_table
 from cluster.from_whoosh.commands.golden import EXISTING_FILE, build_document_reader, open_request_sender
+from cluster.runtime.clock import SystemClock
 from cluster.runtime.paths import exists
+from swoosh.text import replace_unprintable
 
 if TYPE_CHECKING:
+    from cluster.from_whoosh.inventory import MigrationSystemData
+    from cluster.from_whoosh.legacy import DocumentReader
     from cluster.from_whoosh.move import StepResults, TaskDestination
 
 RESULT_COLUMNS = ("PROJECT", "WHAT", "BECOMES", "RESULT")
@@ -49,13 +53,13 @@ def take(
     """Copy the data of the WHOOSH at URL into the cluster.
 
     It copies projects, councils and tasks. What the cluster already has is left as it is, so the command can be
-    repeated. The token needs the role admin.
+    repeated. It counts the rows that WHOOSH lists, and says why it has left any. Exit 1 if a list cannot be read or a
+    step is refused. The token needs the role admin.
     """
     from cluster.from_whoosh import move
 
     to = move.TaskDestination.BOARD if briefs is None else move.TaskDestination.BRIEF
     results = run_async_command(_copy_missing_data(connection, url, whoosh_token, to, dry_run=dry_run))
-    _print_migration_results(connection, results)
     if briefs is not None and not dry_run:
         with exit_on_storage_error():
             briefs.mkdir(parents=True, exist_ok=True)
@@ -91,7 +95,6 @@ def hand_back(connection: CommandConnection, url: str, dry_run: bool, whoosh_tok
     results = run_async_command(
         _copy_missing_data(connection, url, whoosh_token, move.TaskDestination.WHOOSH, dry_run=dry_run)
     )
-    _print_migration_results(connection, results)
     _exit_if_steps_refused(results)
 
 
@@ -100,12 +103,13 @@ async def _copy_missing_data(
 ) -> StepResults:
     """Copy missing projects, councils and tasks between the WHOOSH at ``url`` and the cluster.
 
-    ``to`` gives the direction. Return the result of each copy step. If the copy fails, print the steps that are done
-    before raising the error.
+    ``to`` gives the direction. Print and return the result of each copy step. If the copy fails, print the steps that
+    are done before raising the error.
     """
-    from cluster.from_whoosh import move
+    from cluster.from_whoosh import accounting, inventory, move
     from cluster.from_whoosh.legacy import WhooshReadError
     from cluster.from_whoosh.to_whoosh import ANSWERED_BY_HEADER
+    from cluster.http.whoosh.adapter import IMPORT_HEADER
 
     token, node = read_user_file(whoosh_token).strip() if whoosh_token else None, connection.endpoints[0]
     results: StepResults = {}
@@ -113,23 +117,23 @@ async def _copy_missing_data(
     async with AsyncExitStack() as stack:
         send_to_whoosh = await stack.enter_async_context(open_request_sender(url, token))
         send_to_cluster = await stack.enter_async_context(
-            open_request_sender(node, connection.token, {ANSWERED_BY_HEADER: "swoosh"})
+            open_request_sender(node, connection.token, {ANSWERED_BY_HEADER: "swoosh", IMPORT_HEADER: "1"})
         )
         whoosh, cluster = (
             build_document_reader(send_to_whoosh, f"WHOOSH at {url}"),
             build_document_reader(send_to_cluster, f"the cluster at {node}"),
         )
-        source, target = (whoosh, cluster) if to_cluster else (cluster, whoosh)
+        target = cluster if to_cluster else whoosh
         try:
-            source_data = await move.read_data_for_migration(source, of_cluster=not to_cluster)
-            if not to_cluster and (removed := (await cluster("/api/v1/tasks?limit=1") or {}).get("removed")):
-                print_message(
-                    f"Finished tasks that were removed after the retention period are not handed back: {removed:,}. "
-                    "Close those that WHOOSH still has as open, or its agents do them again."
+            source_data = await (_read_whoosh(whoosh, cluster) if to_cluster else _read_cluster(cluster))
+            if to is move.TaskDestination.BRIEF:
+                completed = move.list_tasks_missing_from_briefs(
+                    source_data, await inventory.read_lists(cluster, SystemClock())
                 )
+                source_data = source_data._replace(left=[*source_data.left, *completed])
             if dry_run:
                 due = move.plan_migration_steps(
-                    source_data, await move.read_data_for_migration(target, like=source_data), to
+                    source_data, await inventory.read_data_for_migration(target, like=source_data), to
                 )
                 results = dict.fromkeys(due, "")
             else:
@@ -142,7 +146,43 @@ async def _copy_missing_data(
             if isinstance(error, WhooshReadError):
                 exit_with_error(str(error))
             raise
+    _print_migration_results(connection, results)
+    for line in accounting.describe_rows(
+        "WHOOSH" if to_cluster else "the cluster", source_data, results, dry_run=dry_run
+    ):
+        print_message(replace_unprintable(line))
+    is_whole = len(source_data.listed) == len(inventory.RowKind) and not any(row.is_wanted for row in source_data.left)
+    if is_whole and not results:
+        print_message("nothing is missing from these lists")
     return results
+
+
+async def _read_whoosh(whoosh: DocumentReader, cluster: DocumentReader) -> MigrationSystemData:
+    """Read the data to import, and warn of the councils' artifacts, which a cluster cannot store."""
+    from cluster.from_whoosh import inventory, legacy, move
+
+    data = await inventory.read_data_for_migration(whoosh)
+    for project in data.projects.values():
+        artifacts = [] if project.is_for_repository else await legacy.read_council_artifacts(whoosh, project.council)
+        if count := sum(each.get("kind") != "task" for each in artifacts):
+            path = f"{legacy.format_council_path(project.council)}/artifacts"
+            print_message(f"artifacts: {count:,} left, because they are not imported; save WHOOSH's GET {path}")
+    rollout = await cluster("/rollout") if data.listed.get(inventory.RowKind.TASKS) else None
+    data = data.select_tasks_to_copy((rollout or {}).get("task_statuses", {}))
+    return move.set_formation_deadlines(data, SystemClock().wall_us() // 1000)
+
+
+async def _read_cluster(cluster: DocumentReader) -> MigrationSystemData:
+    """Read the data to hand back, and warn of the tasks that the cluster no longer has."""
+    from cluster.from_whoosh import inventory
+
+    data = await inventory.read_data_for_migration(cluster, of_cluster=True)
+    if removed := (await cluster("/api/v1/tasks?limit=1") or {}).get("removed"):
+        print_message(
+            f"Finished tasks that were removed after the retention period are not handed back: {removed:,}. "
+            "Close those that WHOOSH still has as open, or its agents do them again."
+        )
+    return data.select_tasks_to_copy({})
 
 
 def _print_migration_results(connection: CommandConnection, results: StepResults) -> None:
@@ -151,8 +191,6 @@ def _print_migration_results(connection: CommandConnection, results: StepResults
         print_json([dict(zip(map(str.lower, RESULT_COLUMNS), row, strict=True)) for row in rows])
     elif rows:
         print_table(RESULT_COLUMNS, rows)
-    else:
-        print_message("nothing is missing")
 
 
 def _exit_if_steps_refused(results: StepResults) -> None:

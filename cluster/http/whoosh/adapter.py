@@ -44,6 +44,10 @@ from swoosh.proposal import FIELD_HEADERS, LEGACY_KEY
 from swoosh.regions.license import is_license_active
 from swoosh.state import Project, ProjectRegions
 
+IMPORT_HEADER = "X-Swoosh-Import"
+"""`swoosh whoosh import` sends this header. The deadline of an imported council may have passed, and an imported task
+gets a project if its repository has none.
+"""
 PROPOSAL_ATTEMPTS_MAX = 64
 BOOT_WAIT_SECONDS = 2.0
 EPOCHS_SEARCHED_MAX = 256

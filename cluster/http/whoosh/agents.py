@@ -6,6 +6,7 @@ expires unless the agent sends something, or passes the leader's health check (p
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Any
 
@@ -187,11 +188,16 @@ async def get_agents(request: web.Request) -> web.Response:
 
 @reading.require_token_and_consistency
 async def get_bootstrap_peers(request: web.Request) -> web.Response:
-    """Respond with the online agents that have registered an address.
+    """Respond with the configured peers, and the online agents that have registered an address.
 
     Other agents use them as entry points to the agents' peer-to-peer network.
     """
-    return responses.build_ok_response({"bootstrap_peers": _list_bootstrap_peers(request.app[NODE_APP_KEY])})
+    return responses.build_ok_response(build_bootstrap_peers_view(request.app[NODE_APP_KEY]))
+
+
+def build_bootstrap_peers_view(node: Node) -> dict[str, Any]:
+    """Build the body of `GET /api/v1/bootstrap-peers`."""
+    return {**node.config.whoosh.mesh, "bootstrap_peers": _list_bootstrap_peers(node)}
 
 
 @reading.require_token_and_consistency
@@ -206,7 +212,9 @@ async def get_topology(request: web.Request) -> web.Response:
         }
         for name in index.with_council
     ]
-    return responses.build_ok_response({"nodes": _list_online_peers(node), "councils": rows})
+    return responses.build_ok_response(
+        {"nodes": _add_configured_peers(node, _list_online_peers(node)), "councils": rows}
+    )
 
 
 @reading.require_token_and_consistency
@@ -285,7 +293,22 @@ def _list_online_peers(node: Node) -> list[dict[str, Any]]:
 
 
 def _list_bootstrap_peers(node: Node) -> list[dict[str, Any]]:
-    return [peer for peer in _list_online_peers(node) if peer["multiaddrs"] or peer["endpoint"]]
+    return _add_configured_peers(
+        node, [peer for peer in _list_online_peers(node) if peer["multiaddrs"] or peer["endpoint"]]
+    )
+
+
+def _add_configured_peers(node: Node, online: list[dict[str, Any]]) -> list[Any]:
+    """Return the peers of `whoosh.bootstrap_peers`, followed by the ``online`` agents that add a multiaddr to them."""
+    if configured := node.config.whoosh.mesh.get("bootstrap_peers"):
+        known = find_multiaddrs(configured)
+        return [*configured, *(peer for peer in online if not known.issuperset(peer["multiaddrs"]))]
+    return online
+
+
+def find_multiaddrs(document: object) -> set[str]:
+    """Return the libp2p addresses in a JSON document of any shape."""
+    return set(re.findall(r'"(/(?:ip[46]|dns[46]?|dnsaddr|p2p)/[^"]+)"', msgspec.json.encode(document).decode()))
 
 
 def _build_peer_row(known: StoredFact) -> dict[str, Any]:

@@ -9,16 +9,16 @@ from aiohttp import web
 from cluster.agents.forges.webhooks import IssueEvent
 from cluster.http import responses
 from cluster.http.request import NODE_APP_KEY, get_request_deadline
-from cluster.http.whoosh import adapter, councils, issues, projects
+from cluster.http.whoosh import adapter, councils, issues, projects, reading
 from cluster.http.whoosh.adapter import WhooshRequest
 from cluster.http.whoosh.councils import CouncilRequest
 from cluster.network.repositories import normalize_repository_address
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.whoosh_settings import WhooshSettings
+from cluster.providers.whoosh_settings import WhooshSettings, was_council_formed_by_whoosh
 from swoosh import limits
 from swoosh.errors import Malformed
-from swoosh.state import ProjectRegions
+from swoosh.state import ProjectRegions, as_project
 
 BRIEF_ISSUE_LABEL = "chorus-entrypoint"
 BRIEF_TITLE_KEYWORD = "design brief"
@@ -43,6 +43,8 @@ async def create_project_from_brief(request: web.Request, call: WhooshRequest, e
     wanted = councils.add_name_and_role_descriptions(
         node, build_council_request_from_brief(node.config.whoosh, node.signer.now_ms, event), "", {}
     )
+    if imported := await _find_imported_project(request, event, wanted.brief):
+        return responses.build_ignored_response(f"the project of this issue was imported from WHOOSH as {imported}")
     response = await adapter.propose_and_respond(
         request, call, project_id, lambda project: projects.build_new_project_intent(project, wanted), is_current=True
     )
@@ -50,6 +52,24 @@ async def create_project_from_brief(request: web.Request, call: WhooshRequest, e
         # Gitea reports every later change, too.
         return responses.build_ignored_response("the project of this issue exists already")
     return response
+
+
+async def _find_imported_project(request: web.Request, event: IssueEvent, brief: str) -> str | None:
+    """Return the id of the project for which WHOOSH has formed a council from this issue, or None if there is none."""
+    machine, index = request.app[NODE_APP_KEY].machine, await reading.refresh_project_index(request)
+    addresses = issues.list_repository_urls({"repository": event.repository})
+    for name in sorted({name for address in addresses for name in index.find_by_repository(address)}):
+        if project := machine.read_outline(name):
+            meta = as_project(project.regions).meta
+            if was_council_formed_by_whoosh(meta) and is_same_brief(meta.brief, brief):
+                return name
+    return None
+
+
+def is_same_brief(one: str, other: str) -> bool:
+    """Return whether two briefs have the text of the same issue. Either may lack the issue's title."""
+    shorter, longer = sorted((one.strip(), other.strip()), key=len)
+    return bool(shorter) and shorter in (longer, longer.partition("\n")[2].strip())
 
 
 def derive_brief_project_id(event: IssueEvent) -> str:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from functools import partial
+from functools import lru_cache, partial
 from http import HTTPStatus
 from typing import Any
 from weakref import WeakValueDictionary
@@ -36,6 +36,8 @@ from swoosh.errors import Malformed
 from swoosh.outcome import Code
 from swoosh.state import Project, as_project
 
+GITEA_TASK_LABEL = "bzzz-task"
+"""As in WHOOSH, this label turns an issue into a task, even if its repository has no project."""
 MORE_SOURCES_REASON = "more sources were named"
 """This reason is recorded when a project's running ingestion is stopped so that it can restart with more sources."""
 SOURCE_LOCKS: web.AppKey[WeakValueDictionary[str, asyncio.Lock]] = web.AppKey("source_locks")
@@ -62,6 +64,15 @@ async def post_ingest(request: web.Request) -> web.Response:
         raise Malformed("sources: name what to ingest, or give an issue with a title, an issue_url or a repository")
     named = lenient.get_first_text_field(fields, "project_id", "council_id", "project")
     project_id = lenient.derive_project_id(named) if named else await find_project_by_repository(request, where)
+    if (
+        project_id is None
+        and where
+        and issue
+        and (GITEA_TASK_LABEL in issue.labels or adapter.IMPORT_HEADER in request.headers)
+    ):
+        project_id = derive_repository_project_id(where[0])
+        if (created := await create_repository_project(request, call, where[0])).status != HTTPStatus.OK:
+            return created
     if project_id is None or not node.machine.has_project(project_id):
         reason = f"no project {named[:80] or 'with this repository'} exists"
         return responses.build_refusal_response(Code.NOT_FOUND, reason, help="create it first: POST /api/v1/projects")
@@ -110,16 +121,42 @@ def build_already_added_decision(name: str, says: Mapping[str, Any]) -> AlreadyD
 async def find_project_by_repository(request: web.Request, spelled: tuple[str, ...]) -> str | None:
     """Return the id of the project whose repository has one of the addresses in ``spelled``, or None.
 
-    Different spellings of an address match. If several projects match, prefer those that have not ended, and then those
-    with exactly the given spelling.
+    Different spellings of an address match. If several projects match, prefer those that have not ended, then the one
+    that was made for the repository's tasks, and then those with exactly the given spelling.
     """
     index = await reading.refresh_project_index(request)
 
-    def rank(name: str) -> tuple[bool, bool, str]:
+    def rank(name: str) -> tuple[bool, bool, bool, str]:
         project = index.get_entry(name)
-        return project.is_closed, project.repository not in spelled, name
+        return (
+            project.is_closed,
+            name != derive_repository_project_id(project.repository),
+            project.repository not in spelled,
+            name,
+        )
 
     return min({name for address in spelled for name in index.find_by_repository(address)}, key=rank, default=None)
+
+
+@lru_cache(maxsize=1_024)
+def derive_repository_project_id(repository: str) -> str:
+    """Return the id of the project that holds the tasks of a repository which had no project."""
+    return lenient.derive_project_id(f"tasks {normalize_repository_address(repository)}")
+
+
+async def create_repository_project(request: web.Request, call: WhooshRequest, repository: str) -> web.Response:
+    """Create a project without a council for the tasks of ``repository``. The response is 200 if it exists now."""
+    inputs = {"brief": f"The issues of {repository}", "repository": repository}
+
+    def intent_for(project: Project) -> RequestDecision:
+        if as_project(project.regions).meta.phase != "ABSENT":
+            return AlreadyDoneDecision({}, ())
+        return TransitionIntent("PROJECT_CREATED", inputs, ("project",), asked=inputs, prepares=True)
+
+    create = partial(adapter.propose_and_respond, request, call, derive_repository_project_id(repository), intent_for)
+    response = await create()
+    # A request about another issue may have created the project at the same time.
+    return await create() if response.status == HTTPStatus.CONFLICT else response
 
 
 # --- sources ----------------------------------------------------------------------------------------------------------

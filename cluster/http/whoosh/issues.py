@@ -98,11 +98,13 @@ def parse_issue(said: Mapping[str, Any]) -> ReceivedIssue | None:
 
 
 def list_repository_urls(said: Mapping[str, Any]) -> tuple[str, ...]:
-    """Return every address of the repository in a body."""
+    """Return every address of the repository in a body. The last may be ``OWNER/NAME``, as WHOOSH can list it."""
     there = lenient.get_object_field(said, "repository")
     longest = limits.ADDRESS_CHARS_MAX
     spelled = [lenient.get_first_text_field(said, "repository", "repository_url", "repo_url", max_chars=longest)]
     spelled += [lenient.get_first_text_field(there, name, max_chars=longest) for name in _REPOSITORY_URL_FIELDS]
+    if any(spelled):
+        spelled.append(lenient.get_first_text_field(there, "full_name", max_chars=longest))
     return tuple(dict.fromkeys(each for each in spelled if each))
 
 

@@ -33,6 +33,8 @@ async def post_project(request: web.Request) -> web.Response:
         lenient.get_first_text_field(fields, "project_id", "id", "name", "project_name")
     )
     wanted = councils.parse_council_with_descriptions(node, project_id, fields)
+    if adapter.IMPORT_HEADER in request.headers:
+        wanted = wanted._replace(late="")
     return await adapter.propose_and_respond(
         request, call, project_id, lambda project: build_new_project_intent(project, wanted)
     )

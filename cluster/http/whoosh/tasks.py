@@ -67,17 +67,26 @@ async def get_tasks(request: web.Request) -> web.Response:
     Agents use the status `open` to look for work, so that status selects only tasks that can be claimed now. Tasks that
     were removed after the retention period are counted but not listed.
     """
-    wanted = request.query.get("status", "")
-    if wanted and wanted not in STATUS.values():
-        words = ", ".join(dict.fromkeys(STATUS.values()))
-        raise Malformed(f"status: expected {words}, got {wanted[:40]!r}")
+    wanted = parse_status_parameter(request)
     limit, offset = reading.parse_limit_and_offset(request)
-    page = await request.app[TASK_STATUS_INDEX].read_page(wanted or ANY_STATUS, offset, limit)
+    page = await request.app[TASK_STATUS_INDEX].read_page(wanted, offset, limit)
     shown = [build_task_view(*each) for each in page.tasks]
     counts = {"total": page.total, "limit": limit, "offset": offset}
     return responses.build_ok_response(
         {"tasks": shown, **counts, **({"removed": page.removed} if page.removed else {})}
     )
+
+
+def parse_status_parameter(request: web.Request) -> str:
+    """Return the status by which the query selects tasks, or `ANY_STATUS`. Raise ``Malformed`` if it is unknown."""
+    if not (wanted := request.query.get("status")):
+        return ANY_STATUS
+    if wanted in STATUS.values():
+        return wanted
+    if meaning := request.app[NODE_APP_KEY].config.whoosh.status_meanings.get(wanted.lower()):
+        return meaning
+    words = ", ".join(dict.fromkeys(STATUS.values()))
+    raise Malformed(f"status: expected {words}, got {wanted[:40]!r}; whoosh.task_statuses can add others")
 
 
 @reading.require_token_and_consistency

@@ -8,7 +8,7 @@ helper` does the same by polling if it has a token for the forge. cluster/agents
 code that webhooks and polling share.
 
 In Gitea, an issue can also be a Design Brief, and the label ``bzzz-task`` also makes the issue's repository an
-ingestion source of the project.
+ingestion source of the project. That label creates the project if the repository has none.
 
 A forge waits only seconds for the response and does not resend an event by itself. So this node keeps processing an
 event that the cluster could not decide in time, and later events about the same issue wait for that event. A person may
@@ -47,6 +47,7 @@ from cluster.http.fatal_errors import exit_if_error_is_fatal
 from cluster.http.request import NODE_APP_KEY, check_media_type, get_request_context, get_request_deadline
 from cluster.http.whoosh import adapter, briefs, ingest, issues
 from cluster.http.whoosh.adapter import TransitionIntent, WhooshRequest
+from cluster.http.whoosh.ingest import GITEA_TASK_LABEL
 from cluster.http.whoosh.issues import ReceivedIssue
 from cluster.node.node import Node
 from cluster.providers import lenient
@@ -60,8 +61,6 @@ from swoosh.outcome import Code
 from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import BoardTask, Project, as_project
 
-GITEA_TASK_LABEL = "bzzz-task"
-"""This label turns Gitea issues into tasks, in addition to the configured label."""
 RESPONSE_TIMEOUT_SECONDS = 4.0
 """A webhook gets its response within this time. Gitea disconnects after five seconds, and the other forges after
 ten.
@@ -163,6 +162,10 @@ async def _sync_board_with_issue(request: web.Request, call: WhooshRequest, even
         return responses.build_outcome_response(missing)
     where, named = issues.list_repository_urls(_build_ingest_request_body(event)), request.query.get("project", "")
     project_id = lenient.derive_project_id(named) if named else await ingest.find_project_by_repository(request, where)
+    if project_id is None and where and is_source and meaning.releases:
+        project_id = ingest.derive_repository_project_id(where[0])
+        if (created := await ingest.create_repository_project(request, call, where[0])).status != HTTPStatus.OK:
+            return created
     if project_id is None or not node.machine.has_project(project_id):
         reason = f"no project {named[:80] or 'with this repository'} exists"
         if forge == "gitea" and (meaning.releases or is_source):  # a 404 lets WHOOSH answer, which may have the project

@@ -1,0 +1,246 @@
+"""Lists what would break if WHOOSH were retired now, from the nodes' traffic, configuration and data.
+
+Whatever cannot be checked is listed too, so an empty list never hides a failed check.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Collection, Iterator, Sequence
+from typing import Any, Literal
+
+import msgspec
+from aiohttp import web
+
+from cluster.from_whoosh import accounting, inventory, mesh, move, parts
+from cluster.from_whoosh.inventory import MigrationSystemData, RowKind
+from cluster.from_whoosh.legacy import DocumentReader, WhooshReadError
+from cluster.from_whoosh.record import WhooshComparisonResults
+from cluster.from_whoosh.traffic import CallCount, NodeTraffic, sum_tables
+from cluster.http.request import NODE_APP_KEY
+from cluster.http.whoosh import agents, build_whoosh_routes, reading, tasks
+from cluster.http.whoosh.unserved import UNSERVED_ROUTES
+from cluster.network.repositories import normalize_repository_address
+from cluster.node.node import Node
+from cluster.node.task_index import ANY_STATUS
+from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
+from cluster.runtime.clock import Clock, run_with_timeout
+from swoosh import settings
+from swoosh.hlc import HLC, format_timestamp
+from swoosh.state import as_project
+
+DATA_TIMEOUT_SECONDS = 3.5
+"""Limits the time for comparing WHOOSH's data with the cluster's, since a client waits five seconds for a response."""
+INGESTION_OVERDUE_MS = 60_000
+NAMES_SHOWN_MAX = 10
+_IMPORT_COMMAND = "`swoosh whoosh import`"
+_PEERS_ADVICE = "save WHOOSH's GET /api/v1/bootstrap-peers in a file, and name it in whoosh.bootstrap_peers"
+_SERVED_ROUTES = frozenset((route.method, route.path) for route in build_whoosh_routes())
+_SETTINGS_FOR_CHORUS = (
+    ("council_review", settings.REVIEW_OPTIONAL, "Results wait for reviews, which WHOOSH's agents never give"),
+    ("council_tasks", settings.TASKS_IN_PLAN, "New councils are for coding agents, and not offered to WHOOSH's"),
+)
+
+RiskKind = Literal["part", "route", "caller", "work", "webhook", "mesh", "helper", "setting", "unchecked"]
+
+
+class RetirementRisk(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Says what would break without WHOOSH, and what to do. A risk that was seen in the traffic has its ``calls``."""
+
+    kind: RiskKind
+    problem: str
+    advice: str
+    calls: CallCount | None = None
+
+
+def find_traffic_risks(traffic: Sequence[NodeTraffic], members: Collection[str]) -> Iterator[RetirementRisk]:
+    """Yield the risks that the nodes have seen in their calls."""
+    if silent := set(members) - {each.node for each in traffic}:
+        yield RetirementRisk(
+            "unchecked",
+            f"The calls on {_format_names(silent)} are unknown",
+            "start or upgrade these nodes, with whoosh.legacy_url",
+        )
+    for route, calls in sum_tables(each.only_whoosh for each in traffic):
+        yield RetirementRisk("route", f"Only WHOOSH has answered {route}", _advise_on_route(route), calls)
+    for route, calls in sum_tables(each.not_forwarded for each in traffic):
+        advice = "if WHOOSH has this route, change its caller, which must call WHOOSH directly until then"
+        yield RetirementRisk("route", f"The nodes neither serve nor forward {route}", advice, calls)
+    for refusal, calls in sum_tables(each.refused for each in traffic):
+        problem, _, advice = refusal.partition("; ")
+        yield RetirementRisk("caller", f"SWOOSH refuses {problem}", advice or "see the nodes' logs", calls)
+    if not any(each.has_helper for each in traffic):
+        yield RetirementRisk("helper", "No helper is connected, so councils get no tasks", "start `swoosh helper`")
+
+
+def _advise_on_route(route: str) -> str:
+    method, _, path = route.partition(" ")
+    if unserved := UNSERVED_ROUTES.get((method, path)):
+        return f"change its caller to use {unserved[1]}"
+    if route in mesh.MESH_ROUTES:
+        return f"{_PEERS_ADVICE}; if such calls go on, make sure that the agents can do with SWOOSH's response"
+    if (method, path) in _SERVED_ROUTES:
+        return f"run {_IMPORT_COMMAND}, and wait until nobody asks for WHOOSH's old ids and artifacts"
+    if method == "POST" and path.endswith("/artifacts"):
+        return "let its caller post its results to /api/v1/teams/{id}/submissions"
+    return "SWOOSH lacks it, so change its caller, or make sure that it can do without"
+
+
+def find_configuration_risks(node: Node) -> Iterator[RetirementRisk]:
+    """Yield the risks in the cluster's routing and settings, and in this node's configuration."""
+    whoosh, now_ms = node.config.whoosh, node.signer.now_ms
+    if waiting := [
+        each for each in parts.WHOOSH_PARTS if parts.get_routing_mode(node.machine, each, now_ms) != "swoosh"
+    ]:
+        yield RetirementRisk("part", f"WHOOSH still answers {', '.join(waiting)}", "go on with `swoosh rollout switch`")
+    if not any(profile.core for profile in whoosh.profiles.values()):
+        advice = "name a role file in whoosh.roles, and add `core: true` to each role that a council needs"
+        yield RetirementRisk("setting", "No core role is configured, so a design brief starts no council", advice)
+    for name, value, problem in _SETTINGS_FOR_CHORUS:
+        if node.machine.registry.setting(name) != value:
+            inputs = msgspec.json.encode({"name": name, "value": value}).decode()
+            yield RetirementRisk(
+                "setting",
+                problem,
+                f"run `swoosh propose SETTING_SET --project @cluster --inputs '{inputs}' --key admin.pem`",
+            )
+    if not (whoosh.gitea_secret or node.config.issues.gitea_secret):
+        yield RetirementRisk(
+            "webhook", "No issue can arrive from Gitea", "add a webhook there, and set issues.gitea_secret"
+        )
+    present = [
+        each
+        for each in agents.list_agent_facts(node)
+        if now_ms < each.expires_at and each.subject.startswith(WHOOSH_PRINCIPAL_PREFIX)
+    ]
+    unreachable = [reading.format_agent_name(each.subject) for each in present if not each.body.get("endpoint")]
+    if not whoosh.discover and not (whoosh.agents and len(present) > len(unreachable)):
+        advice = "set whoosh.discover, or whoosh.agents if they register with an endpoint"
+        yield RetirementRisk("setting", "The nodes know no agent to which they can offer a council", advice)
+    if unreachable:
+        yield RetirementRisk(
+            "setting",
+            f"The health of {_format_names(unreachable)} cannot be checked, "
+            f"so {whoosh.agent_seconds:,} s without a POST end their claims",
+            "let them name their `endpoint`, or make sure that whoosh.agent_seconds exceeds their longest task",
+        )
+
+
+def find_comparison_risks(record: WhooshComparisonResults) -> Iterator[RetirementRisk]:
+    """Yield the risks that the comparison with WHOOSH has found."""
+    if unexplained := [each for each in record.examples if each.kind != "missing_there" and not each.cause]:
+        yield RetirementRisk(
+            "work",
+            f"WHOOSH has changed {_format_names({each.project for each in unexplained})} in a way that no request "
+            f"through the nodes explains, last at {format_timestamp(unexplained[-1].at_ms)}",
+            "see `swoosh shadow report`; point every caller at the nodes, and if WHOOSH polls Gitea, add the webhook",
+        )
+    if any(part.incomplete for part in record.summary.values()):
+        yield RetirementRisk("unchecked", f"The comparison has a gap: {record.gap}", "fix that cause")
+
+
+async def find_data_risks(
+    app: web.Application, read: DocumentReader, traffic: Sequence[NodeTraffic]
+) -> list[RetirementRisk]:
+    """Compare WHOOSH's present data with the cluster's, and return the risks."""
+    node, risks = app[NODE_APP_KEY], list[RetirementRisk]()
+
+    async def check_work() -> None:
+        ours, stalled = await _read_own_data(app)
+        if stalled:
+            advice = "make sure that the helper runs, and that its git can read their repositories"
+            risks.append(RetirementRisk("helper", f"Nothing was ingested for {_format_names(stalled)}", advice))
+        theirs = await inventory.read_lists(read, node.clock)
+        risks.extend(_find_repositories_without_webhook(theirs, traffic))
+        theirs = await inventory.add_councils(
+            read, theirs, theirs.projects.keys() - inventory.match_projects(theirs, ours).keys()
+        )
+        theirs = theirs.select_tasks_to_copy(node.config.whoosh.status_meanings)
+        risks.extend([each async for each in _find_missing_work(theirs, ours, node.clock)])
+
+    async def check_mesh() -> None:
+        if mesh.knows_less(agents.build_bootstrap_peers_view(node), await read("/api/v1/bootstrap-peers") or {}):
+            risks.append(RetirementRisk("mesh", "WHOOSH knows bootstrap peers that SWOOSH lacks", _PEERS_ADVICE))
+
+    deadline = node.clock.monotonic() + DATA_TIMEOUT_SECONDS
+    for subject, check, advice in (
+        ("peers", check_mesh, _PEERS_ADVICE),
+        ("projects and tasks", check_work, f"run {_IMPORT_COMMAND} with --dry-run"),
+    ):
+        try:
+            await run_with_timeout(node.clock, max(0, deadline - node.clock.monotonic()), check())
+        except (WhooshReadError, TimeoutError) as error:
+            problem = f"WHOOSH's {subject} are unknown: {str(error) or 'reading them takes too long'}"
+            risks.append(RetirementRisk("unchecked", problem, f"check whoosh.legacy_token, or {advice}"))
+    return risks
+
+
+async def _read_own_data(app: web.Application) -> tuple[MigrationSystemData, list[str]]:
+    """Return the cluster's projects and tasks, and the ids of the councils that wait in vain for their content."""
+    node, index = app[NODE_APP_KEY], app[reading.PROJECT_INDEX]
+    await index.reindex_changed_projects()
+    projects, stalled = [], []
+    for name in list(index.ids):
+        await node.clock.sleep(0)
+        outline = node.machine.read_outline(name)
+        assert outline is not None, "no project is ever deleted"
+        regions = as_project(outline.regions)
+        meta = regions.meta
+        members = [{"role": role, "agent": claim.agent} for role, claim in regions.council.claims.items()]
+        projects.append({"id": name, "brief": meta.brief, "repository": meta.repository, "members": members})
+        is_overdue = node.signer.now_ms - HLC.parse(meta.created_hlc).ms > INGESTION_OVERDUE_MS
+        if (
+            is_overdue
+            and meta.formation
+            and meta.repository
+            and not regions.ingestion.content_hash
+            and not index.get_entry(name).is_closed
+        ):
+            stalled.append(name)
+    rows: list[dict[str, Any]] = []
+    while page := (await app[tasks.TASK_STATUS_INDEX].read_page(ANY_STATUS, len(rows), reading.PAGE_MAX)).tasks:
+        rows += [tasks.build_task_view(*each) for each in page]
+        await node.clock.sleep(0)
+    return await inventory.parse_lists({RowKind.PROJECTS: projects, RowKind.TASKS: rows}, node.clock), stalled
+
+
+async def _find_missing_work(
+    theirs: MigrationSystemData, ours: MigrationSystemData, clock: Clock
+) -> AsyncIterator[RetirementRisk]:
+    for kind in (RowKind.PROJECTS, RowKind.TASKS):
+        if kind not in theirs.listed:
+            yield RetirementRisk(
+                "unchecked", f"WHOOSH has no route GET /api/v1/{kind}", f"look for its {kind} yourself"
+            )
+    missing = set()
+    for step in move.plan_migration_steps(theirs, ours, move.TaskDestination.BOARD):
+        await clock.sleep(0)
+        if step.project:
+            missing.add(step.label)
+    if missing:
+        yield RetirementRisk(
+            "work", f"WHOOSH has work that SWOOSH lacks: {_format_names(missing)}", f"run {_IMPORT_COMMAND}"
+        )
+    for reason, names in accounting.group_names_by_reason(row for row in theirs.left if row.is_wanted).items():
+        problem, _, advice = reason.rpartition("; ")
+        yield RetirementRisk("work", f"The import leaves {_format_names(names)}: {problem}", advice)
+
+
+def _find_repositories_without_webhook(
+    theirs: MigrationSystemData, traffic: Sequence[NodeTraffic]
+) -> Iterator[RetirementRisk]:
+    addresses = {each.repository for project in theirs.projects.values() for each in project.tasks}
+    addresses |= {project.repository for project in theirs.projects.values()}
+    hooked = {name for each in traffic for address in each.webhooks for name in (address, address.partition("/")[2])}
+    if silent := set(map(normalize_repository_address, addresses - {""})) - hooked:
+        yield RetirementRisk(
+            "webhook",
+            f"No webhook has arrived for {_format_names(silent)}, and nodes do not poll for issues",
+            "point Gitea's webhook at the nodes' /webhooks/gitea, and test its delivery or edit an issue",
+        )
+
+
+def _format_names(names: Collection[str]) -> str:
+    more = len(names) - NAMES_SHOWN_MAX
+    return ", ".join(name[:120] for name in sorted(names)[:NAMES_SHOWN_MAX]) + (
+        f" and {more:,} more" if more > 0 else ""
+    )

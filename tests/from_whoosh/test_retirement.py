@@ -1,0 +1,211 @@
+"""A WHOOSH that differs from the simulated one: each difference works, or is named before WHOOSH is retired."""
+
+import json
+from types import SimpleNamespace
+
+import pytest
+from aiohttp import web
+from msgspec.structs import replace
+
+from cluster.from_whoosh import retirement, traffic
+from cluster.http import members
+from cluster.http.whoosh import adapter, build_whoosh_routes
+from cluster.http.whoosh.unserved import UNSERVED_ROUTES
+from cluster.providers.issue_settings import IssueSettings
+from cluster.providers.role_profiles import RoleProfile
+from cluster.providers.whoosh_settings import WhooshConfigTable, WhooshSettings, was_council_formed_by_whoosh
+from cluster.security.bearer_tokens import BearerAccessConfig
+from tests.from_whoosh.conftest import ATLAS, issue
+from tests.helpers.desk import Desk
+from tests.helpers.issues import SECRET_KEYS, Issue, delivery
+from tests.helpers.terminal import typed
+from tests.helpers.web import served
+
+PEERS = {"peers": [{"addrs": ["/ip4/192.0.2.1/tcp/9000"]}]}
+
+
+class Migration:
+    """A node whose parts are switched, before a WHOOSH that serves ``documents`` and accepts every change."""
+
+    def __init__(self):
+        self.documents = {"agents": [], "projects": [], "tasks": []}
+
+    async def respond(self, request):
+        document = self.documents.get(request.path.removeprefix("/api/v1/")) if request.method == "GET" else {}
+        return web.json_response(document, status=404 if document is None else 200)
+
+    def configure(self, **keys):
+        self.desk.config.whoosh = replace(self.desk.config.whoosh, **keys)
+
+    def switch(self, mode):
+        for part in ("council", "ingestion", "execution"):
+            self.desk.does("@cluster", "FLAG_SET", {"name": f"route.{part}", "value": mode}, by="admin")
+
+    async def get(self, path):
+        return (await self.ask.get(f"/api/v1/{path}", checked=False)).body
+
+    async def deliver(self, event):
+        body, headers = delivery("gitea", event)
+        return await self.ask.post("/webhooks/gitea", body, headers=headers, checked=False)
+
+    async def risks(self, kind):
+        return [
+            each["problem"]
+            for each in (await self.ask.get("/rollout/retirement")).body["risks"]
+            if each["kind"] == kind
+        ]
+
+    async def run(self, *arguments, exit_code=0):
+        result = await typed(*arguments, "--endpoint", self.ask.base)
+        assert result.exit_code == exit_code, result.output
+        return result.output
+
+
+@pytest.fixture
+async def site(serve, monkeypatch):
+    async def boot(_, project):
+        desk.does(project, "BOOT_CONFIGURED", {"chart_hash": desk.chart.hash}, "node")
+        desk.does(project, "BOOT_LICENSE_GRANTED", {}, "node")
+        return True
+
+    monkeypatch.setattr(adapter, "_wait_for_project_boot", boot)
+    monkeypatch.setattr(members, "CACHE_TTL_SECONDS", 0)
+    site, app = Migration(), web.Application()
+    app.router.add_route("*", "/{path:.*}", site.respond)
+    async with served(app) as site.url:
+        access = BearerAccessConfig(anonymous=frozenset({"admin"}))
+        whoosh = WhooshSettings(
+            legacy_url=site.url, rate_per_minute=0, access=access, profiles={"lead": RoleProfile("lead", core=True)}
+        )
+        site.desk = desk = Desk(whoosh=whoosh, issues=IssueSettings(**SECRET_KEYS))
+        desk.outbound_rules = type(desk.outbound_rules)(desk.clock, [site.url], closed=lambda _: None)
+        desk.begins("default")
+        site.ask = await serve(desk)
+        yield site
+
+
+def task(name, status="open", repository="chorus/atlas", **fields):
+    return {"id": name, "title": f"Map {name}", "status": status, "repository": repository, **fields}
+
+
+async def test_the_import_accounts_for_every_row(site):
+    site.documents["tasks"] = [task("a"), task("b", "pending"), task("c", "cancelled"), task("d", repository=""), {}]
+    assert "WHOOSH has work that SWOOSH lacks: task a" in await site.risks("work")
+    output = await site.run("whoosh", "import", site.url)
+    assert "tasks: WHOOSH lists 5; 1 copied, 0 already there, 4 left" in output
+    for line in ("b: the status 'pending'", "c: it is cancelled", "d: it names neither", "row 5: it has no id"):
+        assert f"left {line}" in output
+    assert "nothing is missing" not in await site.run("whoosh", "import", site.url)
+    site.configure(task_statuses=("pending=open",))
+    assert "1 copied, 1 already there, 3 left" in await site.run("whoosh", "import", site.url)
+    assert (await site.get("tasks?status=pending"))["total"] == 2
+    assert [each.partition(":")[0] for each in await site.risks("work")] == [
+        "The import leaves row 5",
+        "The import leaves d",
+    ]
+
+
+async def test_a_list_that_is_not_understood_is_never_taken_for_empty(site):
+    site.documents["tasks"] = {"work": [task("a")]}
+    assert "unknown shape" in await site.run("whoosh", "import", site.url, exit_code=1)
+    assert "unknown shape" in (await site.risks("unchecked"))[-1]
+
+
+async def test_an_issue_stays_one_task_whichever_project_its_repository_gets(site):
+    event = Issue("gitea", "mona", "bzzz-task").opened()
+    site.documents["tasks"] = [task("a", issue_url=event["issue"]["html_url"])]
+    assert "gitea.example/chorus/atlas" in (await site.risks("webhook"))[0]
+    assert (await site.deliver(event)).body["task_id"].endswith(".issue-12")
+    assert await site.risks("webhook") == await site.risks("work") == []
+    site.documents["projects"] = [{"id": "atlas", "repository": "chorus/atlas"}]
+    await site.run("whoosh", "import", site.url)
+    await site.deliver(event | {"action": "edited"})
+    assert (await site.get("tasks"))["total"] == 1
+
+
+async def test_a_brief_stays_one_project_and_a_formed_council_does_not_begin_again(site):
+    old, new = (Issue("gitea", "mona", "chorus-entrypoint", title="Design Brief") for _ in range(2))
+    new.number, new.text = 13, "An index."
+    await site.deliver(new.opened())
+    site.documents |= {
+        "projects": [{"id": name, "council_id": f"c{name}", "repository": "chorus/atlas"} for name in "123"],
+        "councils/c1": {"project_brief": old.text, "status": "active", "formation_deadline": "2020-01-01T00:00:00Z"},
+        "councils/c1/artifacts": {"artifacts": [{"name": "map.md"}]},
+        "councils/c2": {"project_brief": new.text},
+        "councils/c3": {"project_brief": "A globe.", "status": "forming"},
+    }
+    output = await site.run("whoosh", "import", site.url)
+    assert "projects: WHOOSH lists 3; 2 copied, 1 already there" in output and "artifacts: 1 left" in output
+    assert [was_council_formed_by_whoosh(site.desk.machine.project(name).regions.meta) for name in "13"] == [
+        True,
+        False,
+    ]
+    assert "imported from WHOOSH as 1" in (await site.deliver(old.labelled("mona"))).text
+    assert await site.risks("work") == []
+
+
+async def test_the_mesh_stays_with_whoosh_until_its_peers_are_configured(site):
+    site.documents |= {"bootstrap-peers": PEERS, "topology": {"agents": [{"id": "ada"}]}}
+    assert await site.get("bootstrap-peers") == PEERS and await site.risks("mesh")
+    assert await site.get("topology") == site.documents["topology"]
+    files = SimpleNamespace(folder=None, decrypt_secret_file=None, read=lambda *_: json.dumps(PEERS).encode())
+    site.configure(mesh=WhooshConfigTable(bootstrap_peers="peers.json").load(files).mesh)
+    assert await site.get("bootstrap-peers") == PEERS | {"bootstrap_peers": []} and not await site.risks("mesh")
+
+
+@pytest.mark.parametrize("mode", ["shadow", "swoosh"])
+async def test_each_route_that_only_whoosh_answers_is_counted(site, mode):
+    site.switch(mode)
+    for path in ("councils/atlas/personas", "councils/lyra/personas", "councils/atlas/artifacts", "scaling"):
+        assert (await site.ask.post(f"/api/v1/{path}", {}, checked=False)).status == 200
+    await site.get("nobody-has-this")
+    await site.ask.get("/api/bzzz/active-repos", checked=False)
+    output = await site.run("rollout", "status")
+    assert "Only WHOOSH has answered POST /api/v1/councils/{id}/personas (calls: 2, last at 2" in output
+    assert "use your container scheduler" in output and "nor forward GET /api/bzzz/active-repos" in output
+    assert len(await site.risks("route")) == 4
+
+
+def test_thousands_of_paths_neither_fill_the_table_nor_displace_a_frequent_route():
+    table = {"frequent": traffic.CallCount(2)}
+    for number in range(3_000):
+        traffic.add_calls(table, str(number), traffic.CallCount(1, number))
+    assert len(table) <= traffic.ROUTES_MAX + 1 and "frequent" in table
+    assert sum(each.count for each in table.values()) == 3_002
+
+
+@pytest.mark.parametrize("roles", [(), ("agent",), ("developer",), ("service",)])
+async def test_exactly_the_callers_that_the_routes_refuse_are_predicted(site, roles):
+    site.configure(access=BearerAccessConfig(anonymous=frozenset(roles)))
+    site.switch("legacy")
+    denied = set()
+    for route in build_whoosh_routes():
+        if (route.method, route.path) in UNSERVED_ROUTES or route.path.endswith(("github", "gitlab")):
+            continue
+        path = route.path.format(id="x", agent="x")
+        site.documents.setdefault(path.removeprefix("/api/v1/"), {})
+        for headers in ({}, {"X-Swoosh-Answered-By": "swoosh"}):
+            async with site.ask.session.request(route.method, site.ask.base + path, json={}, headers=headers) as reply:
+                if reply.status in (401, 403):
+                    denied.add(f"SWOOSH refuses {route.method} {route.path}")
+    predicted = [each for each in await site.risks("caller") if "lacks" in each or "signature" in each]
+    assert {each.partition(":")[0] for each in predicted} == denied
+
+
+async def test_a_missing_helper_role_file_setting_and_node_are_named(site):
+    site.configure(profiles={})
+    output = await site.run("rollout", "status")
+    for text in ("start `swoosh helper`", "`core: true`", '"council_review"', "whoosh.discover", "calls on n2, n3"):
+        assert text in output
+    async with site.ask.session.get(f"{site.ask.base}/watch?project=*"):
+        assert await site.risks("helper") == []
+
+
+async def test_work_that_reaches_whoosh_past_the_nodes_is_named(pair):
+    pair.post("/api/v1/projects", ATLAS)
+    await pair.rounds()
+    assert not list(retirement.find_comparison_risks(pair.record))
+    pair.post("/api/v1/tasks/ingest", {"project_id": "atlas", "issue": issue(1)}, copied=False)
+    await pair.rounds(10)
+    [risk] = retirement.find_comparison_risks(pair.record)
+    assert "has changed atlas" in risk.problem
