@@ -21,6 +21,7 @@ import yaml
 
 from swoosh.errors import ChartError
 from swoosh.hashing import digest
+from swoosh.old_names import restore_old_names
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.settings import WINDOW_CLASSES
@@ -470,3 +471,6 @@ def _iter_tree_regions(tree: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
         if "region" in body:
             yield node, body["region"]
         yield from _iter_tree_regions(body.get("children", {}))
+
+
+restore_old_names(__name__)

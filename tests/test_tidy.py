@@ -111,6 +111,7 @@ CHAOS = "cluster/chaos/"
 """It tests real processes in real time, so it is never simulated."""
 SAMPLE_AGENT = "cluster/standins/sample/agent.py"
 """It stands in for a coding agent, which is somebody else's program, and uses only the standard library."""
+READERS_OF_PACKAGE_FILES = ("cluster/storage/charts.py", "cluster/agents/page/files.py")
 WALL_CLOCK = r"(?:\w+\.)?date(?:time)?\.(?:now|utcnow|today)"
 LOOP = r"(?:.*\.)?(?:_?loop|get_(?:running|event)_loop\(\))"
 PLACES = (
@@ -181,6 +182,12 @@ PLACES = (
         ),
         homes=("cluster/runtime/system.py",),
         advice="add a function there, with a way for macOS",
+    ),
+    Place(
+        thing="asking whether a file exists",
+        names=r"(?!os\.path\.|cluster\.runtime\.paths\.).*\.(?:exists|is_file|is_dir|is_symlink)",
+        homes=("cluster/runtime/paths.py", *READERS_OF_PACKAGE_FILES),
+        advice="call its function of that name, since the method of Path hides errors from Python 3.14 on",
     ),
     Place(
         thing="PySyncObj",
@@ -459,7 +466,7 @@ def test_the_core_never_walks_a_set_unsorted() -> None:
 
 
 SDK_KNOWS = re.compile(
-    r"swoosh\.(?:client|canonical|signing|hlc|hashing|proposal|facts|principal|outcome|errors|limits"
+    r"swoosh\.(?:client|canonical|signing|hlc|hashing|proposal|facts|principal|outcome|errors|limits|old_names"
     r"|board_council\.BoardCouncil|statements|state\.(?:AgentPool|AnsweredQuestion|BoardTask|Budget|Choice|Delivery|LineComment|MergeQueue"
     r"|ConflictSource|EvidenceRun|Finding|MergeWarning|PullContent|RebuildAnswer|Unpushed"
     r"|ProjectUsage|ProposedTask|PullState|TaskRules|Usage))\b"
@@ -570,6 +577,7 @@ def planted(text: str) -> Source:
         ("RocksDB", "from rocksdict import Rdict"),
         ("fsync", "from os import fsync"),
         ("what differs between systems", "import sys\nis_linux = sys.platform == 'linux'"),
+        ("asking whether a file exists", "is_there = (store / 'CURRENT').exists()"),
         ("PySyncObj", "import pysyncobj.syncobj"),
         ("environment and configuration files", "import os\nhome = os.environ['HOME']"),
         ("outbound HTTP", "import aiohttp\nhttp = aiohttp.ClientSession()"),

@@ -196,7 +196,7 @@ def register_proposal_command(
             )
 
         made = group.command(step.__name__, help=step.__doc__, **settings)(command)
-        made.params[:0] = reversed(getattr(step, "__click_params__", []))
+        made.params[:0] = click.command()(step).params
         return made
 
     return define

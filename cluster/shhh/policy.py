@@ -20,6 +20,7 @@ from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hashing import digest
 from swoosh.inputs import check_names
+from swoosh.old_names import restore_old_names
 
 PATTERNS_MAX = 32
 BUILT_IN_POLICY_VERSION = "built-in"
@@ -275,3 +276,6 @@ def _find_rule_verdict(rule: SecretRule, lines: tuple[VerdictLine, ...]) -> Find
 
 
 BUILT_IN = SecretPolicy()
+
+
+restore_old_names(__name__)

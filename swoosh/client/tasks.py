@@ -30,6 +30,7 @@ from swoosh.client.task_index import (
     get_task_index,
     list_first_tasks_in_state,
 )
+from swoosh.old_names import restore_old_names
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.state import (
@@ -1007,3 +1008,6 @@ class Board:
         return await self.client.propose(
             transition, project=self.project, inputs=inputs, idem_key=idem_key, on_stale="resubmit"
         )
+
+
+restore_old_names(__name__)

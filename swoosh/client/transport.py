@@ -24,6 +24,7 @@ from io import BytesIO
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from swoosh.client import pins
+from swoosh.old_names import restore_old_names
 
 if TYPE_CHECKING:
     import aiohttp
@@ -50,8 +51,8 @@ class ClientClock(Protocol):
 
 
 class ClientEntropy(Protocol):
-    """Gives the SDK randomness. ``random`` returns a number in [0, 1) to spread delays, and ``uuid`` makes keys
-    unique.
+    """Gives the SDK randomness. ``random`` returns a number in [0, 1) to spread delays, and ``generate_uuid`` makes
+    keys unique.
     """
 
     def random(self) -> float: ...
@@ -377,3 +378,6 @@ class ProxyUpstream:
     async def close(self) -> None:
         """Release the connections."""
         await self.session.close()
+
+
+restore_old_names(__name__)
