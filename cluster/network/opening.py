@@ -5,11 +5,12 @@ import socket
 from collections.abc import Callable
 from typing import Any
 
-LISTEN_BACKLOG = socket.SOMAXCONN
+LISTEN_BACKLOG = 65_535
 """This many connections may wait to be accepted, and the operating system ignores further connections.
 
 asyncio's default of 100 is too low: a load balancer opens hundreds of connections at once when a flood of requests
-begins, and would consider a busy node dead.
+begins, and would consider a busy node dead. The kernel lowers the number to its own limit. `socket.SOMAXCONN` is not
+that limit, but a constant of the machine that built Python, and is only 128 in some builds.
 """
 ACCEPTORS_PER_SOCKET = 16
 
