@@ -18,7 +18,7 @@ from cluster.agents.local.supervisor import ServiceSupervisor, SupervisedService
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.text import format_count_with_noun
 from cluster.cli import dev_folder
-from cluster.runtime.children import build_swoosh_command
+from cluster.runtime.children import build_swoosh_command, link_own_python
 from cluster.runtime.together import run_until_first_ends
 from cluster.runtime.watchdog import stop_tree_if_parent_dies
 from cluster.standins.sample import repository
@@ -67,7 +67,10 @@ class DevSampleProject:
         top = await repository.create_sample_repository(self.folder / "sample")
         joining = ("--join", ",".join(endpoints), "--key", str(dev_folder.get_user_key_path(self.folder)))
         command = build_swoosh_command("up", *repository.build_swoosh_up_arguments(top, self.agent), *joining)
-        variables = {"XDG_CACHE_HOME": str(self.folder / "cache")}  # so that its workspaces go with the cluster
+        variables = {
+            "XDG_CACHE_HOME": str(self.folder / "cache"),  # so that its workspaces go with the cluster
+            "PATH": link_own_python(top.with_name("bin")),  # the machine's `python3` may be old, or missing
+        }
         service = SupervisedService(
             "sample", command, variables, log=None, watchdog=partial(stop_tree_if_parent_dies, self.folder)
         )

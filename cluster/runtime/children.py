@@ -39,6 +39,14 @@ def build_python_command(module: str, *arguments: str | Path, packages: Path = P
     return (sys.executable, "-P", str(_LAUNCHER_SCRIPT), str(packages.absolute()), module, *map(str, arguments))
 
 
+def link_own_python(folder: Path) -> str:
+    """Make ``python3`` in ``folder`` lead to the Python of this process. Return a ``PATH`` that finds it first."""
+    folder.mkdir(exist_ok=True)
+    (folder / "python3").unlink(missing_ok=True)
+    (folder / "python3").symlink_to(Path(sys.executable).resolve())
+    return os.pathsep.join((str(folder.absolute()), *os.get_exec_path()))
+
+
 def build_swoosh_command(*arguments: str | Path, packages: Path = PACKAGE_ROOT) -> tuple[str, ...]:
     """Return the command line that does the same as typing `swoosh` with these arguments."""
     return build_python_command("cluster", *arguments, packages=packages)

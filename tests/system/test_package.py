@@ -1,4 +1,4 @@
-"""The package as an operator gets it: the wheel, installed with only the locked run-time dependencies.
+"""The package as a user gets it: the wheel, with the newest run-time dependencies that it allows, not the locked ones.
 
 Everything else is tested from the source tree, where a file that is missing in the wheel, or a library that only the
 tests declare, would never be noticed.
@@ -24,6 +24,8 @@ from tests.system.conftest import Start
 ROOT = Path(__file__).resolve().parents[2]
 UV = Path(sys.executable).parent / "uv"
 
+pytestmark = pytest.mark.timeout(600)
+
 
 @pytest.fixture(scope="module")
 def built(tmp_path_factory: pytest.TempPathFactory) -> Path:
@@ -38,16 +40,8 @@ def installed(built: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The folder of programs in a new environment with the wheel and its run-time dependencies."""
     environment = tmp_path_factory.mktemp("installed") / "venv"
     [wheel] = built.glob("*.whl")
-    sync = [str(UV), "sync", "--quiet", "--locked", "--no-default-groups", "--no-install-project"]
-    subprocess.run(
-        [*sync, "--python", sys.executable],
-        cwd=ROOT,
-        env=os.environ | {"UV_PROJECT_ENVIRONMENT": str(environment)},
-        check=True,
-        timeout=110,
-    )
-    python = environment / "bin" / "python"
-    subprocess.run([UV, "pip", "install", "--quiet", "--no-deps", "--python", python, wheel], check=True, timeout=110)
+    run(UV, "venv", "--python", sys.executable, str(environment), cwd=built)
+    subprocess.run([UV, "pip", "install", "--quiet", "--python", environment, wheel], cwd=built, check=True)
     return environment / "bin"
 
 
@@ -118,6 +112,16 @@ def test_a_single_node_serves(installed: Path, start: Start, tmp_path: Path) -> 
     )
     node.wait_for_log_pattern('"event": "serving"')
     assert node.signal_and_wait() == 0
+
+
+def test_the_sample_finishes_whatever_python3_is(installed: Path, start: Start, tmp_path: Path) -> None:
+    (tmp_path / "python3").symlink_to(shutil.which("false"))
+    variables = {f"XDG_{name}_HOME": str(tmp_path / name.lower()) for name in ("CONFIG", "STATE", "CACHE")}
+    variables["PATH"] = f"{tmp_path}:{os.environ['PATH']}"
+    command = (installed / "swoosh", "dev", "--sample", "--port", find_free_base_port(3) + 1)
+    sample = start(BackgroundProgram(tmp_path / "log", *command, cwd=tmp_path, variables=variables))
+    sample.wait_for_log_pattern("The sample is finished: 6 tasks merged", 500)
+    assert sample.interrupt() == 0 and "Traceback" not in sample.read_log()
 
 
 def test_mcp_needs_no_extra(installed: Path, tmp_path: Path) -> None:
