@@ -3,6 +3,7 @@
 Fixtures for single packages belong next to the tests that use them, not here.
 """
 
+import asyncio
 import gc
 import logging
 import os
@@ -14,7 +15,10 @@ from pathlib import Path
 
 import pytest
 import structlog
-from hypothesis import settings
+from hypothesis import given, settings, strategies
+
+from cluster.agents.git.command import GitError
+from cluster.agents.git.version import require_supported_git
 
 # No deadline: how long an example takes is a matter of the machine. The same examples at every run, so that a change
 # is judged by what it changed; `pytest --hypothesis-profile explore` looks for new ones, and a failure prints the blob
@@ -46,6 +50,13 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "extended: too expensive for CI; implies `system`; `make test-all` runs it")
 
 
+def pytest_sessionstart() -> None:
+    try:
+        asyncio.run(require_supported_git())
+    except GitError as error:
+        raise pytest.UsageError(str(error)) from None
+
+
 @pytest.fixture(autouse=True)
 def log_as_before() -> Iterator[None]:
     """A test that runs `swoosh serve` in this process changes where the log goes. The next test must not notice."""
@@ -60,6 +71,8 @@ def log_as_before() -> Iterator[None]:
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
     """Modules and test items live to the end, so the garbage collector need not look at them again and again."""
+    # In its first run, Hypothesis asks the collector who refers to its generator. Frozen objects would not count.
+    given(strategies.none())(lambda _: None)()
     gc.disable()
     try:
         return (yield)

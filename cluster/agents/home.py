@@ -31,6 +31,7 @@ from typing import NamedTuple
 import msgspec
 
 from cluster.agents.git.command import GitError, run_git_in_folder
+from cluster.agents.git.version import require_supported_git
 from cluster.agents.interfaces import AgentIdentity
 from cluster.agents.names import is_file_locked_exclusively, to_agent_name
 from cluster.runtime.durable import replace_file_atomically
@@ -351,12 +352,15 @@ async def find_repository_home(path: Path) -> RepositoryHome:
     """Return the ``RepositoryHome`` of the git repository that contains ``path``.
 
     Raises:
-        GitError: the path is not in a repository, or git is not installed.
+        GitError: the path is not in a repository, or git is missing or too old.
     """
     variables = {"GIT_CEILING_DIRECTORIES": os.environ.get("GIT_CEILING_DIRECTORIES", "")}
     try:
         arguments = ("rev-parse", "--path-format=absolute", "--git-common-dir", "--is-bare-repository")
-        folder, bare = (await run_git_in_folder(path, *arguments, **variables)).splitlines()
+        output = await run_git_in_folder(path, *arguments, **variables)
+        if output.startswith("--"):  # git prints the options that it does not know
+            await require_supported_git()
+        folder, bare = output.splitlines()
         top = folder if bare == "true" else await run_git_in_folder(path, "rev-parse", "--show-toplevel", **variables)
     except GitError as error:
         if "not a git repository" in str(error):

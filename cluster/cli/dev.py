@@ -11,6 +11,7 @@ from pathlib import Path
 import click
 
 from cluster.agents.adapters.registry import create_adapter
+from cluster.agents.git.version import require_supported_git
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.dev_record import DEV_CLUSTER_NAME
 from cluster.agents.local.supervisor import ServiceFailed
@@ -110,6 +111,8 @@ def dev(data: Path | None, port: int | None, kill_leader: bool, sample: bool, ag
 
 
 async def _run_dev_cluster(data: Path | None, port: int | None, *, has_sample: bool, agent: str | None) -> None:
+    if has_sample:
+        await require_supported_git()
     stopped = catch_stop_signals()
     with dev_cluster.open_dev_cluster(data, port, SystemClock(), print_message) as cluster:
         print_message("Starting three nodes. This takes a few seconds.")

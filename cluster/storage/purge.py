@@ -125,7 +125,7 @@ class DiskErasurePurger:
             self._history.remove_parts_before(erased_at)
             for directory in list(self._find_leftover_directories(erased_at, snapshot)):
                 _remove_directory(directory)
-            for parent in filter(Path.is_dir, (self._data, self._snapshots)):
+            for parent in filter(is_dir, (self._data, self._snapshots)):
                 kv.sync_directory(parent)
 
         await self._run_in_thread(remove)

@@ -173,3 +173,16 @@ async def test_a_compaction_stops_when_the_disk_fills_meanwhile_and_can_be_repea
         await node.purger.compact_erased_projects(["atlas"], Mock(side_effect=[None, None, OSError("no room")]))
     await node.purge("atlas")
     assert not files_with_it(node.data)
+
+
+async def test_an_erasure_is_not_complete_while_the_snapshots_cannot_be_listed(node: Node, monkeypatch) -> None:
+    snapshots, iterdir = node.directory("snapshots/1").parent, Path.iterdir
+
+    def refuse(path):
+        if path == snapshots:
+            raise PermissionError(path)
+        return iterdir(path)
+
+    monkeypatch.setattr(Path, "iterdir", refuse)
+    with pytest.raises(PermissionError):
+        await node.purge("atlas")

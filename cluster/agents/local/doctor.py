@@ -18,6 +18,7 @@ from cluster.agents.adapters.structured import CodingAgent
 from cluster.agents.connecting import are_own_nodes_stopped, open_repository_client
 from cluster.agents.copies import CopiedRepositoryError
 from cluster.agents.git.command import Git, GitError
+from cluster.agents.git.version import require_supported_git
 from cluster.agents.home import RepositoryHome, find_repository_home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import node_ports
@@ -37,12 +38,8 @@ from cluster.runtime.paths import exists
 from cluster.runtime.user import get_user_home_folder
 from swoosh.client import ClientError, Policy
 
-GIT_VERSION_MIN = (2, 34)
 CLUSTER_PROBE_TIMEOUT_SECONDS = 3.0
 _VERSION_PATTERN = re.compile(r"(\d+)\.(\d+)(?:\.\d+)?")
-_INSTALL_GIT_ADVICE = (
-    "install git {}.{} or newer, for example with `sudo apt install git` or `brew install git`".format(*GIT_VERSION_MIN)
-)
 
 
 class DoctorSeverity(StrEnum):
@@ -73,7 +70,7 @@ async def run_diagnostics(
     If ``agent``, a value of ``--agent``, is given, check only that agent instead of all installed agents. Check the
     forge if ``forge`` is given, or if this clone has used a forge before.
     """
-    found, home = [await _check_git_installation(clock)], None
+    found, home = [await _check_git_installation()], None
     if found[0].level is DoctorSeverity.OK:
         try:
             home = await find_repository_home(folder)
@@ -96,19 +93,11 @@ async def run_diagnostics(
     return [*found, *_check_machine_resources(home.git_folder if home else folder)]
 
 
-async def _check_git_installation(clock: Clock) -> DoctorFinding:
-    if shutil.which("git") is None:
-        return DoctorFinding("git", DoctorSeverity.PROBLEM, f"git is not installed; {_INSTALL_GIT_ADVICE}")
-    succeeded, version_output = await run_probe_command(clock, "git", "--version")
-    if not succeeded or not (version := _VERSION_PATTERN.search(version_output)):
-        return DoctorFinding(
-            "git",
-            DoctorSeverity.PROBLEM,
-            f"git does not start ({to_short_line(sanitize_text(version_output))}); {_INSTALL_GIT_ADVICE}",
-        )
-    if (int(version[1]), int(version[2])) < GIT_VERSION_MIN:
-        return DoctorFinding("git", DoctorSeverity.PROBLEM, f"version {version[0]} is too old; {_INSTALL_GIT_ADVICE}")
-    return DoctorFinding("git", DoctorSeverity.OK, f"version {version[0]}")
+async def _check_git_installation() -> DoctorFinding:
+    try:
+        return DoctorFinding("git", DoctorSeverity.OK, f"version {await require_supported_git()}")
+    except GitError as error:
+        return DoctorFinding("git", DoctorSeverity.PROBLEM, str(error))
 
 
 async def _check_repository(home: RepositoryHome) -> DoctorFinding:

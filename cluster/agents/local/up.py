@@ -18,6 +18,7 @@ from pathlib import Path
 
 from cluster.agents.actions.goals import add_goal_if_missing
 from cluster.agents.connecting import open_repository_client
+from cluster.agents.git.version import require_supported_git
 from cluster.agents.home import RepositoryHome, find_repository_home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import project
@@ -130,6 +131,7 @@ async def run_swoosh_up(
         One of ``EXPECTED_ERRORS``, or a ClientError: the start failed. A later error is in the report.
     """
     os.environ.pop(NOTIFY_URLS_VARIABLE, None)  # no program that this one starts may inherit it
+    await require_supported_git()
     home = await find_repository_home(request.repository)
     raise_if_called_by_agent(home, "up")
     if request.notify:

@@ -20,7 +20,7 @@ from cluster.agents.names import is_file_locked_exclusively
 from cluster.agents.workspace.location import list_workspace_roots
 from cluster.agents.workspace.records import WorkspaceRecordStore
 from cluster.runtime.clock import Clock
-from cluster.runtime.paths import exists, is_dir, is_symlink
+from cluster.runtime.paths import exists, glob, is_dir, is_symlink
 
 UNUSED_CLONE_RETENTION_DAYS = 30
 """Sets for how many days after its last change an idle clone of `swoosh helper` is kept, since the helper may only
@@ -64,13 +64,21 @@ def _list_other_repository_items(home: RepositoryHome | None) -> Iterator[Cleanu
     # A repository that has moved keeps its workspaces.
     own = [record.folder for record in WorkspaceRecordStore(home)] if home else []
     left = [folder for folder in left if not any(each.is_relative_to(folder) for each in own)]
-    with_work = [folder for folder in left if any(folder.glob("agents/*/*"))]
+    with_work = [folder for folder in left if _may_have_work(folder)]
     yield build_cleanup_item_from_paths(
         "folders of repositories that are gone", Removability.UNNEEDED, {*left} - {*with_work}
     )
     yield build_cleanup_item_from_paths(
         "workspaces of repositories that are gone or have moved", Removability.UNMERGED, with_work
     )
+
+
+def _may_have_work(folder: Path) -> bool:
+    """Return whether the folder has workspaces of agents, or cannot be read."""
+    try:
+        return bool(glob(folder, "agents/*/*"))
+    except OSError:
+        return True
 
 
 def _is_folder_missing(folder: Path) -> bool:
@@ -109,7 +117,7 @@ async def _decide_clone_removability(clone: Path, clock: Clock) -> Removability:
         is_used = is_recent or is_file_locked_exclusively(
             _infer_repository_home(clone.resolve() / "swoosh").merge_lock_path
         )
-        if not is_used and not any(clone.glob("swoosh/content/*")):
+        if not is_used and not glob(clone, "swoosh/content/*"):
             return (
                 Removability.UNMERGED
                 if await Git(clone)("for-each-ref", "--count=1", *WORK_REF_PREFIXES)
