@@ -1,17 +1,12 @@
 # Everything a person or the CI runs. `make` alone lists the targets, under the headings that begin with ##@.
-# Needs Python 3.11 to 3.14 and make; the rest is installed into .venv from uv.lock.
+# Needs Python 3.11 to 3.14 and make; the rest is installed into .venv from uv.lock. PYTHON= chooses a Python.
 
-SUPPORTED := (3, 11) <= sys.version_info < (3, 15)
-
-# Without PYTHON=, the first python3 on PATH that was built with its optimisations, as those of Linux distributions are.
-# Any other takes about 15 % more processor time.
-QUICK_PYTHON := import ensurepip, sys, sysconfig; options = str(sysconfig.get_config_var("CONFIG_ARGS")); \
-  sys.exit(not $(SUPPORTED) or not ("--enable-optimizations" in options or sys.base_prefix == "/usr"))
-PYTHON ?= $(or $(shell for each in $$(which -a python3 python3.14 python3.13 python3.12 python3.11); do \
-  $$each -c '$(QUICK_PYTHON)' && echo $$each && break; done 2>/dev/null),python3)
 BIN    := .venv/bin
 STAMP  := .venv/.synced
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
+
+# --locked would refuse the lock file wherever the user has configured uv. `make check` tests that it is current.
+UV_SYNC := $(BIN)/uv sync --quiet --frozen --compile-bytecode --python $(BIN)/python
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
@@ -39,8 +34,8 @@ conda_install = if command -v $1 >/dev/null || [ -x $(TOOLS)/$1/bin/$1 ]; then :
 
 .PHONY: install
 install: $(BIN)/uv ## Install the swoosh command for you, or for all users if you are root (PREFIX=)
-	@UV_PROJECT_ENVIRONMENT=$(PREFIX)/lib/swoosh $(BIN)/uv sync --quiet --locked --python $(PYTHON) --no-default-groups --extra otel --extra notify --no-editable \
-	  --compile-bytecode --reinstall-package swoosh
+	@UV_PROJECT_ENVIRONMENT=$(PREFIX)/lib/swoosh $(UV_SYNC) --no-default-groups --extra otel --extra notify \
+	  --no-editable --reinstall-package swoosh
 	@mkdir -p $(PREFIX)/bin && ln -sfn ../lib/swoosh/bin/swoosh $(PREFIX)/bin/swoosh
 	@command -v swoosh >/dev/null || echo 'Type this once, and add it to your shell profile: export PATH="$(PREFIX)/bin:$$PATH"'
 
@@ -59,7 +54,7 @@ format: $(STAMP) ## Format the code as `make check` requires
 
 .PHONY: check
 check: $(STAMP) ## Check style, types, import directions and dependencies
-	@failed=; for tool in 'ruff check' 'ruff format --check' mypy lint-imports 'deptry .'; do \
+	@failed=; for tool in 'ruff check' 'ruff format --check' mypy lint-imports 'deptry .' 'uv lock --check --quiet'; do \
 	  echo "$$tool"; $(BIN)/$$tool || failed="$$failed, $$tool"; done; \
 	[ -z "$$failed" ] || { echo "failed:$${failed#,}" >&2; exit 1; }
 
@@ -72,9 +67,11 @@ test-system: $(STAMP) ## Run the slow tests, with real processes, real disks and
 	@$(SLOW_TESTS) -m 'system and not extended'
 
 .PHONY: test-all
-test-all: ## Run all checks and test suites, the long simulations and their planted bugs (FAILED=1, WORKERS=, AGENTS=)
-	@$(PYTHON) .ci/steps.py $(if $(FAILED),--failed) \
-	  $(foreach target,venv test-tools check check-js test test-system test-extended test-ecosystems test-agents sim,'make $(target)') \
+test-all: $(STAMP) ## Run all checks and test suites, the long simulations and their planted bugs (FAILED=1, WORKERS=, AGENTS=)
+	@$(BIN)/python .ci/steps.py $(if $(FAILED),--failed) \
+	  $(foreach target,test-tools check check-js test-system test-extended test-ecosystems test-agents sim,'make $(target)') \
+	  $(foreach version,3.11 3.12 3.13 3.14,'.ci/as-new-user $(version) test') \
+	  'make sim-mutants' 'make compare-rules OPTIONS=--seeds=28' \
 	  'make sim-agents SEEDS=64' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants' \
 	  'make sim-operations SEEDS=30' 'make sim-operations-mutants' 'make sim-councils SEEDS=30' 'make sim-councils-mutants'
 
@@ -363,15 +360,14 @@ bench-audit: $(STAMP) ## Measure how long `swoosh audit` takes to verify 10,000 
 .PHONY: venv
 venv: $(STAMP) ## Create .venv, with exactly the packages in uv.lock
 
-$(BIN)/uv:
-	@$(PYTHON) -c 'import sys; sys.exit(not $(SUPPORTED))' || \
-	  { echo "SWOOSH needs Python 3.11 to 3.14; try: make PYTHON=python3.14 $(MAKECMDGOALS)" >&2; exit 1; }
-	@echo 'The first time, this takes about a minute.'
-	@$(BIN)/python -m ensurepip >/dev/null 2>&1 || $(PYTHON) -m venv --clear .venv  # an earlier try may have left half of it
-	@$(BIN)/python -m pip install --quiet --ignore-installed uv
+$(BIN)/uv: FORCE
+	@sh .ci/create-venv
 
+FORCE:
+
+# Without the stamp, an interrupted install may have left half of a package.
 $(STAMP): $(BIN)/uv pyproject.toml uv.lock
-	@$(BIN)/uv sync --quiet --locked --compile-bytecode
+	@UV_PROJECT_ENVIRONMENT=.venv $(UV_SYNC) $$(rm $@ 2>/dev/null || echo --reinstall)
 	@touch $@
 
 .PHONY: test-tools

@@ -39,7 +39,7 @@ def test_every_package_in_the_lock_carries_its_hashes() -> None:
 def test_libraries_whose_private_names_are_used_have_a_bound() -> None:
     """Another release may have other names; it must never be installed by itself."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    assert {"pysyncobj==0.3.17", "nats-py>=2.16.0,<2.17"} <= set(project["dependencies"])
+    assert {"aiohttp>=3.14.5,<3.15", "pysyncobj==0.3.17", "nats-py>=2.16.0,<2.17"} <= set(project["dependencies"])
 
 
 def test_make_explains_every_target() -> None:
@@ -61,28 +61,21 @@ def test_make_alone_lists_eight_targets_first_and_every_target_under_a_heading()
     assert [target for section in listed.values() for target in section] == targets
 
 
-def test_make_begins_anew_after_an_environment_without_pip(tmp_path: Path) -> None:
-    """Debian without python3-venv leaves one, and so does Ctrl-C."""
-    half, whole = tmp_path / ".venv" / "bin" / "python", tmp_path / "python"
-    half.parent.mkdir(parents=True)
-    half.write_text("#!/bin/sh\nexit 1\n")
-    whole.write_text(
-        '#!/bin/sh\ntest "$2" != venv || cp "$0" .venv/bin/python\ntest "$2" != pip || touch .venv/bin/uv\n'
-    )
-    for each in (half, whole):
-        each.chmod(0o755)
-    subprocess.run(
-        ["make", "-f", ROOT / "Makefile", f"PYTHON={whole}", ".venv/bin/uv"], cwd=tmp_path, check=True, timeout=60
-    )
-    assert (half.parent / "uv").exists()
-
-
 def test_ci_runs_the_targets_that_people_run() -> None:
     """CI uses the same commands as developers, so that every check can be run locally."""
     makefile = (ROOT / "Makefile").read_text(encoding="utf-8")
     called = re.findall(r"^ +'make ([a-z-]+)", (ROOT / ".ci" / "run").read_text(encoding="utf-8"), re.MULTILINE)
     assert {"check", "check-js", "test", "test-system"} <= set(called)
     assert all(f"\n{target}:" in makefile for target in called)
+
+
+def test_every_supported_python_is_tested() -> None:
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
+    versions = [f"3.{minor}" for minor in range(*map(int, re.findall(r"3\.(\d+)", project["requires-python"])))]
+    ci = (ROOT / ".ci" / "run").read_text(encoding="utf-8")
+    assert f"PYTHON=python{versions[0]}" in ci and f"as-new-user {versions[-1]} test" in ci
+    assert " ".join(versions) in (ROOT / "Makefile").read_text(encoding="utf-8")
+    assert f"Python {versions[0]} to {versions[-1]}" in (ROOT / "README.md").read_text(encoding="utf-8")
 
 
 def test_nothing_depends_on_the_file_of_the_package_cluster() -> None:

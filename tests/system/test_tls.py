@@ -19,7 +19,7 @@ from swoosh.client import Accepted, Client
 from tests.helpers.caller_tls import Authority
 from tests.helpers.needs import needs
 
-pytestmark = [pytest.mark.system, pytest.mark.extended, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(400)]
 
 
 @needs("haproxy")
@@ -65,6 +65,7 @@ async def asks(settings, context):
     return None
 
 
+@pytest.mark.extended
 async def test_the_authority_is_replaced_under_writes_on_nodes_that_run_elsewhere(cluster, tmp_path):
     workstation = tmp_path / "workstation"
     shutil.copytree(cluster.directory, workstation, ignore=shutil.ignore_patterns("store*", "age.key", "ca.key"))
@@ -137,6 +138,7 @@ async def cluster_trust(cluster):
         return (await client.get("/members"))["members"][0]["trust"]
 
 
+@pytest.mark.extended
 async def test_a_stopped_node_is_left_out_and_returns_with_its_new_files(cluster):
     command = ("certs", "replace-authority", cluster.directory, "--stopped", "node-3")
     assert "node-3 is running" in swoosh(*command).stderr
