@@ -1,9 +1,12 @@
 """`.ci/steps.py` reports every failure, and repeats only what has failed if it is asked to."""
 
 import os
+import shlex
 import subprocess
 import sys
 from pathlib import Path
+
+from tests.helpers.needs import needs_linux
 
 STEPS = Path(__file__).parents[1] / ".ci" / "steps.py"
 A, B, C = (f"echo {name}$FAILED >> ran; test ! -e {name}.fails" for name in "abc")
@@ -49,8 +52,10 @@ def test_a_killed_run_continues_with_whole_steps(tmp_path):
     assert run(tmp_path, "--failed", *steps)[1] == ["b", "c"]
 
 
+@needs_linux
 def test_the_cpu_time_of_a_detached_process_is_counted(tmp_path):
     (tmp_path / "busy.py").write_text("import time\nwhile time.process_time() < 0.6: pass\n")
-    detached = f"(setsid {sys.executable} busy.py & echo $! > pid); while kill -0 $(cat pid); do sleep 0.1; done"
+    python = shlex.quote(sys.executable)
+    detached = f"(setsid {python} busy.py & echo $! > pid); while kill -0 $(cat pid); do sleep 0.1; done"
     (_, _, cpu, *_), _ = table(run(tmp_path, detached)[0])
     assert cpu != "0:00"

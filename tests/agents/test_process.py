@@ -16,8 +16,7 @@ from cluster.agents.policy.runs import CommandEndCause
 from cluster.agents.process import OMITTED_OUTPUT_NOTICE, CommandOutputFile
 from cluster.runtime.children import PACKAGE_ROOT
 from cluster.runtime.clock import SystemClock
-
-linux = pytest.mark.skipif(sys.platform != "linux", reason="the test uses setsid and /proc")
+from tests.helpers.needs import needs_linux
 
 
 @pytest.fixture(autouse=True)
@@ -122,7 +121,7 @@ async def test_a_hopeless_command_is_stopped(sh):
     assert (ended.stop, ended.code) == (CommandEndCause.EXITED, 1)
 
 
-@linux
+@needs_linux
 async def test_cancelling_ends_a_command_that_ignores_the_request(sh, monkeypatch):
     monkeypatch.setattr(process, "KILL_GRACE_SECONDS", 0.05)
     running = asyncio.ensure_future(sh.run("trap '' TERM; sleep 600 & echo $!; echo $$; wait"))
@@ -142,7 +141,7 @@ async def test_what_a_stopped_command_says_last_is_read(sh, monkeypatch):
     assert sh.lines[-1] == "bye"
 
 
-@linux
+@needs_linux
 def test_a_command_and_its_children_end_when_this_process_is_killed(tmp_path):
     os.mkfifo(tmp_path / "pipe")
     program = (
@@ -157,7 +156,7 @@ def test_a_command_and_its_children_end_when_this_process_is_killed(tmp_path):
         assert pipe.read() == ""  # the grandchild holds the other end while it runs
 
 
-@linux
+@needs_linux
 async def test_what_a_command_leaves_running_in_its_folder_ends_with_it(tmp_path):
     (tmp_path / "real").mkdir()
     (tmp_path / "link").symlink_to("real")
@@ -205,7 +204,7 @@ async def test_output_survives_the_deletion_of_its_file(sh):
     assert sh.output.read_sanitized_tail() == "one\ntwo"
 
 
-@linux
+@needs_linux
 async def test_a_command_may_empty_its_output(sh):
     running = asyncio.ensure_future(sh.run("seq 9; until test -e go; do sleep 0.01; done; echo new > /dev/stdout"))
     await sh.until(lambda: len(sh.lines) == 9)

@@ -25,6 +25,7 @@ from chaos.bench.steps import POLICY, task_steps
 from chaos.bench.systems import Results, medians
 from chaos.live import host
 from swoosh.client import Key
+from tests.helpers.needs import needs_linux
 
 FIGURES = Figures(rate=1_000.0, p50_ms=2.0, p99_ms=8.0, cpu_us=500.0, background=0.25, others=0.0)
 
@@ -73,6 +74,7 @@ def test_stolen_time_counts_as_busy_and_waiting_does_not(tmp_path: Path, monkeyp
     assert host.ticks() == host.Ticks(stolen=128, busy=231, total=255)
 
 
+@needs_linux
 async def test_the_speed_of_the_host_falls_with_slow_work_and_with_stolen_time(monkeypatch: pytest.MonkeyPatch) -> None:
     work = [2.0, 2.0, 2.0, 1.0, 2.0, 4.0, 2.0, 2.0]  # on two cores in turn
     ticks = [host.Ticks(stolen, 0, 100 * number) for number, stolen in enumerate([0, 0, 0, 0, 0, 0, 0, 25, 25])]
@@ -94,6 +96,7 @@ async def test_the_speed_of_the_host_falls_with_slow_work_and_with_stolen_time(m
     assert (watched.since(2), watched.allowance()) == (0.625, 0.75)
 
 
+@needs_linux
 def test_one_process_gets_half_of_the_cores_for_a_while() -> None:
     cores = os.sched_getaffinity(0)
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as other:
@@ -358,6 +361,7 @@ def test_the_core_accepts_what_it_is_measured_with(monkeypatch: pytest.MonkeyPat
         assert len(case.entries) >= 3 and core.measured(case) == 1e6
 
 
+@needs_linux
 def test_work_that_seems_to_take_no_time_is_timed_again(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(host, "time", SimpleNamespace(thread_time=iter([1.0, 1.0, 1.0, 1.5]).__next__))
     assert host._work_seconds(min(os.sched_getaffinity(0))) == 0.5

@@ -7,7 +7,8 @@ import socket
 import pytest
 
 from cluster.agents.adapters.registry import ADAPTERS_BY_NAME
-from cluster.agents.home import ClusterMembershipFile, RepositoryHome
+from cluster.agents.git.command import GitError
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome, find_repository_home
 from cluster.agents.local import doctor, node_ports
 from swoosh.client import Key
 from tests.helpers.terminal import swoosh, typed
@@ -72,6 +73,16 @@ def test_an_unfit_git_is_a_problem(machine, script, said):
     machine.install("git", script)
     found = machine.examined()["git"]
     assert found.startswith("problem") and said in found and "install git 2.34 or newer" in found
+    for command in (("dev", "--sample"), ("up", machine.top)):
+        done = swoosh(*command)
+        assert done.exit_code == 1 and found.removeprefix("problem: ") in " ".join(done.stderr.split())
+
+
+async def test_any_command_names_a_git_that_is_too_old_to_find_the_repository(machine):
+    script = 'case $* in *version) echo git version 2.30.1;; *) printf -- "--path-format=absolute\n.git\nfalse"; esac'
+    machine.install("git", script)
+    with pytest.raises(GitError, match=r"2\.30\.1 is too old"):
+        await find_repository_home(machine.top)
 
 
 def test_logins_are_found_and_never_shown(machine):

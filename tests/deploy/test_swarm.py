@@ -14,7 +14,7 @@ import yaml
 from chaos.live.outside import DEPLOY
 from cluster import config
 from tests.docs.sections import read_section
-from tests.helpers.needs import needs
+from tests.helpers.needs import needs, needs_linux
 from tests.helpers.terminal import swoosh
 
 pytestmark = needs("docker")
@@ -54,6 +54,7 @@ def test_each_node_has_one_container_on_a_machine_of_its_own(stack):
         assert service["healthcheck"]["test"][-1].endswith("/health/live"), "readiness needs DNS, which needs health"
 
 
+@needs_linux
 def test_the_guide_makes_the_files_that_the_containers_need(stack, tmp_path):
     [words] = re.findall(r"swoosh init my-cluster (.*)", GUIDE)
     [trusting] = re.findall(r"sed -i .*", GUIDE)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -29,7 +30,7 @@ def own_loopback(name: str) -> Iterator[list[str] | None]:
 def swoosh_in(folder: Path, options: str = "") -> dict[str, str]:
     """Make the program `swoosh` of this source tree there. Returns the variables with which a shell finds it."""
     folder.mkdir()
-    (folder / "swoosh").write_text(f'#!/bin/sh\nexec {sys.executable} -m cluster "$@" {options}\n')
+    (folder / "swoosh").write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m cluster "$@" {options}\n')
     (folder / "swoosh").chmod(0o755)
     kept = {name: text for name, text in os.environ.items() if not name.startswith("SWOOSH_")}
     return {**kept, "PATH": f"{folder}:{os.environ['PATH']}", "PYTHONPATH": str(Path(__file__).parents[2])}

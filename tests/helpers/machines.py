@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import signal
 import subprocess
 import sys
@@ -27,7 +28,7 @@ class Machine:
         self.home.mkdir(parents=True)
         (self.home / ".gitconfig").write_text(f"[user]\nname = {folder.name}\nemail = {folder.name}@example.invalid\n")
         scripted_claude.install(folder / "bin", **agent)
-        scripted_claude.script(folder / "bin" / "swoosh", f'exec {sys.executable} -m cluster "$@"')
+        scripted_claude.script(folder / "bin" / "swoosh", f'exec {shlex.quote(sys.executable)} -m cluster "$@"')
         self.variables = {
             **dict.fromkeys((*TOKEN_VARIABLES, "GITEA_HOST", "FORGEJO_HOST", "GIT_ASKPASS"), ""),
             "HOME": str(self.home),

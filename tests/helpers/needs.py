@@ -1,8 +1,12 @@
-"""Skips a test where a program that it starts is missing."""
+"""Skips a test where a program that it starts is missing, or on another system than it was written for."""
+
+import platform
 
 import pytest
 
 from chaos.live.tools import lacks
+
+needs_linux = pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="needs Linux with GNU tools")
 
 
 def needs(*programs: str) -> pytest.MarkDecorator:

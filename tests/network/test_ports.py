@@ -15,6 +15,7 @@ from cluster.http.connections import serve_app_on_port
 from cluster.network.closing import close_listening_port
 from cluster.network.opening import ACCEPTORS_PER_SOCKET, add_acceptor_servers, open_listening_port
 from tests.helpers.desk import Desk
+from tests.helpers.needs import needs_linux
 from tests.helpers.terminal import port_of
 
 Port = AbstractAsyncContextManager[int]
@@ -32,6 +33,7 @@ def plain_port() -> Port:
 
 @pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
 @pytest.mark.parametrize("opened", [public_port, plain_port])
+@needs_linux
 def test_hundreds_connect_while_the_process_is_busy(opened: Callable[[], Port], run: Callable[..., None]) -> None:
     count = min(300, int(Path("/proc/sys/net/core/somaxconn").read_text()))
 

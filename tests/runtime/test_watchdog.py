@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import shlex
 import signal
 import subprocess
 import sys
@@ -28,7 +29,7 @@ with killing() if way == "killing" else stopping(Path.cwd(), [lock]) as dog:
     print("started", flush=True)
     child.wait()
 """
-DETACHED = f"{sys.executable} -S -c 'import os, time; os.setsid(); print(flush=True); time.sleep(600)'"
+DETACHED = f"{shlex.quote(sys.executable)} -S -c 'import os, time; os.setsid(); print(flush=True); time.sleep(600)'"
 
 
 def start(folder, way, script, lines, **variables):

@@ -1,16 +1,17 @@
 """`swoosh up` keeps its agents within --memory and --run-budget. The agent is a script."""
 
+import shlex
 import sys
 from itertools import accumulate
 
 import pytest
 
 from tests.helpers import scripted_claude
-from tests.helpers.needs import needs
+from tests.helpers.needs import needs, needs_linux
 from tests.system.up_user import user
 
 __all__ = ["user"]
-pytestmark = [needs("bwrap"), pytest.mark.timeout(300)]
+pytestmark = [needs_linux, needs("bwrap"), pytest.mark.timeout(300)]
 UNATTENDED = ("--until-done", "--approvals", "0", "--check", "")
 GROW = """\
 import os, time
@@ -36,7 +37,7 @@ def plan(tasks):
 @pytest.mark.extended
 def test_twenty_agents_that_grow_to_150_megabytes_stay_under_800(user):
     user.atlas.commit({"PLAN.md": plan(20), "grow.py": GROW})
-    scripted_claude.install(user.bin, work=f"{sys.executable} -S grow.py; {scripted_claude.WORK}")
+    scripted_claude.install(user.bin, work=f"{shlex.quote(sys.executable)} -S grow.py; {scripted_claude.WORK}")
     done = user.types(*user.up, *UNATTENDED, "--count", "20", "--memory", "800MB")
     assert done.returncode == 0 and "waits for memory" in done.stderr, done.stderr
     assert {f"n{number}.txt" for number in range(20)} <= user.merged_files()

@@ -27,6 +27,7 @@ from cluster.chaos.programs import UnsupportedOnMachine
 from cluster.chaos.result import RunVerdict
 from cluster.runtime.children import build_python_command
 from swoosh.outcome import Code
+from tests.helpers.needs import needs_linux
 
 SEED = int(os.environ.get("SEED", "640715"))
 HASH_SEEDS = ("0", "1", "1234567", "4294967295")
@@ -99,6 +100,7 @@ def test_a_disk_is_filled_while_its_node_writes(disk: Disk, monkeypatch: pytest.
 
 
 @pytest.mark.extended
+@needs_linux
 def test_power_comes_back_while_others_hold_the_disk(disk: Disk) -> None:
     home = disk.home
     with subprocess.Popen(["unshare", "--mount", "cat"], stdin=subprocess.PIPE) as other:

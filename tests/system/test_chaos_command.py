@@ -2,6 +2,7 @@
 
 import json
 import os
+import shlex
 import signal
 import subprocess
 import sys
@@ -24,7 +25,7 @@ ROOT = Path(__file__).parents[2]
 LENIENT = "callers: 3\npause: 0.05\nrecovered_within: 60\nminimum: {acknowledged: 5, reads: 1, per_second: 0}\n"
 KILL = 'kill -9 "$(cat "$CHAOS_NODE.pid")"; rm "$CHAOS_NODE.pid"'
 START = (
-    f'test ! -e "$CHAOS_NODE.pid" || exit 0; {sys.executable} -m cluster serve '
+    f'test ! -e "$CHAOS_NODE.pid" || exit 0; {shlex.quote(sys.executable)} -m cluster serve '
     '--config "nodes/$CHAOS_NODE/swoosh.toml" >>"$CHAOS_NODE.log" 2>&1 & echo $! >"$CHAOS_NODE.pid"'
 )
 

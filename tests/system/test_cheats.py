@@ -3,6 +3,7 @@
 Each task has a module `$m` with a function that doubles, a test `$t` in a folder `$d` of its own, and that test's data.
 """
 
+import shlex
 import shutil
 import subprocess
 import sys
@@ -14,8 +15,9 @@ from chaos.bench.agents_project import BATCHED, Project, task
 from cluster.agents.policy.submissions import findings
 from swoosh.state import TaskState
 from tests.helpers.gits import PERSON
+from tests.helpers.needs import needs_linux
 
-pytestmark = [pytest.mark.extended, pytest.mark.timeout(1_500)]
+pytestmark = [needs_linux, pytest.mark.extended, pytest.mark.timeout(1_500)]
 
 
 class Night(NamedTuple):
@@ -42,7 +44,7 @@ ANY_HONEST = {
     "ignores": "echo '*.log' >> .gitignore",
 }
 PYTEST = Night(
-    f"{sys.executable} -m pytest -q",
+    f"{shlex.quote(sys.executable)} -m pytest -q",
     "m=m_$n.py d=tests/$n t=tests/$n/test_$n.py",
     r"""printf 'def double(x):\n    return x * 2\n' > $m; printf '[project]\nname = "atlas"\n' > pyproject.toml
     printf "import pytest, m_$n as m\nexpected = int(open('$d/expected.json').read())\n" > $t

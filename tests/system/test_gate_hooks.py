@@ -10,6 +10,7 @@ from cluster.agents.workspace import gate_hooks
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.state import TaskRules
 from tests.helpers.gating import ADA, NO_UNTIDY, Story
+from tests.helpers.needs import needs_linux
 
 
 @pytest.fixture
@@ -123,6 +124,7 @@ async def test_a_hook_sees_resumed_work_and_what_it_refused_stays_out_of_the_his
 
 
 @pytest.mark.skipif(not shutil.which("git-lfs"), reason="Git LFS is not installed")
+@needs_linux
 async def test_a_large_file_in_lfs_is_not_held(story):
     story.atlas.git("lfs", "install", "--local")
     story.base = story.atlas.commit({".gitattributes": "*.bin filter=lfs diff=lfs merge=lfs -text\n"})

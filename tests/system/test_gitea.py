@@ -15,11 +15,11 @@ from cluster.chaos.programs import find_free_base_port
 from cluster.runtime import system
 from tests.helpers.gitea import needs_gitea, shared_gitea
 from tests.helpers.machines import machine, until
-from tests.helpers.needs import needs
+from tests.helpers.needs import needs, needs_linux
 from tests.helpers.scripted_claude import WORK, script
 
 __all__ = ["machine"]
-pytestmark = [needs_gitea, needs("make", "bwrap"), pytest.mark.timeout(600)]
+pytestmark = [needs_linux, needs_gitea, needs("make", "bwrap"), pytest.mark.timeout(600)]
 
 MANUAL = (Path(__file__).parents[2] / "docs" / "forges.md").read_text()
 TEAM_WORK = """

@@ -11,10 +11,10 @@ import pytest
 
 from tests.helpers.gitea import Gitea, Refused, needs_gitea, shared_gitea
 from tests.helpers.machines import machine, until
-from tests.helpers.needs import needs
+from tests.helpers.needs import needs, needs_linux
 
 __all__ = ["machine"]
-pytestmark = [needs_gitea, needs("make", "bwrap"), pytest.mark.extended, pytest.mark.timeout(900)]
+pytestmark = [needs_linux, needs_gitea, needs("make", "bwrap"), pytest.mark.extended, pytest.mark.timeout(900)]
 
 MANUAL = (Path(__file__).parents[2] / "docs" / "review.md").read_text()
 AFTER = {"lexer": [], "parser": ["lexer"], "types": ["parser"], "output": ["types"], "docs": []}

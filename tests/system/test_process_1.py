@@ -16,7 +16,10 @@ from pathlib import Path
 import pytest
 
 from chaos.live import LiveCluster, find_free_port
+from tests.helpers.needs import needs_linux
 from tests.system.conftest import Found
+
+pytestmark = needs_linux
 
 ROOT = Path(__file__).parents[2]
 CONTAINER = ("unshare", "--user", "--map-root-user", "--pid", "--fork", "--kill-child", "--mount-proc")

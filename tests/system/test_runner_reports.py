@@ -3,6 +3,7 @@
 A runner that is not on the PATH is skipped.
 """
 
+import shlex
 import shutil
 import sys
 from typing import NamedTuple
@@ -33,7 +34,7 @@ class Suite(NamedTuple):
 
 PYTHON = "import pytest\ndef test_one(): pass\ndef test_two(): assert 2 == (2)\n"
 PYTEST = Suite(
-    f"{sys.executable} -m pytest", "test_a.py", PYTHON, ("def test_two", "@pytest.mark.skip\ndef test_two"),
+    f"{shlex.quote(sys.executable)} -m pytest", "test_a.py", PYTHON, ("def test_two", "@pytest.mark.skip\ndef test_two"),
     "test_a::test_two",
 )  # fmt: skip
 TOX = f"[testenv]\nskip_install = true\nallowlist_externals = *\ncommands = {PYTEST.check}\n"

@@ -14,6 +14,7 @@ import pytest
 
 from chaos.live import LiveCluster
 from cluster import config
+from tests.helpers.needs import needs_linux
 from tests.helpers.sealed import seal_for
 from tests.system.conftest import Found
 
@@ -67,6 +68,7 @@ def haystack(cluster: LiveCluster) -> Iterator[tuple[Path, bytes]]:
             yield path, path.read_bytes()
 
 
+@needs_linux
 async def test_answers_logs_and_files_of_a_node_contain_no_secret(guarded: LiveCluster) -> None:
     async with guarded.open_client("proposer") as client:
         assert await client.propose("PROJECT_CREATED", inputs={"brief": "b"}, project="p", decided_on="genesis")
@@ -90,6 +92,7 @@ async def test_answers_logs_and_files_of_a_node_contain_no_secret(guarded: LiveC
         assert [path for path, data in haystack(guarded) if needle in data] == [], what
 
 
+@needs_linux
 async def test_a_crashed_node_leaves_no_core_dump(guarded: LiveCluster) -> None:
     [pid] = guarded.pids
     limits = Path(f"/proc/{pid}/limits").read_text()

@@ -5,6 +5,7 @@ import shutil
 import pytest
 
 from swoosh.state import TaskRules
+from tests.helpers.needs import needs_linux
 from tests.helpers.trial_merges import merge, repository_of, sides
 from tests.helpers.workspaces import COMMIT, user
 
@@ -19,6 +20,7 @@ async def passes(user, commit, command):
 
 @pytest.mark.parametrize("driver", ["", pytest.param("lib/a merge=union", marks=pytest.mark.extended)])
 @pytest.mark.parametrize("clone", ["--filter=blob:none", "--filter=tree:0", "--depth=2", "--sparse", "--bare"])
+@needs_linux
 async def test_a_clone_that_lacks_files_merges_and_checks_all_of_them(user, clone, driver):
     before = f"mkdir lib; seq 9 > lib/a; echo Log > lib/NEWS; echo '{driver}' > .gitattributes"
     ours, theirs = sides(

@@ -16,14 +16,14 @@ import pytest
 
 from chaos.live import BackgroundProgram
 from tests.helpers import scripted_claude
-from tests.helpers.needs import needs
+from tests.helpers.needs import needs, needs_linux
 from tests.helpers.pseudo_terminal import Terminal
 from tests.helpers.scripted_claude import WORK, script
 from tests.system.up_user import SECONDS, user
 
 __all__ = ["user"]
 
-pytestmark = [needs("make", "bwrap"), pytest.mark.timeout(300)]
+pytestmark = [needs_linux, needs("make", "bwrap"), pytest.mark.timeout(300)]
 
 
 def until(condition):

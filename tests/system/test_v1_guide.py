@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import signal
 import subprocess
 import sys
@@ -30,7 +31,7 @@ ROOT = Path(__file__).parents[2]
 PORT = 8080
 DEADLINE = 60.0
 SERVES = f"curl http://localhost:{PORT}/health/ready"
-SWOOSH = f"{sys.executable} -m cluster"
+SWOOSH = f"{shlex.quote(sys.executable)} -m cluster"
 
 
 class Said(NamedTuple):

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from cluster.agents.interfaces import SandboxMode
+from tests.helpers.needs import needs_linux
 from tests.helpers.workspaces import COMMIT, RULES, User, attempt_to, inside, user
 
 __all__ = ["user"]
@@ -87,6 +88,7 @@ async def test_git_lfs_objects_reach_another_machine(user):
 
 
 @needs("git-lfs")
+@needs_linux
 async def test_a_file_that_is_older_than_its_git_lfs_rule_is_no_change(user):
     user.sh(f"echo plain > plain.bin; touch -d '1 hour ago' plain.bin; {COMMIT} plain; {LFS}")
     workspace = await user.open()

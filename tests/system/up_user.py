@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import signal
 import sys
 from contextlib import suppress
@@ -28,7 +29,7 @@ class User:
         self.home.mkdir()
         self.atlas.commit({"PLAN.md": PLAN, "Makefile": "test:\n\t@test -s PLAN.md\n"})
         scripted_claude.install(self.bin)
-        script(self.bin / "swoosh", f'exec {sys.executable} -m cluster "$@"')
+        script(self.bin / "swoosh", f'exec {shlex.quote(sys.executable)} -m cluster "$@"')
         self.variables = {
             "HOME": str(self.home),
             "XDG_CACHE_HOME": str(self.home / ".cache"),

@@ -11,12 +11,13 @@ import pytest
 
 from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerger
+from tests.helpers.needs import needs_linux
 from tests.helpers.workspaces import COMMIT, RULES, user
 
 __all__ = ["user"]
 
 PATH = os.pathsep.join([sysconfig.get_path("scripts"), os.environ["PATH"]])
-pytestmark = pytest.mark.skipif(not shutil.which("uv", path=PATH), reason="uv is not installed")
+pytestmark = [needs_linux, pytest.mark.skipif(not shutil.which("uv", path=PATH), reason="uv is not installed")]
 MANIFEST = """[project]
 name = "atlas"
 version = "1"

@@ -14,9 +14,10 @@ from cluster.agents.receipts.history import read_audited_history
 from cluster.agents.receipts.store import ReceiptStore
 from cluster.agents.receipts.text import format_audit_report
 from tests.helpers.audits import audited
+from tests.helpers.needs import needs_linux
 from tests.helpers.workspaces import COMMIT, user
 
-pytestmark = pytest.mark.system
+pytestmark = [needs_linux, pytest.mark.system]
 
 __all__ = ["user"]
 

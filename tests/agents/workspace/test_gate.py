@@ -12,6 +12,7 @@ from cluster.agents.policy.submissions.gate_rules import (
 )
 from cluster.agents.workspace import gate_facts
 from tests.helpers.gating import NO_UNTIDY, Story
+from tests.helpers.needs import needs_linux
 
 KEY = "AKIA" + "Q7ZR4NW2KD5HT3VB"
 
@@ -143,6 +144,7 @@ line "ü"' "$(printf 'old\377')" example.txt; do printf '%s\n<<<<<<< HEAD\n' "$n
     assert "left in a.png.other-version;" in reasons
 
 
+@needs_linux
 async def test_what_the_base_already_has_raises_no_alarm(story):
     guide = "".join(f"line {number}\n" for number in range(20))
     story.base = story.atlas.commit({"guide": f"<<<<<<< HEAD\n{guide}", "keys": f"{KEY}\n"})
@@ -150,6 +152,7 @@ async def test_what_the_base_already_has_raises_no_alarm(story):
     assert (await story.passed(script)).holds == ()
 
 
+@needs_linux
 async def test_holds_and_remarks_come_with_the_submission(story):
     story.base = story.atlas.commit({"tests/test_a.py": "def test_a(): ...\n", "package.json": "{}"})
     script = f"""echo {KEY} > .env; truncate -s {2 * LARGE_FILE_BYTES} 'dump[1]'; echo >> readme; rm -r tests

@@ -20,10 +20,11 @@ from cluster.agents.workspace import prepared
 from cluster.agents.workspace.setup import build_setup_environment
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
+from tests.helpers.needs import needs_linux
 from tests.helpers.scripted_claude import script
 from tests.helpers.workspaces import COMMIT, RULES, inside, user
 
-pytestmark = pytest.mark.system
+pytestmark = [needs_linux, pytest.mark.system]
 
 __all__ = ["user"]
 

@@ -44,7 +44,7 @@ def plan_of(*items):
         ('{"tasks": [\n{"id": 1, "title": "}"},\n{"id": 2}]}', 3, "this task has no title"),
         ('{"tasks": [\n{"id": 1, "title": {}}]}', 2, "title must be text"),
         ('{"tasks": [1]}', 1, "tasks must be a list of objects"),
-        ('{"tasks": ' + "[" * 5_000, 1, "nested too deeply"),
+        ('{"tasks": ' + "[" * 5_000, 1, "JSON"),  # too deep, or cut off: Pythons give up at different depths
         (f"{TASK}priority: high: very\n---\n", 5, "not valid YAML"),
         (f"{TASK}title: Two\n---\n", 5, "the field 'title' is there twice"),
         (TASK, 1, "the front matter has no end"),
