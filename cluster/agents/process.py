@@ -400,4 +400,5 @@ async def _stop_process_tree(tree: ProcessTree, ended: asyncio.Future[int], cloc
             await wait_for_future_or_deadline(clock, clock.monotonic() + KILL_GRACE_SECONDS, ended)
         finally:
             tree.signal_all_processes(signal.SIGKILL)
+            await ended  # also if the grace period was cancelled, so that no process outlives this call
     await ended

@@ -34,8 +34,8 @@ class Suite(NamedTuple):
 
 PYTHON = "import pytest\ndef test_one(): pass\ndef test_two(): assert 2 == (2)\n"
 PYTEST = Suite(
-    f"{shlex.quote(sys.executable)} -m pytest", "test_a.py", PYTHON, ("def test_two", "@pytest.mark.skip\ndef test_two"),
-    "test_a::test_two",
+    f"{shlex.quote(sys.executable)} -m pytest", "test_a.py", PYTHON,
+    ("def test_two", "@pytest.mark.skip\ndef test_two"), "test_a::test_two",
 )  # fmt: skip
 TOX = f"[testenv]\nskip_install = true\nallowlist_externals = *\ncommands = {PYTEST.check}\n"
 SCRIPT = "describe('sums', () => { it('one', () => {}); it('two', () => { if (2 != (2)) throw Error() }) })\n"

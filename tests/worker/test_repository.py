@@ -180,7 +180,7 @@ async def test_no_password_is_sent_to_a_server_that_asks_for_one() -> None:
     app = web.Application()
     app.router.add_get("/{path:.*}", guarded)
     async with served(app) as url:
-        with pytest.raises(RepositoryUnreachable, match="could not read Username|unable to get password"):
+        with pytest.raises(RepositoryUnreachable, match=r"could not read Username|unable to get password"):
             await git().resolve_ref(f"{url}/a.git", "main")
 
 
