@@ -28,7 +28,11 @@ from cluster.agents.local.forge_use import FORGE_SETUP_ERRORS, ForgeConnector, F
 from cluster.agents.local.readiness import probe_built_in_sandbox, run_probe_command
 from cluster.agents.local.records import load_run_record, read_last_base_branch
 from cluster.agents.policy.attempts import memory
-from cluster.agents.policy.startup.trial_run import describe_suggested_check, explain_missing_check
+from cluster.agents.policy.startup.trial_run import (
+    describe_suggested_check,
+    explain_missing_check,
+    list_left_out_test_warnings,
+)
 from cluster.agents.policy.text import sanitize_text, to_one_line, to_short_line
 from cluster.agents.workspace import ports, resources, sandbox
 from cluster.network.ports import is_port_in_use
@@ -118,6 +122,8 @@ async def _check_test_command(home: RepositoryHome, commit: str) -> DoctorFindin
     found = await find_check_candidates(home, commit)
     if usable := next((each for each in found.detected if not each.missing), None):
         text = f"`{usable.command}`, found in {usable.source}; `swoosh up` tries it before any agent starts"
+        if left_out := " ".join(list_left_out_test_warnings(usable)):
+            return DoctorFinding("check", DoctorSeverity.WARNING, to_one_line(f"{text}. {left_out}"))
         return DoctorFinding("check", DoctorSeverity.OK, to_one_line(text))
     sentences = explain_missing_check(found.detected, None), *map(describe_suggested_check, found.suggested[:1])
     return DoctorFinding("check", DoctorSeverity.WARNING, " ".join(sentences))

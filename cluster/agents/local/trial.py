@@ -39,8 +39,8 @@ from cluster.agents.policy.startup.trial_run import (
     format_check_already_failing_error,
     format_missing_programs_error,
     format_no_check_warning,
-    format_partial_check_warning,
     format_suggestion_question,
+    list_left_out_test_warnings,
 )
 from cluster.agents.policy.text import format_name_list, sanitize_text, to_short_line
 from cluster.agents.workspace.factory import WorkspaceFactory
@@ -132,9 +132,7 @@ class TrialRunner:
             found = found.without_setups()
         outcome = await self._try_detected_checks(found.detected, rules, commit, own)
         if outcome and outcome.is_usable:
-            kept = await self._keep_rules(outcome, commit, own)
-            partial = [each for each in found.detected if each.omitted_suites and each.command == kept.rules.check]
-            return RulesAfterTrialRun(kept.rules, (*map(format_partial_check_warning, partial[:1]), *kept.warnings))
+            return _add_left_out_test_warnings(await self._keep_rules(outcome, commit, own), found.detected)
         reason = explain_missing_check(found.detected, outcome.describe_failure() if outcome else None)
         suggested = [
             each for each in found.suggested if not (outcome and outcome.predicts_failure_of(_apply_check(each, rules)))
@@ -142,13 +140,13 @@ class TrialRunner:
         if self.confirm and suggested:
             self.say(reason)
             if accepted := await self._offer_suggested_checks(self.confirm, suggested, rules, commit, own):
-                return await self._keep_rules(accepted, commit, own)
+                return _add_left_out_test_warnings(await self._keep_rules(accepted, commit, own), suggested)
         await self._require_standard_setup(found.detected, outcome, commit, own)
         if self.confirm and not suggested:
             self.say(reason)
         unchecked = await self._continue_without_check(rules, outcome, commit, own)
         lines = f"{format_no_check_warning(rules)}. {reason}", *map(describe_suggested_check, suggested)
-        suggestion = next((each.options for each in suggested if not each.has_placeholders), None)
+        suggestion = next((each.options for each in suggested if not each.needs_editing), None)
         return RulesAfterTrialRun(unchecked.rules, ("\n".join(lines), *unchecked.warnings), suggestion)
 
     async def _find_candidates(self, commit: str, own: str) -> CheckCandidates:
@@ -212,7 +210,7 @@ class TrialRunner:
     ) -> _TrialOutcome | None:
         """Try each suggestion to which the user agrees, and return the outcome of the first that works, if any."""
         for each in suggested:
-            if each.has_placeholders:
+            if each.needs_editing:
                 self.say(describe_suggested_check(each))
             elif await confirm(format_suggestion_question(each)):
                 tried = _apply_check(each, rules)
@@ -297,6 +295,13 @@ class TrialRunner:
                 f"  {took}: {progress.step}"
                 + (f": {to_short_line(sanitize_text(progress.line))}" if progress.line else "")
             )
+
+
+def _add_left_out_test_warnings(
+    kept: RulesAfterTrialRun, candidates: Sequence[DetectedCheckCommand | SuggestedCheck]
+) -> RulesAfterTrialRun:
+    chosen = next(each for each in candidates if each.command == kept.rules.check)
+    return RulesAfterTrialRun(kept.rules, (*list_left_out_test_warnings(chosen), *kept.warnings))
 
 
 def _apply_check(check: DetectedCheckCommand | SuggestedCheck, rules: TaskRules) -> TaskRules:

@@ -181,3 +181,8 @@ async def test_a_check_that_leaves_out_a_language_is_a_warning_for_the_report(at
     atlas.git("rm", "Makefile")
     atlas.commit({"build.zig": "", "server/go.mod": ""})
     assert "`zig build test` does NOT run the tests found in server/go.mod" in (await start(atlas)).warnings[0]
+
+
+async def test_a_package_that_the_check_may_leave_out_is_named(atlas):
+    atlas.commit({"client/package.json": "{", "client/sum.test.js": ""})
+    assert (await start(atlas)).warnings[0].startswith("`make test` may leave out the tests in client. ")

@@ -8,12 +8,19 @@ builds an example or runs a linter, is not preferred.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby
 
-from cluster.agents.policy.ecosystems.files import MANIFEST_FILE_PATTERNS, SHARED_LOCK_FILE_NAMES, TEST_DATA_PATTERNS
+from cluster.agents.policy.ecosystems.files import MANIFEST_FILE_PATTERNS, SHARED_LOCK_FILE_NAMES
 from cluster.agents.policy.ecosystems.model import Ecosystem, LanguageConventions, ProjectFiles
+from cluster.agents.policy.ecosystems.packages import (
+    FOREIGN_FOLDERS,
+    MODULE_LIST_FILES,
+    find_unconfirmed_packages,
+    is_built_from_top_level,
+    list_packages_with_tests,
+)
 from cluster.agents.policy.ecosystems.setups import PLAIN_FOLDER_PATTERN, build_setup_command, run_in_folder
 from cluster.agents.policy.ecosystems.table import ECOSYSTEMS, TASK_RUNNER_FILES
 from cluster.agents.policy.ecosystems.targets import TaskRunnerTarget, find_test_targets
@@ -23,9 +30,10 @@ _CONTENT_FILE_PATTERNS = (
     *(name for names in TASK_RUNNER_FILES.values() for name in names),
     *MANIFEST_FILE_PATTERNS,
     *SHARED_LOCK_FILE_NAMES,
+    *MODULE_LIST_FILES,
     *("tox.ini", "noxfile.py", "tests.py", "CMakeLists.txt"),
 )
-_AUXILIARY_FOLDERS = (*TEST_DATA_PATTERNS, "doc", "docs", "example*", "vendor", "third_party", "node_modules")
+_AUXILIARY_FOLDERS = (*FOREIGN_FOLDERS, "doc", "docs", "example*")
 """The tests of a project in such a folder say nothing about the repository's own code."""
 _FOLDER_DEPTH_MAX = 2
 _COMMAND_CHARS_MAX = 1_000
@@ -45,6 +53,7 @@ class DetectedCheckCommand:
         ignored_locks: It lists the lock files of other package managers for the same packages.
         omitted_suites: These files show tests in other languages, which the command does not run.
         is_standard: The project has its tool's standard layout, so agents certainly need the setup too.
+        unconfirmed: These further packages have tests, which the command is not known to run.
     """
 
     command: str
@@ -54,6 +63,7 @@ class DetectedCheckCommand:
     ignored_locks: tuple[str, ...] = ()
     omitted_suites: tuple[str, ...] = ()
     is_standard: bool = True
+    unconfirmed: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +73,14 @@ class _TestSuite:
     ecosystem: Ecosystem
     command: str
     source: str
+
+
+@dataclass(frozen=True, slots=True)
+class _FolderCheck:
+    """Holds the command for a project in a folder. The top level's runner may find tests in its own language too."""
+
+    check: DetectedCheckCommand
+    has_other_language: bool
 
 
 def is_content_needed_for_detection(path: str) -> bool:
@@ -75,16 +93,30 @@ def detect_check_commands(files: ProjectFiles, is_installed: Callable[[str], boo
 
     ``files`` also has the paths of folders. The list is empty if nothing suggests a command.
     """
+    packages, named = list_packages_with_tests(files), []
+    for check in _list_check_commands(files, packages, is_installed):
+        others = [x for x in packages if not any(source.startswith(f"{x}/") for source in check.omitted_suites)]
+        more = find_unconfirmed_packages(check.command, others, files)
+        named.append(replace(check, unconfirmed=(*check.unconfirmed, *more)))
+    return named
+
+
+def _list_check_commands(
+    files: ProjectFiles, packages: Collection[str], is_installed: Callable[[str], bool]
+) -> list[DetectedCheckCommand]:
     used = _list_used_ecosystems(files, is_installed)
     suites = list(_find_test_suites(used, files))
     at_top = _detect_at_top_level(files, used, suites, is_installed)
     if at_top and at_top[0].command in {each.command for each in find_test_targets(files)}:
         return at_top
     tested = {each.ecosystem.language for each in suites}
-    in_folders = _detect_in_folders(files, is_installed, tested)
+    unconfirmed = find_unconfirmed_packages(at_top[0].command if at_top else "", packages, files)
+    separate = {each for each in unconfirmed if not is_built_from_top_level(each, files)}
+    in_folders = _detect_in_folders(files, is_installed, tested, separate)
     if not in_folders:
         return at_top
-    combined, omitted = _combine_checks([*at_top[:1], *in_folders]), tuple(each.source for each in in_folders)
+    combined = _combine_checks([*at_top[:1], *(each.check for each in in_folders)])
+    omitted = tuple(each.check.source for each in in_folders if each.has_other_language)
     partial = [replace(each, omitted_suites=each.omitted_suites + omitted) for each in at_top]
     fits = max(len(combined.command), len(combined.setup or "")) <= _COMMAND_CHARS_MAX
     return [combined, *partial] if fits else partial
@@ -123,7 +155,10 @@ def _detect_at_top_level(
     for target in find_test_targets(files):
         if not suites or _may_run_test_suite(target, files, used):
             needed = list(_find_required_ecosystems(target, files, used))
-            checks = [found(target.command, target.source, needed)]
+            run = {each.language for each in used if each.are_tests_run_by_script(target.script)}
+            rest = {x.ecosystem.language: x.source for x in suites if x.ecosystem.language not in run}
+            unconfirmed = tuple(rest.values()) if len(languages) > 1 else ()
+            checks = [replace(found(target.command, target.source, needed), unconfirmed=unconfirmed)]
             is_optional = needed and not any(each.locks for each in needed)
             return [*checks, replace(checks[0], setup=None, missing=())] if is_optional else checks
     if not suites:
@@ -146,11 +181,14 @@ def _detect_at_top_level(
 
 
 def _detect_in_folders(
-    files: ProjectFiles, is_installed: Callable[[str], bool], tested: set[LanguageConventions]
-) -> list[DetectedCheckCommand]:
-    """Return a command for each project in a folder, such as backend/, unless its language is ``tested`` already."""
+    files: ProjectFiles, is_installed: Callable[[str], bool], tested: set[LanguageConventions], separate: set[str]
+) -> list[_FolderCheck]:
+    """Return a command for each project in a folder, such as backend/.
+
+    If its language is ``tested`` at the top level, it must be one of the ``separate`` packages.
+    """
     manifests = (path for path in files.contents if matches_path_patterns(MANIFEST_FILE_PATTERNS, path))
-    parts = dict[str, DetectedCheckCommand]()
+    parts = dict[str, _FolderCheck]()
     for folder in sorted({path.rpartition("/")[0] for path in manifests}):
         if (
             not re.fullmatch(PLAIN_FOLDER_PATTERN, folder)
@@ -161,14 +199,17 @@ def _detect_in_folders(
             continue
         inside = files.select_folder(folder)
         used = _list_used_ecosystems(inside, is_installed)
-        if {each.language for each in used} <= tested:
+        has_other_language = not {each.language for each in used} <= tested
+        if not (has_other_language or folder in separate):
             continue
         if found := _detect_at_top_level(inside, used, list(_find_test_suites(used, inside)), is_installed):
             best = min(found, key=lambda each: (bool(each.missing), each.setup is None))
             setup = best.setup and run_in_folder(folder, best.setup)
             command, source = run_in_folder(folder, best.command), f"{folder}/{best.source}"
             omitted = tuple(f"{folder}/{each}" for each in best.omitted_suites)
-            parts[folder] = DetectedCheckCommand(command, source, setup, best.missing, omitted_suites=omitted)
+            more = tuple(f"{folder}/{each}" for each in best.unconfirmed)
+            check = DetectedCheckCommand(command, source, setup, best.missing, omitted_suites=omitted, unconfirmed=more)
+            parts[folder] = _FolderCheck(check, has_other_language)
     return list(parts.values())
 
 
@@ -181,6 +222,7 @@ def _combine_checks(parts: Sequence[DetectedCheckCommand]) -> DetectedCheckComma
         tuple(name for each in parts for name in each.ignored_locks),
         tuple(name for each in parts for name in each.omitted_suites),
         is_standard=False,
+        unconfirmed=tuple(name for each in parts for name in each.unconfirmed),
     )
 
 

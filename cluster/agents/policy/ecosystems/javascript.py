@@ -65,22 +65,31 @@ JAVASCRIPT = LanguageConventions(
 )
 
 
-def _find_manifest_with_test_script(files: ProjectFiles, path: str = PACKAGE_JSON) -> str | None:
+def has_test_script(files: ProjectFiles, path: str) -> bool:
+    """Return whether the package.json at ``path`` has a test script, other than the placeholder of `npm init`."""
     script = files.read_config_value(path, "scripts.test")
-    is_real = isinstance(script, str) and script.strip() and "no test specified" not in script  # from `npm init`
-    return path if is_real else None
+    return isinstance(script, str) and bool(script.strip()) and "no test specified" not in script
+
+
+def _find_manifest_with_test_script(files: ProjectFiles) -> str | None:
+    return PACKAGE_JSON if has_test_script(files, PACKAGE_JSON) else None
+
+
+def is_workspace_member(files: ProjectFiles, path: str) -> bool:
+    """Return whether there is a package.json at ``path`` that the top level lists among its workspaces."""
+    declared = files.read_config_value(PACKAGE_JSON, "workspaces.packages") or files.read_config_value(
+        PACKAGE_JSON, "workspaces"
+    )
+    globs = re.findall(r"""(?m)^\s*- *['"]?(!?[\w./*@-]+)""", files.get_file_content("pnpm-workspace.yaml"))
+    globs += map(str, declared if isinstance(declared, list) else ())
+    patterns = [re.sub(r"^(!?)(?:\./)?", r"\1/", f"{each.rstrip('/')}/{PACKAGE_JSON}") for each in globs]
+    return path in files.paths and matches_path_patterns(patterns, path)
 
 
 def _find_workspace_tests(files: ProjectFiles) -> LayoutMatch | None:
     """Find a workspace package with tests. Without one, the command for all packages would pass and test nothing."""
-    declared = files.read_config_value(PACKAGE_JSON, "workspaces.packages") or files.read_config_value(
-        PACKAGE_JSON, "workspaces"
-    )
-    globs = re.findall(r"""(?m)^\s*- *['"]?([\w./*@-]+)""", files.get_file_content("pnpm-workspace.yaml"))
-    globs += map(str, declared if isinstance(declared, list) else ())
-    patterns = [f"/{each.removeprefix('./').rstrip('/')}/{PACKAGE_JSON}" for each in globs]
-    members = (path for path in sorted(files.contents) if matches_path_patterns(patterns, path))
-    return next((LayoutMatch(path) for path in members if _find_manifest_with_test_script(files, path)), None)
+    members = (path for path in sorted(files.contents) if is_workspace_member(files, path))
+    return next((LayoutMatch(path) for path in members if has_test_script(files, path)), None)
 
 
 def _list_layouts(run: str, run_in_workspaces: str) -> tuple[ProjectLayout, ...]:

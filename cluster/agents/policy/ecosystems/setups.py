@@ -18,7 +18,8 @@ from cluster.agents.policy.paths import matches_path_patterns
 _ARGUMENTS_PATTERN = r"(?: [\w./=\[\]',-]+)*(?: && |\Z)"
 PLAIN_FOLDER_PATTERN = r"\w[\w./-]*"
 """Matches the path of a folder that needs no quotes in a shell."""
-_IN_FOLDER_PATTERN = re.compile(rf"\(cd {PLAIN_FOLDER_PATTERN} && ([^()]+)\)(?: && |\Z)")
+IN_FOLDER_PATTERN = re.compile(rf"\(cd ({PLAIN_FOLDER_PATTERN}) && ([^()]+)\)(?: && |\Z)")
+"""Matches the result of ``run_in_folder``: the folder and the command."""
 
 
 def build_setup_command(setup: PackageInstallRecipe, files: ProjectFiles) -> str:
@@ -90,7 +91,7 @@ def recognize_setup_command(command: str) -> RecognizedSetupCommand | None:
     """
     parts, rest = list[tuple[Ecosystem, PackageInstallRecipe]](), command
     while rest:
-        if (found := _IN_FOLDER_PATTERN.match(rest)) and (inner := recognize_setup_command(found[1])):
+        if (found := IN_FOLDER_PATTERN.match(rest)) and (inner := recognize_setup_command(found[2])):
             # A recipe's paths are relative to the top level, so what it installs elsewhere is not kept.
             parts += [(each, replace(setup, folder=None, programs=None)) for each, setup in inner.parts]
             rest = rest[found.end() :]

@@ -2,6 +2,8 @@
 
 Such a command can do anything, so it is only a suggestion: it runs after the user has seen it and agreed. The words
 below merely choose what is worth showing, and nothing relies on them for safety.
+
+A step of CI is suggested whole, since the line that can fail may be any of them, such as `git diff --exit-code`.
 """
 
 from __future__ import annotations
@@ -15,9 +17,11 @@ import yaml
 
 from cluster.agents.policy.ecosystems.detection import choose_setup_for_command
 from cluster.agents.policy.ecosystems.model import ProjectFiles
+from cluster.agents.policy.ecosystems.packages import find_unconfirmed_packages, list_packages_with_tests
 from cluster.agents.policy.ecosystems.table import LANGUAGES
 from cluster.agents.policy.paths import matches_path_patterns
 from cluster.agents.policy.text import sanitize_text
+from swoosh import limits
 
 SUGGESTIONS_MAX = 3
 _COMMAND_CHARS_MAX, _FILE_CHARS_MAX = 300, 100_000
@@ -35,6 +39,9 @@ _UNWANTED_PATTERN = re.compile(
     r"|^(?:(?:echo|export|if|for|while|test|mkdir|rm|cp|mv|cat|chmod|curl|wget|git|def|from|import)\s|[^\w.$])"
 )
 """Matches a line that does more than test, hides its exit code, or only prepares something."""
+_SIDE_EFFECT_PATTERN = re.compile(r"(?i)(?<![a-z])(?:publish|deploy|upload|push|sudo|secrets?|token|password)(?![a-z])")
+_SHELL_SYNTAX_PATTERN = re.compile(r"""[;|#(){}\[`'"]|<<|&$|&>|^(?:if|for|while|until|case|set|source|pushd|shopt)\b""")
+"""Matches a line that needs bash, or that may mean something else when it is joined to the next with `&&`."""
 _PLACEHOLDER_PATTERN = re.compile(r"\$|<<|<[\w/ .-]+>|\bpath/to/")
 _CODE_PATTERN = re.compile(r"(?ms)^ *```(\w*)\n(.*?)^ *```|`([^`\n]+)`")
 _SHELL_LANGUAGES = ("", "sh", "bash", "shell", "zsh", "console")
@@ -42,11 +49,25 @@ _SHELL_LANGUAGES = ("", "sh", "bash", "shell", "zsh", "console")
 
 @dataclass(frozen=True, slots=True)
 class SuggestedCheck:
-    """Holds a command from the file ``source`` that may run the tests, and the ``setup`` that installs packages."""
+    """Holds a command from the file ``source`` that may run the tests, and the ``setup`` that installs packages.
+
+    The packages in ``unconfirmed`` have tests, which the command is not known to run.
+    """
 
     command: str
     source: str
     setup: str | None = None
+    unconfirmed: tuple[str, ...] = ()
+
+    @property
+    def needs_editing(self) -> bool:
+        """Return whether the command is only shown, and not offered."""
+        return self.has_placeholders or self.does_more_than_test
+
+    @property
+    def does_more_than_test(self) -> bool:
+        """Return whether the command seems to publish something, or to need secrets or the rights of root."""
+        return _SIDE_EFFECT_PATTERN.search(self.command) is not None
 
     @property
     def has_placeholders(self) -> bool:
@@ -69,11 +90,34 @@ def find_suggested_checks(files: ProjectFiles) -> list[SuggestedCheck]:
     sources = dict[str, str]()
     for path in sorted(filter(may_name_test_commands, files.contents)):
         text = files.contents[path][:_FILE_CHARS_MAX].removeprefix("\ufeff").replace("\r\n", "\n")
-        for script, folder in _read_markdown_scripts(text) if path.endswith(".md") else _read_ci_scripts(text):
-            for command in _select_test_commands(script, folder):
+        if path.endswith(".md"):
+            commands = [
+                x for script, folder in _read_markdown_scripts(text) for x in _select_test_commands(script, folder)
+            ]
+        else:
+            commands = [_join_ci_step(*step) for step in _read_ci_scripts(text) if any(_select_test_commands(*step))]
+        for command in commands:
+            # What the user sees is what runs.
+            if len(command) <= limits.TEXT_CHARS_MAX and sanitize_text(command) == command:
                 sources.setdefault(command, path)
-    found = [SuggestedCheck(each, path, choose_setup_for_command(each, files)) for each, path in sources.items()]
-    return sorted(found, key=lambda each: (not _mentions(each.command, _TEST_WORDS), each.has_placeholders))
+    packages = list_packages_with_tests(files) if sources else []
+    found = [
+        SuggestedCheck(
+            each, path, choose_setup_for_command(each, files), tuple(find_unconfirmed_packages(each, packages, files))
+        )
+        for each, path in sources.items()
+    ]
+    return sorted(found, key=lambda each: (not _mentions(each.command, _TEST_WORDS), each.needs_editing))
+
+
+def _join_ci_step(script: str, folder: str) -> str:
+    """Return one command that runs all lines of a step, and stops at the first failure, as CI does."""
+    lines = [line.rstrip() for line in re.sub(r"(?<! ) *+\\\n *+", " ", script).split("\n")]
+    lines = [line for line in lines if line and not line.lstrip().startswith("#")]
+    start = "" if folder == "." else f"cd {shlex.quote(folder)} && "
+    if len(lines) > 1 and any(_SHELL_SYNTAX_PATTERN.search(line.strip()) for line in lines):
+        return start + shlex.join(("bash", "-ec", "\n".join(lines)))
+    return start + " && ".join(map(str.strip, lines))
 
 
 def _select_test_commands(script: str, folder: str) -> Iterator[str]:
@@ -85,9 +129,7 @@ def _select_test_commands(script: str, folder: str) -> Iterator[str]:
         if re.fullmatch(r"cd \S+", line):
             prefix += f"{line} && "
         elif _mentions(line, _TEST_WORDS | _CHECK_WORDS) and not _UNWANTED_PATTERN.search(line):
-            command = prefix + line
-            if command.isprintable() and sanitize_text(command) == command:  # what the user sees is what runs
-                yield command
+            yield prefix + line
 
 
 def _mentions(command: str, words: set[str]) -> bool:

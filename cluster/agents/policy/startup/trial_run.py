@@ -6,6 +6,7 @@ The trial run takes place before any agent has worked.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from textwrap import indent
 
 from cluster.agents.policy.ecosystems.detection import DetectedCheckCommand
 from cluster.agents.policy.startup.suggested_checks import SuggestedCheck
@@ -42,6 +43,18 @@ def format_partial_check_warning(found: DetectedCheckCommand) -> str:
     )
 
 
+def list_left_out_test_warnings(found: DetectedCheckCommand | SuggestedCheck) -> Iterator[str]:
+    """Yield the warnings that name every package with tests which the command does not run, or may not run."""
+    if isinstance(found, DetectedCheckCommand) and found.omitted_suites:
+        yield format_partial_check_warning(found)
+    if found.unconfirmed:
+        names = format_name_list([to_short_line(each) or "the top folder" for each in found.unconfirmed])
+        yield (
+            f"`{to_short_line(found.command)}` may leave out the tests in {names}. "
+            "If it does, name a command that runs all tests with --check."
+        )
+
+
 def explain_missing_check(detected: Sequence[DetectedCheckCommand], failure: str | None) -> str:
     """Say why none of the ``detected`` commands is the check. ``failure`` describes the first that was tried."""
     if failure:
@@ -54,6 +67,8 @@ def explain_missing_check(detected: Sequence[DetectedCheckCommand], failure: str
 def describe_suggested_check(suggested: SuggestedCheck) -> str:
     """Tell the user how to choose a command that the project's files name."""
     advice = "Fill in its variables, whose values are unknown" if suggested.has_placeholders else "To use it"
+    if suggested.does_more_than_test:
+        advice = "Remove what must not run on this machine"
     return f"{to_short_line(suggested.source)} names a command that may run the tests. {advice}: {suggested.options}"
 
 
@@ -61,7 +76,7 @@ def format_suggestion_question(suggested: SuggestedCheck) -> str:
     """Format the question whether to try a command that the project's files name. It shows all that would run."""
     setup = f"\nThe project's packages would be installed first:\n  {suggested.setup}" if suggested.setup else ""
     return (
-        f"{to_short_line(suggested.source)} names this command:\n  {suggested.command}{setup}\n"
+        f"{to_short_line(suggested.source)} names this command:\n{indent(suggested.command, '  ')}{setup}\n"
         "Run it now, and use it as the check if it passes?"
     )
 

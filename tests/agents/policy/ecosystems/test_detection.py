@@ -1,6 +1,7 @@
 """The usual test command of a repository is found from its files."""
 
 import json
+import re
 
 import pytest
 
@@ -109,9 +110,47 @@ def test_no_layout_replaces_the_main_suite_with_a_part(more):
     assert {each.command.partition(" ")[2] for each in found} == {"-m pytest"}
 
 
-def test_a_folder_in_another_language_is_tested_too():
+def test_a_folder_with_tests_of_its_own_is_tested_too():
     both, one = all_found_in({"package.json": JEST, "server/go.mod": "", "theme/package.json": JEST})
-    assert both.command == "npm test && (cd server && go test ./...)" and one.omitted_suites == ("server/go.mod",)
+    assert both.command == "npm test && (cd server && go test ./...) && (cd theme && npm test)" and not both.unconfirmed
+    assert (one.omitted_suites, one.unconfirmed) == (("server/go.mod",), ("theme",))
+
+
+def monorepo(script):
+    return {**WORKSPACES, "package.json": json.dumps({"workspaces": ["packages/*"], "scripts": {"test": script}})}
+
+
+CRATE = {"a/Cargo.toml": "", "a/src/lib.rs": ""}
+MODULE = {"a/pom.xml": "", "a/src/test/java/ATest.java": ""}
+
+
+@pytest.mark.parametrize(
+    ("files", "added", "named"),
+    [
+        ({"go.mod": "", "a/go.mod": "", "a/a_test.go": "", "tools/go.mod": ""}, ["a"], []),
+        ({"Cargo.toml": "", **CRATE}, ["a"], []),
+        ({"Cargo.toml": '[workspace]\nmembers = ["*"]', **CRATE}, [], []),
+        ({"Cargo.toml": '[workspace]\nmembers = ["*"]\nexclude = ["a"]', **CRATE}, ["a"], []),
+        ({"Cargo.toml": '[workspace]\nmembers = ["*"]\ndefault-members = ["b"]', **CRATE}, [], ["a"]),
+        ({"pom.xml": "<module>a</module>", **MODULE}, [], []),
+        ({"pom.xml": "<!-- <module>a</module> -->", **MODULE}, ["a"], []),
+        (WORKSPACES, [], []),
+        ({**WORKSPACES, "packages/b/package.json": "{}", "packages/b/b.test.js": ""}, [], ["packages/b"]),
+        (monorepo("turbo run test"), [], []),
+        (monorepo("turbo run test --filter=b"), [], ["packages/a"]),
+        (monorepo("turbo run build && mocha test"), [], ["packages/a"]),
+        ({"Makefile": "test:\n\tcd a && npm test\n", "a/package.json": JEST, "b/package.json": JEST}, [], ["b"]),
+        ({"Makefile": "test:\n\tgo test\n", "go.mod": "", "package.json": JEST}, [], ["package.json"]),
+        ({"go.mod": "", "a/b/c/package.json": JEST, "my app/package.json": JEST}, [], ["a/b/c", "my app"]),
+        ({"a/package.json": JEST, "a/b/package.json": JEST, "a/fixtures/package.json": JEST}, ["a"], ["a/b"]),
+        ({"package.json": JEST, "a/package.json": "{", "a/a.test.js": ""}, [], ["a"]),
+        ({"package.json": "{", "a.test.js": "", "a/package.json": JEST}, ["a"], [""]),
+        ({"tests/test_a.py": "", "tests/requirements.txt": ""}, [], []),
+    ],
+)
+def test_every_package_with_tests_is_run_or_named(files, added, named):
+    found = found_in(files)
+    assert (re.findall(r"cd (\S+)", found.command), list(found.unconfirmed)) == (added, named)
 
 
 def test_all_projects_in_folders_are_tested():

@@ -1,5 +1,8 @@
 """Test commands are suggested from CI files and from instructions for agents."""
 
+import json
+import subprocess
+
 import pytest
 
 from cluster.agents.policy.ecosystems.model import ProjectFiles
@@ -33,7 +36,7 @@ def suggested(files):
 def test_a_matrix_is_filled_in_if_known_and_steps_with_secrets_or_publishing_are_left_out():
     found = suggested({".github/workflows/ci.yml": WORKFLOW})
     assert [(each.command, each.has_placeholders) for each in found] == [
-        ("cd server && bash ./run-tests --all", False),
+        ("cd server && echo running the tests && bash ./run-tests --all", False),
         ("cd server && nox -s test-${{ matrix.python }}", True),
     ]
 
@@ -58,3 +61,27 @@ def test_commands_are_read(name, text, commands):
 def test_a_suggestion_comes_with_the_projects_packages():
     (found,) = suggested({"AGENTS.md": "`npm run test:unit`", "package-lock.json": "", "go.mod": ""})
     assert found.options == "--check 'npm run test:unit' --setup 'npm ci --no-fund --no-audit --no-progress'"
+
+
+def suggest_step(script):
+    (found,) = suggested({".github/workflows/ci.yml": json.dumps({"steps": [{"run": script}]})})
+    return found
+
+
+@pytest.mark.parametrize(
+    ("script", "code"),
+    [
+        ("true test\n# compare\n\nexit 3\n", 3),
+        ("true test # it's quick\nexit 3", 3),
+        ("false test\nfalse || true", 1),
+        ("true test\nif [[ a ]]; then\n  exit 3\nfi", 3),
+        ("true test &&\n  true", 0),
+    ],
+)
+def test_a_suggested_step_ends_as_it_does_in_ci(script, code):
+    assert subprocess.run(["sh", "-c", suggest_step(script).command], check=False).returncode == code
+
+
+def test_a_step_that_also_publishes_is_shown_whole_and_not_offered():
+    found = suggest_step("npm test\nnpm publish")
+    assert found.command == "npm test && npm publish" and found.needs_editing
