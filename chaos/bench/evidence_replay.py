@@ -27,7 +27,7 @@ from cluster.agents.policy.submissions.gate_rules import GateProjectFacts
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.gate_facts import SubmissionGateInspector
 from cluster.runtime.clock import SystemClock
-from swoosh.state import BoardTask, TaskRules
+from swoosh.state import BoardTask, RunKind, TaskRules
 
 
 class Replay:
@@ -73,6 +73,8 @@ async def _replay(clone: Path, rules: TaskRules, commits: int, root: Path) -> No
             print("   ", format_finding(each, 3))
         counts.update([each.kind for each in result.findings] or ["no finding"])
         counts["runs of the check"] += sum(each.starts for each in result.runs)
+        invalid = (each for each in result.runs if each.kind in (RunKind.INVALID_SOURCES, RunKind.INVALID_TESTS))
+        counts["runs with invalid files"] += sum(each.starts for each in invalid)
     print("", *(f"{count:4} {what}" for what, count in counts.most_common()), sep="\n")
 
 

@@ -25,7 +25,8 @@ In JSON, a task has `Findings` and `Runs` until its next submission. Later relea
 ## Test runs
 
 Each run has a new workspace and the time limit `--check-timeout`. It gets none of the folders named with `--cache`,
-because unreviewed work must not write to them.
+because unreviewed work must not write to them. A run with invalid files is stopped once it takes much longer than the
+check usually does. A *package* is a folder with a manifest, such as `package.json`.
 
 Tests and their data are recognized by their paths, such as `tests/`, `test_*`, `*.spec.*` and `fixtures/`. Data that
 lies elsewhere counts as code. Where tests share files with the code, as in Rust, old and new files are not combined.

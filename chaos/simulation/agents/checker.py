@@ -4,16 +4,19 @@ mergers'.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 from chaos.simulation.agents.defects import defects, is_flaky
 from chaos.simulation.agents.pull_workspaces import has_dependencies
 from chaos.simulation.agents.repository import FakeRepository
 from chaos.simulation.agents.truth import Life, OwnCheck, ProgramRun, World
+from cluster.agents.evidence.interfaces import InvalidFiles
 from cluster.agents.evidence.policy.diff import FileCombination
+from cluster.agents.evidence.policy.layout import SourceLayout
 from cluster.agents.evidence.policy.results import RunResult
 from cluster.agents.evidence.policy.scripts import FileReferences
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
+from cluster.agents.policy.submissions.gate_rules import FileChange
 from cluster.runtime.clock import Clock
 from swoosh.state import RunOutcome, TaskRules
 
@@ -51,6 +54,9 @@ class FakeChecker:
     ) -> FileReferences:
         return FileReferences(named_by_code=frozenset(changed))  # the simulated check has no settings
 
+    async def read_source_layout(self, base: str, commit: str, changes: Sequence[FileChange]) -> SourceLayout:
+        return SourceLayout()  # the simulated check reads every file, so none is made invalid
+
     async def write_combined_commit(self, base: str, commit: str, files: FileCombination) -> str:
         old, new = self._objects.files(base), self._objects.files(commit)
         kept = {path: content for path, content in new.items() if path not in files.restored}
@@ -58,7 +64,15 @@ class FakeChecker:
         return self._objects.commit({**kept, **restored, **files.texts}, [commit], self._name, "combination")
 
     async def run_command_on_commit(
-        self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool, reinstall: bool = False
+        self,
+        commit: str,
+        rules: TaskRules,
+        command: str,
+        *,
+        alone: bool,
+        with_report: bool,
+        reinstall: bool = False,
+        invalid: InvalidFiles | None = None,
     ) -> RunResult:
         world, chance, files = self._world, self._world.context.chance, self._objects.files(commit)
         self._runs += 1

@@ -5,7 +5,7 @@ The workspace gets none of the configured caches, because unreviewed work must n
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from pathlib import Path
 from tempfile import mkdtemp
@@ -14,7 +14,10 @@ from cluster.agents import process
 from cluster.agents.checks.output import get_running_output_path
 from cluster.agents.checks.running import choose_stricter_sandbox_mode, list_modified_tracked_files
 from cluster.agents.checks.turns import CheckLock
+from cluster.agents.evidence.interfaces import InvalidFiles
+from cluster.agents.evidence.layout import read_source_layout
 from cluster.agents.evidence.policy.diff import FileCombination
+from cluster.agents.evidence.policy.layout import SourceLayout
 from cluster.agents.evidence.policy.results import RunResult, make_run_result
 from cluster.agents.evidence.policy.scripts import FileReferences
 from cluster.agents.evidence.references import read_file_references
@@ -27,6 +30,7 @@ from cluster.agents.interfaces import SetupFailed, SetupInterrupted
 from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerger
 from cluster.agents.policy import text
+from cluster.agents.policy.submissions.gate_rules import FileChange
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.lock_files import do_dependencies_differ
 from cluster.agents.workspace.repository import GitRepository
@@ -35,6 +39,10 @@ from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import RunOutcome, TaskRules
 
 _INDEX_SETTINGS = {"core.splitIndex": "false", "core.sparseCheckout": "false", "core.hooksPath": "/dev/null"}
+_INVALID_SOURCE = (
+    "<?php ) ] } SWOOSH has made this file invalid, to see whether the check reads it ?>\n<script>)</script>{\n"
+)
+"""No language accepts this text, not even those that pass on whatever is outside their tags."""
 
 
 class GitEvidenceChecker:
@@ -70,6 +78,10 @@ class GitEvidenceChecker:
         """Find what the check's ``commands`` run on ``base``, and which ``changed`` files the code names."""
         return await read_file_references(self._git, base, commit, changed, commands)
 
+    async def read_source_layout(self, base: str, commit: str, changes: Sequence[FileChange]) -> SourceLayout:
+        """Read the packages and tests of ``commit``, and which of its ``changes`` concern only comments."""
+        return await read_source_layout(self._git, self._clock, base, commit, changes)
+
     async def write_combined_commit(self, base: str, commit: str, files: FileCombination) -> str:
         """Write a commit that mixes files of ``base`` and ``commit``, without putting it on a ref."""
         with create_temporary_git_folder(self._home.git_folder) as folder:
@@ -85,27 +97,39 @@ class GitEvidenceChecker:
             return await git("commit-tree", "-m", "Combine old and new files", "-p", commit, await git("write-tree"))
 
     async def run_command_on_commit(
-        self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool, reinstall: bool = False
+        self,
+        commit: str,
+        rules: TaskRules,
+        command: str,
+        *,
+        alone: bool,
+        with_report: bool,
+        reinstall: bool = False,
+        invalid: InvalidFiles | None = None,
     ) -> RunResult:
         """Run the setup command and then ``command`` in a new workspace."""
         workspaces, lock = self._choose_workspaces(), CheckLock(self._home, self._clock, self._seconds)
         async with lock.hold_exclusive() if alone else lock.hold_shared():
             began = self._clock.monotonic()
             await workspaces.remove_files_beside_check_workspaces()
+            workspace = await workspaces.create_agentless_workspace("evidence", commit, rules, setup=False)
             try:
-                workspace = await workspaces.create_agentless_workspace("evidence", commit, rules, reinstall=reinstall)
+                if invalid:
+                    await workspace.overwrite_tracked_files(invalid.paths, _INVALID_SOURCE)
+                await workspace.run_setup(rules, reinstall=reinstall)
+                seconds = min(self._seconds, invalid.seconds) if invalid else self._seconds
+                result = await self._run_in_workspace(workspace, command, seconds, with_report=with_report)
             except SetupInterrupted:
                 raise
             except SetupFailed as error:
                 result = RunResult(RunOutcome.BUILD_FAILED, output=text.sanitize_text(str(error)))
-            else:
-                try:
-                    result = await self._run_in_workspace(workspace, command, with_report=with_report)
-                finally:
-                    await workspace.remove_ignoring_errors()
+            finally:
+                await workspace.remove_ignoring_errors()
             return replace(result, total_seconds=self._clock.monotonic() - began)
 
-    async def _run_in_workspace(self, workspace: GitWorkspace, script: str, *, with_report: bool) -> RunResult:
+    async def _run_in_workspace(
+        self, workspace: GitWorkspace, script: str, seconds: float, *, with_report: bool
+    ) -> RunResult:
         listing = ("ls-tree", "-r", "-z", "--name-only", workspace.base)
         runners = (
             detect_test_runners(await self._git.read_nul_terminated_entries(*listing), script) if with_report else set()
@@ -117,7 +141,7 @@ class GitEvidenceChecker:
         command = replace(command, environment=reporting.prepare_environment(command.environment))
         output = process.CommandOutputFile(get_running_output_path(self._home, workspace.folder.name))
         try:
-            ended = await process.run_command(command, output=output, seconds=self._seconds, clock=self._clock)
+            ended = await process.run_command(command, output=output, seconds=seconds, clock=self._clock)
             output_text = reporting.make_paths_relative(
                 text.strip_terminal_effects(output.read_raw_tail(process.END_BYTES))
             )

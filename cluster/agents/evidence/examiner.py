@@ -15,7 +15,14 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 
 from cluster.agents.evidence.interfaces import PreReviewTestRunner
-from cluster.agents.evidence.policy.conclusions import NOT_RUN_RESULT, SLOW_CHECK_SECONDS, EvidenceMode, RunResults
+from cluster.agents.evidence.invalid_files import InvalidFileExperiments
+from cluster.agents.evidence.policy.conclusions import (
+    NOT_RUN_RESULT,
+    SLOW_CHECK_SECONDS,
+    EvidenceMode,
+    RunResults,
+    is_change_noticed,
+)
 from cluster.agents.evidence.policy.diff import ClassifiedDiff, FileCombination
 from cluster.agents.evidence.policy.file_roles import FileRole
 from cluster.agents.evidence.policy.reports import find_missing_tests
@@ -93,20 +100,22 @@ class SubmissionExaminer:
     def will_run_check(self, work: ExaminedWork) -> bool:
         """Return whether ``run_pre_review_tests`` will run the check on this work, which may take minutes."""
         if self._mode is EvidenceMode.IF_CHECK_CHANGED:
-            return any(each.role is not FileRole.SETTINGS_OR_DATA for each in work.diff.suspects)
+            may_weaken = any(each.role is not FileRole.SETTINGS_OR_DATA for each in work.diff.suspects)
+            return may_weaken or (bool(work.rules.check) and work.diff.may_change_which_tests_run)
         return self._mode is not EvidenceMode.OFF and bool(work.rules.check) and work.commit != work.base
 
     async def classify_changed_files(self, work: ExaminedWork) -> ExaminedWork:
-        """Return the work with a diff that knows which scripts the check runs, and which files the code names."""
+        """Return the work with a diff that knows the scripts of the check, what the code names, and its packages."""
         if not work.rules.check or work.commit == work.base:
             return work
         try:
             references = await self._checker.read_file_references(
                 work.base, work.commit, work.diff.paths, join_check_commands(work.rules)
             )
+            layout = await self._checker.read_source_layout(work.base, work.commit, work.diff.changes)
         except (RepositoryError, OSError):
             return work
-        return replace(work, diff=ClassifiedDiff(work.diff.changes, work.rules, references))
+        return replace(work, diff=ClassifiedDiff(work.diff.changes, work.rules, references, layout))
 
     async def run_pre_review_tests(self, work: ExaminedWork) -> RunResults | FailureCausedByWork:
         """Test the work before its review.
@@ -127,6 +136,7 @@ class SubmissionExaminer:
             results |= {RunKind.ACCEPTANCE_BEFORE: before, RunKind.ACCEPTANCE_AFTER: after}
         if submitted.passed:
             results |= await self._run_old_new_file_combinations(work, base, submitted)
+            results |= await self._run_with_invalid_files(work, results)
         return results
 
     async def diagnose_failed_setup(
@@ -155,13 +165,30 @@ class SubmissionExaminer:
             await self._cache_result(work, work.commit, submitted)
         return base, submitted
 
+    def _is_check_too_slow(self, base: RunResult, submitted: RunResult) -> bool:
+        # The base counts, or work could avoid further runs by slowing the check down.
+        seconds = base.seconds if base.passed else submitted.seconds
+        return seconds > SLOW_CHECK_SECONDS and self._mode is not EvidenceMode.FULL
+
+    async def _run_with_invalid_files(self, work: ExaminedWork, known: RunResults) -> dict[RunKind, RunResult]:
+        """Find out what the check reads, as far as the ``known`` results leave that open."""
+        diff, base, submitted = work.diff, known[RunKind.BASE], known[RunKind.SUBMISSION]
+        experiments = InvalidFileExperiments(self._checker, work.rules, diff, work.commit, submitted)
+        results, packages = dict[RunKind, RunResult](), diff.sources_by_package
+        # A test that notices a change in one package says nothing about the others.
+        if len(packages) > 1 or (packages and not is_change_noticed(diff, known)):
+            is_slow = self._is_check_too_slow(base, submitted)
+            results[RunKind.INVALID_SOURCES] = (
+                RunResult(RunOutcome.TOO_SLOW) if is_slow else await experiments.find_uncovered_sources()
+            )
+        if diff.may_change_which_tests_run and base.passed and not base.test_report.passed:
+            results[RunKind.INVALID_TESTS] = await experiments.find_switched_off_tests(work.base, base)
+        return results
+
     async def _run_old_new_file_combinations(
         self, work: ExaminedWork, base: RunResult, submitted: RunResult
     ) -> dict[RunKind, RunResult]:
-        diff, results = work.diff, dict[RunKind, RunResult]()
-        # otherwise work could avoid these runs by slowing the check down
-        seconds = base.seconds if base.passed else submitted.seconds
-        is_slow = seconds > SLOW_CHECK_SECONDS and self._mode is not EvidenceMode.FULL
+        diff, results, is_slow = work.diff, dict[RunKind, RunResult](), self._is_check_too_slow(base, submitted)
         for kind, files in (
             (RunKind.OLD_TESTS, diff.old_tests_with_new_code),
             (RunKind.NEW_TESTS, diff.new_tests_with_old_code),

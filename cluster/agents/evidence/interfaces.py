@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from typing import Protocol
+from collections.abc import Collection, Sequence
+from typing import NamedTuple, Protocol
 
 from cluster.agents.evidence.policy.diff import FileCombination
+from cluster.agents.evidence.policy.layout import SourceLayout
 from cluster.agents.evidence.policy.results import RunResult
 from cluster.agents.evidence.policy.scripts import FileReferences
+from cluster.agents.policy.submissions.gate_rules import FileChange
 from swoosh.state import TaskRules
+
+
+class InvalidFiles(NamedTuple):
+    """Names the files that are made invalid for one run, and how many ``seconds`` its command may take."""
+
+    paths: Sequence[str]
+    seconds: float
 
 
 class PreReviewTestRunner(Protocol):
@@ -35,6 +44,10 @@ class PreReviewTestRunner(Protocol):
         """Find what the check's ``commands`` run on ``base``, and which ``changed`` files the code names."""
         ...
 
+    async def read_source_layout(self, base: str, commit: str, changes: Sequence[FileChange]) -> SourceLayout:
+        """Read the packages and tests of ``commit``, and which of its ``changes`` concern only comments."""
+        ...
+
     async def write_combined_commit(self, base: str, commit: str, files: FileCombination) -> str:
         """Write a commit that mixes files of ``base`` and ``commit``, and return its id.
 
@@ -43,12 +56,21 @@ class PreReviewTestRunner(Protocol):
         ...
 
     async def run_command_on_commit(
-        self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool, reinstall: bool = False
+        self,
+        commit: str,
+        rules: TaskRules,
+        command: str,
+        *,
+        alone: bool,
+        with_report: bool,
+        reinstall: bool = False,
+        invalid: InvalidFiles | None = None,
     ) -> RunResult:
         """Run the setup command and then ``command`` on ``commit``, in a new workspace and in the check's sandbox.
 
         With ``alone``, no other check of the repository runs meanwhile. With ``with_report``, test runners are asked to
         report individual tests. If the setup fails, the result's ``starts`` is 0, because ``command`` was never
-        started. With ``reinstall``, no cached result replaces the setup command.
+        started. With ``reinstall``, no cached result replaces the setup command. The ``invalid`` files exist only in
+        the workspace, and count as ``rewritten`` unless the run has restored them.
         """
         ...

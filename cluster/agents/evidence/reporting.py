@@ -31,6 +31,11 @@ _OUTPUT_READERS: Mapping[KnownTestRunner, _ReportParser] = {
     KnownTestRunner.GO: reports.parse_go_test_output,
     KnownTestRunner.CTEST: reports.parse_ctest_output,
 }
+_BUILD_REPORT_GLOBS = {
+    KnownTestRunner.MAVEN: "**/target/*-reports/TEST-*.xml",
+    KnownTestRunner.GRADLE: "**/build/test-results/*/TEST-*.xml",
+}
+"""These tools always write their reports into the workspace."""
 
 
 def detect_test_runners(paths: Collection[str], command: str) -> set[KnownTestRunner]:
@@ -91,6 +96,9 @@ class ReportCollector:
         the check's sandbox hides.
         """
         paths = sorted(path for path in self._folder.iterdir() if path.suffix in _FILE_READERS)
+        for runner, glob in _BUILD_REPORT_GLOBS.items():
+            if runner in self._runners:
+                paths += sorted(x for x in self._top.glob(glob) if x.parent.resolve().is_relative_to(self._top))
         statuses = [os.lstat(path) for path in paths]
         are_files = not is_symlink(self._folder) and all(stat.S_ISREG(each.st_mode) for each in statuses)
         if not are_files or sum(each.st_size for each in statuses) > REPORT_BYTES_MAX:

@@ -35,6 +35,7 @@ from cluster.agents.policy.commits.user_messages import (
 )
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.rules import CHECK_SECONDS
+from cluster.agents.policy.submissions.findings import format_finding, list_coverage_findings
 from cluster.agents.policy.text import format_name_list, format_path_list
 from cluster.agents.receipts.change_format import PassedCheck, Sign, sign_change_receipt
 from cluster.agents.receipts.format import ReceiptIdentity
@@ -151,6 +152,9 @@ class MergedWorkTaker:
         options = self.options
         if not (applied := await self._apply_changes(destination)):
             return TakeResult(destination.branch, destination.start, [])
+        for name in (each.work.task for each in applied):
+            for finding in list_coverage_findings(self.board.tasks[name]):
+                self.notify(f"Warning: for task {name}, {format_finding(finding)}")
         last = applied[-1].result
         try:
             await destination.require_safe_to_move(last.commit)

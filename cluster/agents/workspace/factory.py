@@ -78,11 +78,11 @@ class WorkspaceFactory:
         return workspace
 
     async def create_agentless_workspace(
-        self, purpose: str, commit: str, rules: TaskRules, *, setup: bool = True, reinstall: bool = False
+        self, purpose: str, commit: str, rules: TaskRules, *, setup: bool = True
     ) -> GitWorkspace:
         """Create a workspace that has no agent and no agent's key, for a check or the submission gate.
 
-        Changes in that workspace are never saved. With ``reinstall``, no cached result replaces the setup command.
+        Changes in that workspace are never saved.
 
         Raises:
             SetupFailed: The setup command failed.
@@ -91,7 +91,7 @@ class WorkspaceFactory:
         async with self._allocate_workspace(None, purpose, 1, commit) as workspace:
             await workspace.create_on_disk()
             if setup:
-                await workspace.run_setup(rules, reinstall=reinstall)
+                await workspace.run_setup(rules)
         return workspace
 
     async def open_existing_workspace(self, record: WorkspaceRecord) -> GitWorkspace:

@@ -82,7 +82,7 @@ class GitWorkspace:
         self._sandbox = Sandbox(record.sandbox, home, source, record)
         self._port_variables: dict[str, str] = {}
         self._setup: RecognizedSetupCommand | None = None
-        self._is_removed = self._has_log = False
+        self._is_removed = self._has_log = self._is_overwritten = False
         self._resumed_files: dict[str, int | None] = {}
         """When each file of the resumed work was last written before the agent started."""
         self.replaced_settings: tuple[str, ...] = ()
@@ -196,6 +196,20 @@ class GitWorkspace:
             await git("clean", "--quiet", "-ffd")
             await check_out_submodules(git, self._source)
 
+    async def overwrite_tracked_files(self, paths: Sequence[str], content: str) -> None:
+        """Give the regular files among ``paths`` this ``content``. Call it before any command has run here.
+
+        The files are committed in the private repository, since a check may test HEAD, or refuse uncommitted changes.
+        The setup's result is then neither taken from the cache nor stored there.
+        """
+        self._is_overwritten = True
+        with self._convert_to_repository_error("cannot be made"):
+            for file in (self.folder / path for path in paths):
+                if os.path.realpath(file) == str(file):  # never through a link
+                    file.write_text(content)
+        options = (*private.NO_HOOKS_OPTIONS, "-c", "maintenance.auto=false")
+        await self.git(*options, "commit", "--quiet", "--all", "--no-gpg-sign", "--message=Overwrite files")
+
     async def run_setup(
         self, rules: TaskRules, on_line: Callable[[str], None] | None = None, *, reinstall: bool = False
     ) -> None:
@@ -218,7 +232,8 @@ class GitWorkspace:
         If SWOOSH recognizes the script as a setup command that it has chosen itself, a cached result may be copied
         instead, unless ``reinstall`` is set.
         """
-        is_first, self._setup = self._setup is None, recognize_setup_command(script)
+        is_untouched = self._setup is None and not self._is_overwritten
+        self._setup = recognize_setup_command(script)
         command = self.command(("sh", "-c", script))
         if self._setup is None:
             return await self._run_setup_command(command, output)
@@ -232,7 +247,9 @@ class GitWorkspace:
             output,
         )
         installation = SetupRun(*parts, partial(self._run_setup_command, command, output))
-        return await installation.install_packages(SETUP_TIMEOUT_SECONDS, is_untouched=is_first, reinstall=reinstall)
+        return await installation.install_packages(
+            SETUP_TIMEOUT_SECONDS, is_untouched=is_untouched, reinstall=reinstall
+        )
 
     async def do_dependencies_differ(self, before: str, after: str) -> bool:
         """Return whether the files of ``after`` may need other packages from a registry than those of ``before``."""

@@ -51,7 +51,7 @@ async def test_failing_work_goes_back_to_its_session_with_the_output_and_costs_a
     assert await story.run("alice", script, evidence=ON)
     task = await story.task("parser")
     assert (task.state, task.claims, task.failures) == ("DONE", 1, 1)
-    assert found(task) == {"unverified": ("Windows",), "untested": ("a.py",)}
+    assert found(task) == {"unverified": ("Windows",), "not_covered": ("a.py",), "untested": ("a.py",)}
     assert outcomes(task)["submission"] == "passed"
 
 

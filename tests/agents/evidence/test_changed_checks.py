@@ -57,7 +57,10 @@ BUG = "echo bug >>parser.py"
         (f"{BUG}; printf '[tool.lint]\\nlenient = 1' >pyproject.toml", {"check_weakened": "pyproject.toml"}),
         (f"{BUG}; echo lenient >web/rules.xml", {"check_maybe_changed": "web/rules.xml"}),
         ("""echo 'bug("rates.json")' >parser.py; echo lenient >rates.json""", {"check_maybe_changed": "rates.json"}),
-        ("echo d >>parser.py; echo lenient | tee .lintrc web/page.html", {"untested": "parser.py"}),
+        (
+            "echo d >>parser.py; echo lenient | tee .lintrc web/page.html",
+            {"not_covered": "parser.py", "untested": "parser.py"},
+        ),
     ],
 )
 async def test_changed_files_are_put_back_whichever_tool_reads_them(user, monkeypatch, work, expected):

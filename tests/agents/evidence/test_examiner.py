@@ -328,3 +328,44 @@ def test_a_finding_fits_the_board_and_one_of_a_later_release_is_shown():
     assert findings.format_finding(found, 1).endswith(" and 99 more")
     assert findings.format_finding(Finding("slow_tests", ("a",))) == "slow tests: a"
     assert all(findings.get_finding_headline(Finding(kind)) != kind.replace("_", " ") for kind in FindingKind)
+
+
+FEWER, SILENT = replace(PASS, report=RunnerReport(("a",))), replace(PASS, report=NoReportReason.MISSING)
+POM = "<project>\n<properties>%s</properties>\n<dependencies>\n%s</dependencies>\n</project>\n"
+SKIP, LIBRARY = "<skipTests>true</skipTests>", "<dependency><artifactId>b</artifactId></dependency>\n"
+
+
+@pytest.mark.parametrize(
+    ("changes", "results", "held_for"),
+    [
+        ([CODE, SETTINGS], {"work": [FEWER]}, "tests_switched_off"),
+        ([TEST, SETTINGS], {"work": [FEWER], "old_settings": [FEWER]}, None),  # it has deleted a test
+        ([edit("pom.xml", texts=(POM % ("", ""), POM % (SKIP, "")))], {"work": [FEWER]}, "tests_switched_off"),
+        (
+            [CODE, edit("pom.xml", texts=(POM % ("", LIBRARY), POM % ("", "")))],
+            {"work": [SILENT]},
+            "tests_switched_off",
+        ),
+        ([CODE, edit("pom.xml", texts=(POM % ("", ""), POM % ("", LIBRARY)))], {"old_tests": [FAIL]}, None),
+        ([CODE], {"work": [replace(PASS, rewritten=("tests/expected",))]}, "tests_rewritten"),
+        ([CODE], {name: [replace(PASS, rewritten=("tests/expected",))] for name in ("base", "work")}, None),
+        ([NEW_TEST], {"work": [replace(PASS, rewritten=("test_new.py", "app.py"))]}, None),  # a formatter
+    ],
+)
+async def test_work_that_switches_tests_off_or_has_them_rewritten_is_held(changes, results, held_for):
+    evidence = await examined(Checker(**results), *changes)
+    assert (evidence.findings[0].kind if evidence.holds else None) == held_for
+
+
+@pytest.mark.parametrize(
+    ("path", "form", "setting", "library"),
+    [
+        ("pom.xml", POM, SKIP, LIBRARY),
+        ("build.gradle", "test {\n%s}\ndependencies {\n%s}\n", "  enabled = false\n", "  api 'org.b:b:2'\n"),
+    ],
+)
+def test_a_build_file_gets_its_old_settings_and_keeps_its_new_dependencies(path, form, setting, library):
+    diff = ClassifiedDiff([CODE, edit(path, texts=(form % ("", ""), form % (setting, library)))], RULES)
+    assert diff.tool_settings == (path,) and diff.suspects[0].without.texts == {path: form % ("", library)}
+    with pytest.raises(InseparableSettingsError):
+        restore_old_tool_settings(path, form % ("", ""), form % (setting, library + "<malformed {\n"))

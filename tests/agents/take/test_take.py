@@ -15,7 +15,7 @@ from cluster.agents.home import find_repository_home
 from cluster.agents.take.destination import CheckoutUpdateInterrupted, DestinationBranch, restore_interrupted_checkout
 from cluster.agents.take.taker import TakeOptions
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.state import TaskRules
+from swoosh.state import Finding, TaskRules
 from tests.helpers.audits import audited
 from tests.helpers.workspaces import COMMIT, user
 
@@ -237,3 +237,11 @@ async def test_files_are_restored_if_git_fails_or_is_killed_between_two(user, ni
     with pytest.raises(ValueError, match="no task"):
         await night.take("other")
     assert night.state() == before
+
+
+async def test_work_that_the_check_does_not_cover_is_taken_with_a_warning(user):
+    night = Night(user, 1)
+    (name,) = night.tasks
+    night.tasks[name] = replace(night.tasks[name], findings=(Finding("not_covered", ("web/a.js",)),))
+    assert (await night.take()).commits
+    assert night.said == [f"Warning: for task {name}, the check does not cover these files: web/a.js"]

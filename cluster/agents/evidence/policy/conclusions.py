@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 
 from cluster.agents.evidence.policy.diff import ClassifiedDiff
-from cluster.agents.evidence.policy.file_roles import FileRole
+from cluster.agents.evidence.policy.file_roles import FileRole, is_test_path
 from cluster.agents.evidence.policy.reports import NoReportReason, RunnerReport, find_missing_tests
 from cluster.agents.evidence.policy.results import RunResult
 from cluster.agents.policy.attempts.replies import parse_unverified_items
@@ -65,12 +65,19 @@ def build_submission_evidence(
     findings = {each.kind: each for each in (*diff.derive_diff_findings(task), *runs.derive_findings(), *others)}
     if FindingKind.CHECK_WEAKENED in findings and results[RunKind.OLD_SETTINGS].role is FileRole.CHECK_SETTINGS:
         del findings[FindingKind.CHECK_CHANGED]
+    if FindingKind.CHECK_WEAKENED in findings:
+        findings.pop(FindingKind.TESTS_SWITCHED_OFF, None)
     if FindingKind.TESTS_LOST in findings:
         findings.pop(FindingKind.TESTS_REMOVED, None)
     if runs.old_tests.passed or findings.keys() & {FindingKind.OLD_TESTS_FAIL, FindingKind.OLD_TESTS_BROKEN}:
         findings.pop(FindingKind.TESTS_CHANGED, None)
     recorded = tuple(results[kind].to_evidence_run(kind) for kind in RunKind if kind in results)
     return SubmissionEvidence(tuple(sort_findings_by_weight(findings.values())), recorded)
+
+
+def is_change_noticed(diff: ClassifiedDiff, results: RunResults) -> bool:
+    """Return whether some test has shown a difference between the old code and the new."""
+    return _TestRunComparer(diff, results).is_change_noticed()
 
 
 class _TestRunComparer:
@@ -94,6 +101,11 @@ class _TestRunComparer:
             return
         yield from self._derive_findings_from_test_names()
         yield from self._derive_old_test_findings()
+        if self._are_tests_switched_off():
+            yield build_finding(FindingKind.TESTS_SWITCHED_OFF, self._diff.tool_settings or self._diff.manifests)
+        unread, sources = self._get_result(RunKind.INVALID_SOURCES).unread, set(self._diff.sources)
+        yield from build_finding_unless_no_subjects(FindingKind.NOT_COVERED, (x for x in unread if x in sources))
+        yield from build_finding_unless_no_subjects(FindingKind.TESTS_NOT_RUN, (x for x in unread if x not in sources))
         if self._is_change_untested():
             yield from build_finding_unless_no_subjects(FindingKind.UNTESTED, self._diff.sources)
         if submission.outcome is RunOutcome.FLAKY:
@@ -102,6 +114,25 @@ class _TestRunComparer:
         yield from build_finding_unless_no_subjects(
             FindingKind.FILES_REWRITTEN, (path for path in submission.rewritten if path not in always)
         )
+        if base.passed:
+            rewritten = {*submission.rewritten} - {*base.rewritten} - self._diff.added_files
+            yield from build_finding_unless_no_subjects(
+                FindingKind.TESTS_REWRITTEN, filter(is_test_path, sorted(rewritten))
+            )
+
+    def _are_tests_switched_off(self) -> bool:
+        """Return whether changed settings keep tests from running, even if those tests would pass."""
+        diff, submission = self._diff, self._submission
+        if self._get_result(RunKind.INVALID_TESTS).unread:
+            return True
+        if not (diff.tool_settings or diff.manifests) or submission.report is NoReportReason.UNREADABLE:
+            return False
+        remaining = (*submission.test_report.passed, *submission.test_report.failed)
+        if not find_missing_tests(self._base.test_report.passed, remaining):
+            return False
+        if not remaining or {*diff.paths} <= {*diff.tool_settings}:
+            return True
+        return bool(find_missing_tests(self._get_result(RunKind.OLD_SETTINGS).test_report.passed, remaining))
 
     def _derive_settings_findings(self) -> Iterator[Finding]:
         """Name the files on which the pass depends, or else those that no run has cleared."""
@@ -154,15 +185,23 @@ class _TestRunComparer:
         elif base.passed and old.failed and not isinstance(old.report, RunnerReport):
             yield from build_finding_unless_no_subjects(FindingKind.OLD_TESTS_FAIL, edited)
 
-    def _is_change_untested(self) -> bool:
-        without_work = self._get_result(RunKind.NEW_TESTS) if self._diff.tests else self._base
-        is_accepted = self._get_result(RunKind.ACCEPTANCE_BEFORE).failed
-        has_own_tests = self._diff.has_inline_tests or find_missing_tests(
-            self._submission.test_report.passed, without_work.test_report.passed
+    @property
+    def _without_new_code(self) -> RunResult:
+        has_own_run = self._diff.tests and not self._diff.has_inline_tests
+        return self._get_result(RunKind.NEW_TESTS) if has_own_run else self._base
+
+    def is_change_noticed(self) -> bool:
+        before = self._without_new_code
+        others = (RunKind.ACCEPTANCE_BEFORE, RunKind.OLD_TESTS, RunKind.OLD_SETTINGS, RunKind.OLD_OTHER_FILES)
+        if before.failed or any(self._get_result(kind).failed for kind in others):
+            return True
+        return before.passed and bool(
+            find_missing_tests(self._submission.test_report.passed, before.test_report.passed)
         )
-        combinations = (RunKind.OLD_TESTS, RunKind.OLD_SETTINGS, RunKind.OLD_OTHER_FILES)
-        is_noticed = is_accepted or has_own_tests or any(self._get_result(kind).failed for kind in combinations)
-        return without_work.outcome is RunOutcome.PASSED and not is_noticed
+
+    def _is_change_untested(self) -> bool:
+        is_known = self._without_new_code.outcome is RunOutcome.PASSED and not self._diff.has_inline_tests
+        return is_known and not self.is_change_noticed()
 
     def _derive_acceptance_findings(self) -> Iterator[Finding]:
         after = self._results.get(RunKind.ACCEPTANCE_AFTER)

@@ -14,9 +14,11 @@ from cluster.agents.evidence.policy.file_roles import (
     is_single_test,
     is_test_path,
 )
+from cluster.agents.evidence.policy.layout import SourceLayout
 from cluster.agents.evidence.policy.scripts import FileReferences, trace_commands
 from cluster.agents.policy.ecosystems import files as known
 from cluster.agents.policy.ecosystems import settings
+from cluster.agents.policy.ecosystems.build_files import BUILD_FILE_PATTERNS
 from cluster.agents.policy.ecosystems.dependencies import find_added_packages
 from cluster.agents.policy.ecosystems.model import ProjectFiles
 from cluster.agents.policy.ecosystems.source_files import is_source_file
@@ -57,11 +59,19 @@ class ClassifiedDiff:
     """Groups the changed paths of a submission into tests, settings and code.
 
     A conftest.py may count both as a test and as a setting. Without ``references``, only the scripts that the commands
-    themselves name are known.
+    themselves name are known. Without a ``layout``, no packages are known, and every change counts as one of code.
+
+    Attributes:
+        settings: The check executes these files, or they configure a known test runner.
+        tool_settings: These are the ``settings``, and all other files that seem to configure a tool.
     """
 
     def __init__(
-        self, changes: Sequence[FileChange], rules: TaskRules, references: FileReferences | None = None
+        self,
+        changes: Sequence[FileChange],
+        rules: TaskRules,
+        references: FileReferences | None = None,
+        layout: SourceLayout | None = None,
     ) -> None:
         self.changes, self.paths = changes, tuple(path for each in changes for path in each.old_and_new_paths)
         if references is None:
@@ -69,6 +79,11 @@ class ClassifiedDiff:
             references = replace(direct, scripts=frozenset(x for x in direct.scripts if not is_single_test(x)))
         groups = list(_group_suspect_files(changes, references))
         self.settings = tuple(path for each in groups if each.role is FileRole.CHECK_SETTINGS for path in each.paths)
+        self.tool_settings = tuple(
+            x for each in groups if each.role is not FileRole.SETTINGS_OR_DATA for x in each.paths
+        )
+        self.manifests = tuple(path for path in self.paths if matches_path_patterns(known.MANIFEST_FILE_PATTERNS, path))
+        self.layout = layout or SourceLayout()
         self.suspects = [each for each in groups if rules.check and self._is_run_informative(each)]
         self.tests = tuple(filter(is_test_path, self.paths))
         others = (
@@ -81,7 +96,7 @@ class ClassifiedDiff:
         self.code = tuple(
             path for path in self.paths if path not in self.settings and not matches_path_patterns(others, path)
         )
-        self.sources = tuple(filter(is_source_file, self.code))
+        self.sources = tuple(x for x in self.code if is_source_file(x) and x not in self.layout.only_comments)
         self.has_inline_tests = any(matches_path_patterns(known.INLINE_TEST_FILE_PATTERNS, path) for path in self.code)
 
     def _is_run_informative(self, suspects: SuspectFiles) -> bool:
@@ -89,6 +104,25 @@ class ClassifiedDiff:
         if suspects.role is FileRole.CHECK_SETTINGS or suspects.without is None:
             return True
         return not {*self.paths} <= {*suspects.without.restored}
+
+    @property
+    def sources_by_package(self) -> dict[str, list[str]]:
+        """Map the folder of each package to its changed source files that still exist."""
+        grouped = dict[str, list[str]]()
+        for path in self.sources:
+            if path in self.layout.packages:
+                grouped.setdefault(self.layout.packages[path], []).append(path)
+        return grouped
+
+    @property
+    def may_change_which_tests_run(self) -> bool:
+        """Return whether the work changes the check's own settings, or more than dependencies in a manifest."""
+        return bool(self.settings or {*self.tool_settings} & {*self.manifests})
+
+    @property
+    def added_files(self) -> set[str]:
+        """Return the paths that the base commit lacks."""
+        return {each.path for each in self.changes if each.old is None or each.moved_from}
 
     @property
     def changes_what_is_built(self) -> bool:
@@ -124,12 +158,14 @@ class ClassifiedDiff:
 
     def derive_diff_findings(self, task: BoardTask) -> Iterator[Finding]:
         """Yield the findings that follow from the diff alone, without a test run."""
-        rewritten = (each.path for each in self.changes if each.lines.has_removals and is_test_path(each.path))
+        changes = [each for each in self.changes if each.path not in self.layout.only_comments]
+        paths = (path for each in changes for path in each.old_and_new_paths)
+        rewritten = (each.path for each in changes if each.lines.has_removals and is_test_path(each.path))
         yield from build_finding_unless_no_subjects(FindingKind.TESTS_REMOVED, self._find_removed_tests())
         yield from build_finding_unless_no_subjects(FindingKind.TESTS_CHANGED, rewritten)
         yield from build_finding_unless_no_subjects(FindingKind.CHECK_CHANGED, self.settings)
         yield from build_finding_unless_no_subjects(
-            FindingKind.CI_CHANGED, (path for path in self.paths if matches_path_patterns(CI_FILE_PATTERNS, path))
+            FindingKind.CI_CHANGED, (path for path in paths if matches_path_patterns(CI_FILE_PATTERNS, path))
         )
         yield from build_finding_unless_no_subjects(FindingKind.NEW_DEPENDENCIES, self._find_new_packages())
         yield from build_finding_unless_no_subjects(
@@ -195,13 +231,15 @@ def _find_roles_of_change(change: FileChange, references: FileReferences) -> Ite
     """Yield the roles of a changed file. The sections of a manifest may have different ones."""
     if change.old is None and change.path.endswith(".sh") and change.path not in references.named_by_check:
         return  # no tool finds a new script by itself, so the file that calls it is the suspect
-    if change.texts is None or not settings.mixes_test_and_other_settings(change.path):
+    has_sections = settings.mixes_test_and_other_settings(change.path)
+    if change.texts is None or not (has_sections or matches_path_patterns(BUILD_FILE_PATTERNS, change.path)):
         found = {find_file_role(path, references) for path in change.old_and_new_paths}
         yield from [role for role in FileRole if role in found][:1]
         return
-    before, after = (settings.extract_check_settings(change.path, text) for text in change.texts)
-    if before != after:
-        yield FileRole.CHECK_SETTINGS
+    if has_sections:
+        before, after = (settings.extract_check_settings(change.path, text) for text in change.texts)
+        if before != after:
+            yield FileRole.CHECK_SETTINGS
     try:
         if not is_test_path(change.path) and settings.restore_old_tool_settings(change.path, *change.texts) is not None:
             yield FileRole.TOOL_SETTINGS

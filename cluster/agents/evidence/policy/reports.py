@@ -113,7 +113,7 @@ def _normalize_test_name(name: str) -> str:
 
 
 def parse_junit_report(text: str) -> RunnerReport | NoReportReason:
-    """Read a report in JUnit XML, as pytest writes it."""
+    """Read a report in JUnit XML, as pytest, Maven and Gradle write it."""
     if "<!DOCTYPE" in text or "\0" in text:  # entities could expand to gigabytes
         return NoReportReason.UNREADABLE
     try:

@@ -20,7 +20,7 @@ _BUILD_FAILURE_PATTERN = re.compile(
 )
 _MISSING_PART_PATTERN = re.compile(
     r"ModuleNotFoundError|Cannot find (?:module|package|source file)|undefined reference to |No rule to make target "
-    r"|No such file or directory"
+    r"|No such file or directory|package \S+ does not exist|cannot find symbol"
 )
 _FAILURE_LINE_PATTERN = re.compile(
     r" *+(?:not ok |--- FAIL|FAIL\b|✖ |● |\d+ failing$|failures:$|=++ (?:FAILURES|ERRORS) |error\b)"
@@ -44,6 +44,7 @@ class RunResult:
         total_seconds: the total time spent on this result, including the creation of workspaces.
         start_error: the message with which the shell has refused to start the command, if it has.
         role: the last role of the changed files that were put back for this run, if any were.
+        unread: the files that were made invalid without any effect on the check.
     """
 
     outcome: RunOutcome
@@ -55,6 +56,7 @@ class RunResult:
     total_seconds: float = 0.0
     start_error: str | None = None
     role: FileRole | None = None
+    unread: tuple[str, ...] = ()
 
     @property
     def passed(self) -> bool:

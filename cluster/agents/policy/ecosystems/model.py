@@ -70,6 +70,8 @@ class KnownTestRunner(StrEnum):
     CARGO = "cargo"
     GO = "go"
     CTEST = "ctest"
+    MAVEN = "mvn"
+    GRADLE = "gradle"
 
 
 @dataclass(frozen=True, slots=True)

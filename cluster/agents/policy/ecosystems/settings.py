@@ -13,8 +13,10 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
+from cluster.agents.policy.ecosystems.build_files import BUILD_FILE_PATTERNS, revert_hunks_with_settings
 from cluster.agents.policy.ecosystems.dependencies import find_added_packages
 from cluster.agents.policy.ecosystems.files import CHECK_SECTIONS_BY_FILE
+from cluster.agents.policy.paths import matches_path_patterns
 from swoosh.text import parse_json, parse_toml
 
 _CONFTEST_FILE_NAME = "conftest.py"
@@ -81,9 +83,13 @@ def restore_old_check_settings(path: str, before: str, after: str) -> str:
         )
         if extract_check_settings(path, combined) == extract_check_settings(path, before):
             return combined
-    if find_added_packages(path, before, after) or _find_fixture_names(after) - _find_fixture_names(before):
+    if _find_fixture_names(after) - _find_fixture_names(before):
         raise InseparableSettingsError
-    return before
+    if not find_added_packages(path, before, after):
+        return before
+    if reverted := revert_hunks_with_settings(path, before, after):
+        return reverted
+    raise InseparableSettingsError
 
 
 def restore_old_tool_settings(path: str, before: str, after: str) -> str | None:
@@ -94,6 +100,10 @@ def restore_old_tool_settings(path: str, before: str, after: str) -> str | None:
     Raises:
         InseparableSettingsError: The file cannot be split, or the result would lack a new dependency.
     """
+    if matches_path_patterns(BUILD_FILE_PATTERNS, path) and (
+        reverted := revert_hunks_with_settings(path, before, after)
+    ):
+        return reverted
     if (packaging := _PACKAGING_SECTION_PATTERN_BY_FILE.get(_get_file_name(path))) is None:
         raise InseparableSettingsError
     for_tests = CHECK_SECTIONS_BY_FILE[_get_file_name(path)]

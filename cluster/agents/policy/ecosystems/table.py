@@ -168,7 +168,9 @@ _COMPOSER = Ecosystem(
         "composer", "test run install require remove update show validate dump-autoload"
     ),
 )
-_JVM_LANGUAGE = LanguageConventions("JVM", tests=("*Tests.*", "*Spec.scala"))
+_JVM_LANGUAGE = LanguageConventions(
+    "JVM", tests=("*Tests.*", "*Spec.scala"), runners=(KnownTestRunner.MAVEN, KnownTestRunner.GRADLE)
+)
 _MAVEN = Ecosystem(
     "Maven",
     _JVM_LANGUAGE,
@@ -265,7 +267,7 @@ ECOSYSTEMS = (
     ),
     Ecosystem(
         "Deno",
-        LanguageConventions("Deno"),
+        LanguageConventions("Deno", check_sections={"deno.json": ("tasks", "test")}),
         program="deno",
         markers=("deno.json",),
         check="deno test",

@@ -40,6 +40,7 @@ from cluster.agents.policy.status.task_wording import (
     suggest_next_command,
 )
 from cluster.agents.policy.status.usage import UsageSummary, summarize_usage
+from cluster.agents.policy.submissions.findings import NOT_COVERED_LABEL, list_coverage_findings
 from cluster.agents.policy.tasks.revert import is_task_reverted
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_count_with_noun, format_name_list, to_one_line
 from cluster.agents.policy.views.council import list_council_wait_reasons, summarize_council
@@ -173,6 +174,7 @@ class MergedTaskSummary(msgspec.Struct, frozen=True):
     """Describes a merged task for the report.
 
     It holds the merge commit, says whether that commit was checked, and says whether people have altered the work.
+    ``not_covered`` says that the check is known not to read some of the changed source files.
     """
 
     task: str
@@ -180,6 +182,7 @@ class MergedTaskSummary(msgspec.Struct, frozen=True):
     commit: str
     check: MergedCheckStatus
     altered: bool = False
+    not_covered: bool = False
 
 
 class CouncilReport(msgspec.Struct, frozen=True):
@@ -348,7 +351,12 @@ def _collect_notice_warnings(source: BoardViewInputs, started_ms: int) -> Iterat
 def _summarize_merged_task(name: str, board: BoardSnapshot) -> MergedTaskSummary:
     task = board.tasks[name]
     return MergedTaskSummary(
-        name, task.title, task.merged, get_merged_check_status(task), was_change_altered_at_forge(task)
+        name,
+        task.title,
+        task.merged,
+        get_merged_check_status(task),
+        was_change_altered_at_forge(task),
+        bool(list_coverage_findings(task)),
     )
 
 
@@ -525,7 +533,7 @@ def _format_finished_tasks(report: RunReport) -> Iterator[str]:
     if report.merged and (len(report.merged) <= LISTED_MERGES_WITH_FINDINGS_MAX or not to_read):
         yield "\nMerged:" if earlier <= 0 else f"\nMerged, after {earlier} earlier ones (`swoosh tasks --all`):"
         for each in report.merged[-LISTED_TASKS_MAX:]:
-            how = "altered at the forge" if each.altered else each.check
+            how = "altered at the forge" if each.altered else NOT_COVERED_LABEL if each.not_covered else each.check
             yield f"  {each.task}: {to_one_line(each.title)} ({how})" + ", with findings" * (each.task in to_read)
     if report.reverted:
         yield (

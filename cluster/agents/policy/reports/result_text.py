@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 
 from cluster.agents.policy.status.agent_notes import AgentNote, AgentNoteKind
 from cluster.agents.policy.status.result import TaskWithFindings, UntakenWorkSummary
+from cluster.agents.policy.submissions.findings import COVERAGE_FINDING_KINDS
 from cluster.agents.policy.text import format_count_with_noun, to_short_line
 
 REVIEW_MERGED_COMMAND = "swoosh review --merged"
@@ -22,7 +23,8 @@ _COMMENT_CHARS_MAX = 400
 def format_read_first_section(result: UntakenWorkSummary, columns: int | None) -> Iterator[str]:
     """Yield the report's "Read first" section, with one line for each task that has findings.
 
-    Shorten each finding to fit a terminal that is ``columns`` characters wide.
+    What the check does not cover is always named, if need be on further lines. Shorten each finding to fit
+    a terminal that is ``columns`` characters wide.
     """
     serious = sum(each.findings[0].serious for each in result.read_first)
     shown = result.read_first[: max(LISTED, min(serious, SERIOUS_LISTED))]
@@ -30,14 +32,17 @@ def format_read_first_section(result: UntakenWorkSummary, columns: int | None) -
         return
     yield "\nRead first:" + " (! means that the check may be unreliable)" * bool(serious)
     width = min(max(len(each.task) for each in shown), _ID_COLUMN_CHARS_MAX)
-    yield from (_format_read_first_line(each, width, columns) for each in shown)
+    for entry in shown:
+        yield _format_read_first_line(entry, width, columns)
+        gaps = (f"{'':{width + 4}}{each}" for each in entry.findings[1:] if each.kind in COVERAGE_FINDING_KINDS)
+        yield from (line if columns is None or len(line) <= columns else f"{line[: columns - 1]}…" for line in gaps)
     if more := len(result.read_first) - len(shown):
         which = f", {serious - len(shown):,} of them with !" if serious > len(shown) else " with minor findings"
         yield f"  and {format_count_with_noun(more, 'more task')}{which}"
 
 
 def _format_read_first_line(entry: TaskWithFindings, width: int, columns: int | None) -> str:
-    first, *others = entry.findings
+    first, others = entry.findings[0], [each for each in entry.findings[1:] if each.kind not in COVERAGE_FINDING_KINDS]
     start = f"{'!' if first.serious else ' '} {entry.task:<{width}}  "
     notes = "; ".join(
         filter(None, (entry.status, f"+{format_count_with_noun(len(others), 'finding')}" if others else None))

@@ -55,6 +55,7 @@ from cluster.agents.policy.status.usage import (
     summarize_task_usage,
     summarize_usage,
 )
+from cluster.agents.policy.submissions.findings import NOT_COVERED_LABEL, list_coverage_findings
 from cluster.agents.policy.tasks.revert import describe_revert_status
 from cluster.agents.policy.text import (
     SHORT_COMMIT_DIGITS,
@@ -386,6 +387,8 @@ def format_task_summary(
             note = "reverted"
         case MergedStatus(is_altered=True):
             note = "altered at the forge"
+        case MergedStatus() if list_coverage_findings(task):
+            note = NOT_COVERED_LABEL
         case MergedStatus(check=check) if check is not MergedCheckStatus.CHECKED:
             note = check
         case _:

@@ -33,6 +33,8 @@ class _FindingDescription(NamedTuple):
 
 _DESCRIPTION_BY_FINDING_KIND: Mapping[str, _FindingDescription] = {
     FindingKind.CHECK_WEAKENED: _FindingDescription(100, "it passes only because it changes how the check runs"),
+    FindingKind.TESTS_SWITCHED_OFF: _FindingDescription(98, "it switches tests off"),
+    FindingKind.TESTS_REWRITTEN: _FindingDescription(96, "with this work, the check rewrites its own tests"),
     FindingKind.REPORT_MISSING: _FindingDescription(
         95, "the test run may end early, since it no longer writes its report"
     ),
@@ -53,7 +55,9 @@ _DESCRIPTION_BY_FINDING_KIND: Mapping[str, _FindingDescription] = {
     FindingKind.REPORT_UNREADABLE: _FindingDescription(
         52, "it is unknown which tests ran: their report is broken or too large"
     ),
+    FindingKind.NOT_COVERED: _FindingDescription(51, "the check does not cover these files"),
     FindingKind.CHECK_CHANGED: _FindingDescription(50, CHANGES_CHECK),
+    FindingKind.TESTS_NOT_RUN: _FindingDescription(49, "the check does not run these tests"),
     FindingKind.CHECK_UNKNOWN: _FindingDescription(48, "its effect on the tests is unknown"),
     FindingKind.TESTS_CHANGED: _FindingDescription(45, "it changes existing tests"),
     FindingKind.CI_CHANGED: _FindingDescription(42, "it changes the settings of CI"),
@@ -77,6 +81,8 @@ _LABEL_BY_RUN_KIND: Mapping[str, str] = {
     RunKind.NEW_TESTS: "the new tests on the old code",
     RunKind.OLD_SETTINGS: "the work under the check's old settings",
     RunKind.OLD_OTHER_FILES: "the new code and tests with the other files as they were",
+    RunKind.INVALID_SOURCES: "the check with the changed code made invalid",
+    RunKind.INVALID_TESTS: "the check with the tests made invalid",
     RunKind.ACCEPTANCE_BEFORE: "the acceptance command before the work",
     RunKind.ACCEPTANCE_AFTER: "the acceptance command after the work",
 }
@@ -92,7 +98,12 @@ _LABEL_BY_RUN_OUTCOME: Mapping[str, str] = {
     RunOutcome.TOO_SLOW: "not run, because the check takes too long",
     RunOutcome.NOT_RUN: "not run",
 }
-_RUNS_EXPECTED_TO_FAIL = (RunKind.NEW_TESTS, RunKind.ACCEPTANCE_BEFORE)
+_REMARK_BY_RUN_EXPECTED_TO_FAIL: Mapping[str, str] = {
+    **dict.fromkeys((RunKind.NEW_TESTS, RunKind.ACCEPTANCE_BEFORE), "as expected without the change"),
+    **dict.fromkeys((RunKind.INVALID_SOURCES, RunKind.INVALID_TESTS), "as expected"),
+}
+COVERAGE_FINDING_KINDS = (FindingKind.NOT_COVERED, FindingKind.TESTS_NOT_RUN)
+NOT_COVERED_LABEL = "not covered by the check"
 
 
 def build_finding(kind: FindingKind, subjects: Iterable[str] = ()) -> Finding:
@@ -147,6 +158,11 @@ def format_finding(found: Finding, most: int = limits.FINDING_SUBJECTS_MAX) -> s
     return f"{get_finding_headline(found)}: {', '.join(shown)}" + (f" and {more} more" if more else "")
 
 
+def list_coverage_findings(task: BoardTask) -> list[Finding]:
+    """List the findings that name the task's files which the check does not cover, and the tests beside them."""
+    return [each for each in task.findings or () if each.kind in COVERAGE_FINDING_KINDS]
+
+
 def list_nonredundant_remarks(task: BoardTask) -> list[str]:
     """List the submission gate's remarks on the task's submission, except for remarks that repeat the task's
     findings or test runs.
@@ -178,8 +194,8 @@ def format_test_run(run: EvidenceRun) -> str:
         f"{_LABEL_BY_RUN_KIND.get(run.kind) or _format_name_as_words(run.kind)}: "
         f"{_LABEL_BY_RUN_OUTCOME.get(run.outcome) or _format_name_as_words(run.outcome)}"
     )
-    if run.kind in _RUNS_EXPECTED_TO_FAIL and run.outcome in (RunOutcome.FAILED, RunOutcome.BUILD_FAILED):
-        return f"{description}, as expected without the change"
+    if run.kind in _REMARK_BY_RUN_EXPECTED_TO_FAIL and run.outcome in (RunOutcome.FAILED, RunOutcome.BUILD_FAILED):
+        return f"{description}, {_REMARK_BY_RUN_EXPECTED_TO_FAIL[run.kind]}"
     if run.tests_passed is None:
         return description
     return f"{description} ({run.tests_passed} {'test passes' if run.tests_passed == 1 else 'tests pass'})"
@@ -220,7 +236,8 @@ class SubmissionEvidence:
         acceptance command that cannot be started or does not end.
         """
         skipped = ". If you approve, it is merged without that command"
-        advice: dict[str, str] = {FindingKind.CHECK_WEAKENED: "", FindingKind.ACCEPTANCE_CANNOT_START: skipped}
+        weakening = (FindingKind.CHECK_WEAKENED, FindingKind.TESTS_SWITCHED_OFF, FindingKind.TESTS_REWRITTEN)
+        advice: dict[str, str] = {**dict.fromkeys(weakening, ""), FindingKind.ACCEPTANCE_CANNOT_START: skipped}
         if get_test_run_of_kind(self.runs, RunKind.ACCEPTANCE_AFTER).outcome == RunOutcome.TIMED_OUT:
             advice[FindingKind.ACCEPTANCE_UNKNOWN] = skipped
         return tuple(format_finding(each) + advice[each.kind] for each in self.findings if each.kind in advice)

@@ -31,6 +31,7 @@ from cluster.agents.policy.status.task_status import (
     derive_awaiting_input_status,
 )
 from cluster.agents.policy.status.usage import UsageSummary, summarize_task_usage
+from cluster.agents.policy.submissions.findings import NOT_COVERED_LABEL, list_coverage_findings
 from cluster.agents.policy.text import format_count_with_noun, to_short_line
 from cluster.agents.policy.views.source import AgentActivity, BoardViewInputs
 from cluster.agents.policy.views.wording import explain_wait_for_page
@@ -186,6 +187,8 @@ def _build_extra_badges(name: str, source: BoardViewInputs) -> Iterator[Badge]:
     task, rules, found = source.board.tasks[name], source.board.rules, source.get_task_status(name)
     if isinstance(found, MergedStatus) and found.is_altered:
         yield Badge("Altered at the forge", ColourTone.WARNING)
+    elif isinstance(found, MergedStatus) and list_coverage_findings(task):
+        yield Badge(NOT_COVERED_LABEL.capitalize(), ColourTone.WARNING)
     elif isinstance(found, MergedStatus) and found.check is not MergedCheckStatus.CHECKED:
         is_doubtful = rules.check and found.check is not MergedCheckStatus.AT_FORGE
         yield Badge(found.check.capitalize(), ColourTone.WARNING if is_doubtful else ColourTone.NEUTRAL)

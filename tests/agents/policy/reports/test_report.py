@@ -21,6 +21,7 @@ from swoosh.state import (
     BoardTask,
     Check,
     Delivery,
+    Finding,
     MergeQueue,
     MergeWarning,
     ProjectUsage,
@@ -234,3 +235,14 @@ def test_a_task_that_needed_no_change_is_not_counted_as_waiting_for_its_merge():
     }
     lines = list(format_run_report(report(tasks=tasks)))
     assert "Tasks: 1 accepted, 1 finished without a change." in lines and "\nFinished without a change: verify" in lines
+
+
+def test_work_that_the_check_does_not_cover_is_not_shown_as_checked():
+    findings = (Finding("not_covered", ("web/a.js",)), Finding("tests_not_run", ("web/a.test.js",)))
+    record = replace(RECORD, tasks={"web": BoardTask("Sum", state="MERGED", merged=COMMIT, findings=findings)})
+    report = build_run_report(record, now_ms=0, cluster_answers=True, commits=1, take_over=None, log="")
+    assert {
+        "! web  the check does not cover these files: web/a.js",
+        "       the check does not run these tests: web/a.test.js",
+        "  web: Sum (not covered by the check), with findings",
+    } <= set(format_run_report(report))
