@@ -12,7 +12,7 @@ changed rule is a new function, such as ``quorum_certificate_v2``, which a new c
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeVar
 
 import msgspec
 
@@ -23,7 +23,14 @@ from swoosh.settings import get_setting_value
 from swoosh.state import REGION_TYPES, ClusterRegions, Identity, Project, ProjectRegions, build_uncreated_project_state
 
 if TYPE_CHECKING:
+    import typing_extensions
+
     from swoosh.chart import Chart, Transition
+
+    # The default keeps a plain `Context` valid. Python's own TypeVar takes one only from 3.13 on.
+    InputsT_co = typing_extensions.TypeVar("InputsT_co", covariant=True, default=Any)
+else:
+    InputsT_co = TypeVar("InputsT_co", covariant=True)
 
 
 class SharedRegistry(NamedTuple):
@@ -55,13 +62,16 @@ class SharedRegistry(NamedTuple):
         return None if held is not None and held.revoked and not held.retired else known
 
 
-class Context(NamedTuple):
+class Context(NamedTuple, Generic[InputsT_co]):
     """Holds everything that a guard or effect may read.
 
     ``inputs`` is the Struct that the chart names for the transition, already converted. ``log_index`` is the log index
     at which the proposal is evaluated. ``stamp_us`` is the leader's time stamp on the entry, which is the only time
     that guards may use. ``voters`` are the principals whose vote signatures were verified before the proposal entered
     the log. ``before`` is the project before the transition, including the ends of its hash chains.
+
+    A rule declares the inputs that it reads, as in ``Context[Reason]``, and ``Context[object]`` if it reads none. If
+    statecharts give it several types, it declares their union or a protocol. A plain ``Context`` is not checked.
     """
 
     project: str
@@ -69,7 +79,7 @@ class Context(NamedTuple):
     registry: SharedRegistry
     transition: Transition
     chart_hash: str
-    inputs: Any
+    inputs: InputsT_co
     signer: str
     principal: str
     hlc: str
@@ -134,6 +144,9 @@ def refused(*reasons: str, facts: tuple[str, ...] = ()) -> Verdict:
 Guard = Callable[[Context], Verdict]
 Effect = Callable[[Context], Mapping[str, Any]]
 Choice = Callable[[Context], str]
+GuardT = TypeVar("GuardT", bound=Guard)
+EffectT = TypeVar("EffectT", bound=Effect)
+ChoiceT = TypeVar("ChoiceT", bound=Choice)
 S = TypeVar("S", bound=msgspec.Struct)
 
 GUARDS: dict[str, Guard] = {}
@@ -142,19 +155,19 @@ CHOICES: dict[str, Choice] = {}
 INPUTS: dict[str, type[msgspec.Struct]] = {}
 
 
-def guard(function: Guard) -> Guard:
+def guard(function: GuardT) -> GuardT:
     """Register a guard under its own name."""
     _register_by_name(GUARDS, function)
     return function
 
 
-def effect(function: Effect) -> Effect:
+def effect(function: EffectT) -> EffectT:
     """Register an effect under its own name. It returns {region attribute: new region value}."""
     _register_by_name(EFFECTS, function)
     return function
 
 
-def choice(function: Choice) -> Choice:
+def choice(function: ChoiceT) -> ChoiceT:
     """Register a pure function that picks a transition's target phase.
 
     The statechart refers to such a function with ``to: {choice: …}``.

@@ -15,6 +15,7 @@ import msgspec
 from swoosh import windows
 from swoosh.catalog import Context, Verdict, guard, passed, refused
 from swoosh.facts import Body, StoredFact
+from swoosh.inputs import Agreement
 from swoosh.proposal import DEFAULT_PROJECT
 from swoosh.state import EnvironmentRegion, Identity, Policy
 
@@ -32,7 +33,7 @@ _ROLES_INCOMPATIBLE_WITH_POLICY = ("node", "provider:")
 
 
 @guard
-def authorised(c: Context) -> Verdict:
+def authorised(c: Context[object]) -> Verdict:
     """Reads the signer's roles in the project; refuses a signer who has none of the roles that may sign the step."""
     lacking = explain_missing_permission(c.transition, c.roles, on_behalf=c.principal != c.signer)
     if lacking is not None:
@@ -82,12 +83,12 @@ def _format_role_list(words: tuple[str, ...]) -> str:
     return ", ".join(words) or "none"
 
 
-def signed_by_operator(c: Context) -> bool:
+def signed_by_operator(c: Context[object]) -> bool:
     """Return whether the signer is an operator who is not signing on behalf of another principal."""
     return c.signer == c.principal and "operator" in c.roles
 
 
-def has_role(c: Context, principal: str, role: str) -> bool:
+def has_role(c: Context[object], principal: str, role: str) -> bool:
     """Return whether the principal has this role in the project and is not revoked."""
     return holds(c.registry.get_active_identity(principal), role, c.project)
 
@@ -99,7 +100,7 @@ def holds(identity: Identity | None, role: str, project: str) -> bool:
     return not identity.projects or project in identity.projects
 
 
-def is_revoked(c: Context, principal: str) -> bool:
+def is_revoked(c: Context[object], principal: str) -> bool:
     """Return whether ``principal`` was registered and then revoked.
 
     A principal that was never registered does not count as revoked, because it may be an agent without a key that a
@@ -113,7 +114,7 @@ def is_revoked(c: Context, principal: str) -> bool:
 
 
 @guard
-def window_open(c: Context) -> Verdict:
+def window_open(c: Context[object]) -> Verdict:
     """Reads the proposal's window_id and the current time window; refuses a step outside a window of its time class."""
     window_class, active = c.transition.window or "", c.regions.execution.active_window_id
     opening = windows.verdict(window_class, c.window_id, active, c.registry, c.now_ms)
@@ -124,7 +125,7 @@ def window_open(c: Context) -> Verdict:
 
 
 @guard
-def not_default(c: Context) -> Verdict:
+def not_default(c: Context[object]) -> Verdict:
     """Reads the project's name; refuses to end the project named "default", which always exists."""
     if c.project == DEFAULT_PROJECT:
         return refused(f"the project {DEFAULT_PROJECT} cannot be ended; pause it instead")
@@ -132,7 +133,7 @@ def not_default(c: Context) -> Verdict:
 
 
 @guard
-def regions_ready(c: Context) -> Verdict:
+def regions_ready(c: Context[object]) -> Verdict:
     """Reads ingestion, council and environment; refuses unless all three are READY and no asset awaits a
     confirmation."""
     r = c.regions
@@ -145,7 +146,7 @@ def regions_ready(c: Context) -> Verdict:
 
 
 @guard
-def hashes_match(c: Context) -> Verdict:
+def hashes_match(c: Context[Agreement]) -> Verdict:
     """Reads the hashes of content, council members and environment in the inputs; refuses unless they are the current
     ones, and council and environment are ready for that content."""
     r, named = c.regions, c.inputs

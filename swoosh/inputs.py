@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from enum import StrEnum
-from typing import Annotated
+from typing import Annotated, Protocol
 
 import msgspec
 from msgspec import Meta
@@ -83,6 +83,20 @@ def check_member(what: str, text: str, kind: type[StrEnum]) -> None:
 
 class Inputs(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Serves as the base class of every transition's inputs."""
+
+
+class HasTask(Protocol):
+    """Stands for any inputs that name a task."""
+
+    @property
+    def task(self) -> str: ...
+
+
+class HasTaskAndCommit(HasTask, Protocol):
+    """Stands for any inputs that name a task and its submitted commit."""
+
+    @property
+    def commit(self) -> str: ...
 
 
 @inputs

@@ -29,7 +29,7 @@ class Configuration(Inputs, frozen=True):
 
 
 @guard
-def chart_matches(c: Context) -> Verdict:
+def chart_matches(c: Context[Configuration]) -> Verdict:
     """Reads the statechart's hash in the inputs; refuses unless it is that of the active statechart."""
     if c.inputs.chart_hash != c.chart_hash:
         return refused(f"the inputs name chart {c.inputs.chart_hash}, but {c.chart_hash} is in force")
@@ -37,13 +37,13 @@ def chart_matches(c: Context) -> Verdict:
 
 
 @effect
-def configure(c: Context) -> Mapping[str, Any]:
+def configure(c: Context[object]) -> Mapping[str, Any]:
     """Record that the project belongs to this cluster."""
     return {"boot": replace(c.regions.boot, node_id=c.registry.cluster_id)}
 
 
 @effect
-def grant_license(c: Context) -> Mapping[str, Any]:
+def grant_license(c: Context[object]) -> Mapping[str, Any]:
     """Record the license fact in two regions: permanently in ``boot``, and in ``license`` until the license is
     renewed.
     """

@@ -15,10 +15,11 @@ from msgspec.structs import replace
 from swoosh import quorum
 from swoosh.catalog import Context, Verdict, effect, guard, passed, refused
 from swoosh.guards import is_revoked
+from swoosh.inputs import Reason
 
 
 @guard
-def elected_council_below_quorum(c: Context) -> Verdict:
+def elected_council_below_quorum(c: Context[object]) -> Verdict:
     """Reads the council and which members are present; refuses while a majority is present, if there are no members,
     or if the cluster formed the council without an election."""
     if c.regions.council.formation is not None:
@@ -36,7 +37,7 @@ def elected_council_below_quorum(c: Context) -> Verdict:
 
 
 @guard
-def quorate_or_formed(c: Context) -> Verdict:
+def quorate_or_formed(c: Context[object]) -> Verdict:
     """Reads the council and which members are present; refuses until a majority is present, unless the cluster formed
     the council without an election."""
     if c.regions.council.formation is not None:
@@ -50,24 +51,24 @@ def quorate_or_formed(c: Context) -> Verdict:
 
 
 @effect
-def enter_recovery(c: Context) -> Mapping[str, Any]:
+def enter_recovery(c: Context[object]) -> Mapping[str, Any]:
     """Record how many members are present, and the time."""
     return {"recovery": replace(c.regions.recovery, reason=_describe_member_presence(c), since_hlc=c.hlc)}
 
 
 @effect
-def leave_recovery(c: Context) -> Mapping[str, Any]:
+def leave_recovery(c: Context[object]) -> Mapping[str, Any]:
     """Record the end of recovery, and the time."""
     return {"recovery": replace(c.regions.recovery, reason="", since_hlc=c.hlc)}
 
 
 @effect
-def record_pause(c: Context) -> Mapping[str, Any]:
+def record_pause(c: Context[Reason]) -> Mapping[str, Any]:
     """Record who has paused or resumed the project, why, and when."""
     return {"pause": replace(c.regions.pause, reason=c.inputs.reason, by=c.signer, since_hlc=c.hlc)}
 
 
-def _list_presence_fact_digests(c: Context) -> tuple[str, ...]:
+def _list_presence_fact_digests(c: Context[object]) -> tuple[str, ...]:
     """Return the digests of the facts that show which council members are present.
 
     Each present member has an unexpired ``agent`` fact. Revoked members are left out.
@@ -78,5 +79,5 @@ def _list_presence_fact_digests(c: Context) -> tuple[str, ...]:
     return tuple(fact.digest for fact in found if fact is not None)
 
 
-def _describe_member_presence(c: Context) -> str:
+def _describe_member_presence(c: Context[object]) -> str:
     return f"{len(_list_presence_fact_digests(c))} of {len(c.regions.council.members)} seated members are present"

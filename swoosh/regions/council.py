@@ -13,8 +13,8 @@ The pinned tools belong to the project's work and not to the members, so an elec
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
-from typing import Annotated, Any, NamedTuple
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Annotated, Any, NamedTuple, Protocol
 
 import msgspec
 from msgspec import UNSET, Meta
@@ -31,6 +31,7 @@ from swoosh.inputs import (
     Count,
     Inputs,
     Principal,
+    RoleName,
     Text,
     Word,
     check_distinct,
@@ -176,8 +177,18 @@ class Tools(Inputs, frozen=True):
 # --- electing ---------------------------------------------------------------------------------------------------------
 
 
+class _AnyProfiles(Protocol):
+    """Stands for ``DescribedProfiles`` and its retired versions."""
+
+    @property
+    def electorate(self) -> Sequence[str]: ...
+
+    @property
+    def threshold(self) -> int: ...
+
+
 @guard
-def electorate_valid(c: Context) -> Verdict:
+def electorate_valid(c: Context[_AnyProfiles]) -> Verdict:
     """Reads the identities and the cluster's size; refuses too few electors, one without the role elector, and a
     threshold that is not a majority of them."""
     electors = tuple(map(normalise, c.inputs.electorate))
@@ -195,7 +206,7 @@ def electorate_valid(c: Context) -> Verdict:
 
 
 @guard
-def role_open(c: Context) -> Verdict:
+def role_open(c: Context[RoleClaim]) -> Verdict:
     """Reads the planned and optional roles and the claims; refuses a role that is not listed, or is claimed already."""
     role, council = c.inputs.role, c.regions.council
     if role not in list_claimable_roles(council):
@@ -207,7 +218,7 @@ def role_open(c: Context) -> Verdict:
 
 
 @guard
-def agent_welcome(c: Context) -> Verdict:
+def agent_welcome(c: Context[RoleClaim]) -> Verdict:
     """Reads the claimant's identity, the claims and the members that were removed; refuses a claimant that is not an
     agent or has another role. If the cluster formed the council, it also refuses a role that was taken from this
     agent."""
@@ -229,7 +240,7 @@ def agent_welcome(c: Context) -> Verdict:
 
 
 @guard
-def claim_owner_or_operator(c: Context) -> Verdict:
+def claim_owner_or_operator(c: Context[RoleName]) -> Verdict:
     """Reads the claim; refuses anyone but the claimant or an operator."""
     role = c.inputs.role
     claim = c.regions.council.claims.get(role)
@@ -243,7 +254,7 @@ def claim_owner_or_operator(c: Context) -> Verdict:
 
 
 @guard
-def quorum_certificate(c: Context) -> Verdict:
+def quorum_certificate(c: Context[QuorumCertificate]) -> Verdict:
     """Reads claims, election, electorate and verified votes; refuses unless a quorum voted for exactly these claims."""
     council, sent, claims = c.regions.council, c.inputs, _get_unrevoked_role_claims(c)
     held = _hash_members(_convert_claims_to_members(claims))
@@ -265,7 +276,7 @@ def quorum_certificate(c: Context) -> Verdict:
 
 
 @effect
-def begin_election_v3(c: Context) -> Mapping[str, Any]:
+def begin_election_v3(c: Context[DescribedProfiles]) -> Mapping[str, Any]:
     """Start a new election of the council with the given roles, electors and threshold.
 
     Agents from which people have taken a role may claim it again, unless a node signs this step by itself. If a node
@@ -286,14 +297,14 @@ def begin_election_v3(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def claim_role(c: Context) -> Mapping[str, Any]:
+def claim_role(c: Context[RoleClaim]) -> Mapping[str, Any]:
     """Record the claim. It holds until the council is certified or the role is released."""
     claims = {**c.regions.council.claims, c.inputs.role: Claim(c.inputs.agent, c.principal)}
     return {"council": replace(c.regions.council, claims=claims)}
 
 
 @effect
-def free_role(c: Context) -> Mapping[str, Any]:
+def free_role(c: Context[RoleName]) -> Mapping[str, Any]:
     """Remove the claim, so that the role is open again.
 
     If an operator takes the role from its claimant, record that removal.
@@ -312,7 +323,7 @@ def free_role(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def seat_members(c: Context) -> Mapping[str, Any]:
+def seat_members(c: Context[QuorumCertificate]) -> Mapping[str, Any]:
     """Make the certified claimants members, and store the votes that counted in the certificate."""
     council, electors = c.regions.council, _list_valid_voters(c)
     members = _convert_claims_to_members(_get_unrevoked_role_claims(c))
@@ -332,8 +343,18 @@ def seat_members(c: Context) -> Mapping[str, Any]:
 # --- tools ------------------------------------------------------------------------------------------------------------
 
 
+class _AnyTools(Protocol):
+    """Stands for ``Tools`` and its retired versions."""
+
+    @property
+    def content_hash(self) -> str: ...
+
+    @property
+    def pins(self) -> dict[str, str]: ...
+
+
 @guard
-def tools_green(c: Context) -> Verdict:
+def tools_green(c: Context[_AnyTools]) -> Verdict:
     """Reads the newest fact about each pinned tool; refuses if a fact is too old, or a tool is unreachable or differs
     from its pin."""
     faults, cited = [], []
@@ -358,7 +379,7 @@ def tools_green(c: Context) -> Verdict:
 
 
 @guard
-def tools_pinned_or_unneeded(c: Context) -> Verdict:
+def tools_pinned_or_unneeded(c: Context[Tools]) -> Verdict:
     """Reads the council's pins, the facts about tools and the signer; refuses to pin no tool if one was reported within
     the last day, unless an operator signs or the council has been ready without tools before."""
     council = c.regions.council
@@ -378,7 +399,7 @@ def tools_pinned_or_unneeded(c: Context) -> Verdict:
 
 
 @effect
-def pin_tools(c: Context) -> Mapping[str, Any]:
+def pin_tools(c: Context[_AnyTools]) -> Mapping[str, Any]:
     """Record the council's tool pins, and the hash of the content that the council is ready for."""
     return {"council": replace(c.regions.council, tool_pins=c.inputs.pins, basis=c.inputs.content_hash)}
 
@@ -387,7 +408,7 @@ def pin_tools(c: Context) -> Mapping[str, Any]:
 
 
 @guard
-def member_named(c: Context) -> Verdict:
+def member_named(c: Context[Ejection]) -> Verdict:
     """Reads the members; refuses a role without a member."""
     seat = next((member for member in c.regions.council.members if member.role == c.inputs.role), None)
     if seat is None:
@@ -395,8 +416,18 @@ def member_named(c: Context) -> Verdict:
     return passed(f"{seat.agent} is seated as {seat.role}")
 
 
+class _HasElection(Protocol):
+    """Stands for any inputs that name the election and the members that their votes are about."""
+
+    @property
+    def election(self) -> int: ...
+
+    @property
+    def member_set_hash(self) -> str: ...
+
+
 @guard
-def operator_or_quorum(c: Context) -> Verdict:
+def operator_or_quorum(c: Context[_HasElection]) -> Verdict:
     """Reads the signer and the votes; refuses unless an operator signs, or a quorum has voted for this step."""
     if signed_by_operator(c):
         return passed("an operator decides")
@@ -413,7 +444,7 @@ def operator_or_quorum(c: Context) -> Verdict:
 
 
 @effect
-def unseat_member_v2(c: Context) -> Mapping[str, Any]:
+def unseat_member_v2(c: Context[Ejection]) -> Mapping[str, Any]:
     """Remove one member from the council, record the removal, and begin a new election.
 
     The other members keep their roles as claims, which the new election must certify again.
@@ -424,7 +455,7 @@ def unseat_member_v2(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def clear_council_v2(c: Context) -> Mapping[str, Any]:
+def clear_council_v2(c: Context[ReelectionCall]) -> Mapping[str, Any]:
     """Remove all members and claims. If the inputs say so, the cluster stops forming the council by itself."""
     council = _begin_next_election(c.regions.council)
     return {"council": replace(council, formation=None) if c.inputs.end_formation else council}
@@ -447,7 +478,7 @@ class BoardChoice(Inputs, frozen=True):
 
 
 @guard
-def board_choice_sound(c: Context) -> Verdict:
+def board_choice_sound(c: Context[BoardChoice]) -> Verdict:
     """Reads the council and the signer; refuses an owner of the brief that is no required role. Only an operator may
     choose or leave the board."""
     sent, council = c.inputs, c.regions.council
@@ -460,7 +491,7 @@ def board_choice_sound(c: Context) -> Verdict:
 
 
 @effect
-def set_board_rule(c: Context) -> Mapping[str, Any]:
+def set_board_rule(c: Context[BoardChoice]) -> Mapping[str, Any]:
     """Record whether the council works on the task board, with the owner of the brief and the time limits.
 
     The tasks of the board stay as they are.
@@ -471,7 +502,7 @@ def set_board_rule(c: Context) -> Mapping[str, Any]:
 
 
 @guard
-def claimant_has_key(c: Context) -> Verdict:
+def claimant_has_key(c: Context[object]) -> Verdict:
     """Reads the council and the signer; refuses an agent without a key of its own if the council works on the board."""
     if c.regions.council.board and c.signer != c.principal:
         return refused("this council works on the board, which needs agents with keys, such as `swoosh agent`")
@@ -479,7 +510,7 @@ def claimant_has_key(c: Context) -> Verdict:
 
 
 @guard
-def seat_vacant(c: Context) -> Verdict:
+def seat_vacant(c: Context[RoleClaim]) -> Verdict:
     """Reads the members and which are present; refuses unless the role is open or its member is absent, the claimant
     has no seat, and the nodes elect this council on the board."""
     council, role = build_board_council(c.regions, c.registry, c.now_ms), c.inputs.role
@@ -498,7 +529,7 @@ def seat_vacant(c: Context) -> Verdict:
 
 
 @effect
-def claim_seat(c: Context) -> Mapping[str, Any]:
+def claim_seat(c: Context[RoleClaim]) -> Mapping[str, Any]:
     """Begin an election in which the signer claims the vacant role, and the other members claim their current roles.
 
     An absent member who is replaced may claim a role again later.
@@ -650,7 +681,7 @@ def _record_removed_members(council: Council, before: Council, taken: tuple[Memb
     return replace(council, removed=removed or UNSET)
 
 
-def _get_unrevoked_role_claims(c: Context) -> dict[str, Claim]:
+def _get_unrevoked_role_claims(c: Context[object]) -> dict[str, Claim]:
     return _drop_revoked_claims(c.regions.council.claims, c.registry.cluster.identities.entries.get)
 
 
@@ -671,15 +702,15 @@ def _hash_members(members: Iterable[Member]) -> str:
     return quorum.member_set_hash((member.role, member.agent, member.principal) for member in members)
 
 
-def _list_valid_voters(c: Context) -> tuple[str, ...]:
+def _list_valid_voters(c: Context[object]) -> tuple[str, ...]:
     """Return the electors of this election whose vote was verified and who may still vote, in sorted order."""
     return tuple(elector for elector in c.regions.council.electorate
                  if elector in c.voters and has_role(c, elector, "elector"))  # fmt: skip
 
 
-def _describe_missing_votes(c: Context, electors: tuple[str, ...]) -> str:
+def _describe_missing_votes(c: Context[object], electors: tuple[str, ...]) -> str:
     return f"{_describe_turnout(c, electors)} have signed; {c.regions.council.threshold} are needed"
 
 
-def _describe_turnout(c: Context, electors: tuple[str, ...]) -> str:
+def _describe_turnout(c: Context[object], electors: tuple[str, ...]) -> str:
     return f"{len(electors)} of {len(c.regions.council.electorate)} electors"

@@ -29,7 +29,7 @@ _NO_CYCLE_REASON = "the project has no cycle on the board; `swoosh projects` sho
 
 
 @guard
-def council_on_board(c: Context) -> Verdict:
+def council_on_board(c: Context[object]) -> Verdict:
     """Reads the council; refuses unless it works on the board."""
     if not c.regions.council.board:
         return refused("the council does not work on the board; an operator chooses that with COUNCIL_BOARD_SET")
@@ -37,7 +37,7 @@ def council_on_board(c: Context) -> Verdict:
 
 
 @guard
-def plan_has_own_tasks(c: Context) -> Verdict:
+def plan_has_own_tasks(c: Context[object]) -> Verdict:
     """Reads the council; refuses if it works on the board, where other steps run the cycle."""
     if c.regions.council.board:
         return refused("the council works on the board; use the steps CYCLE_*, which the current `swoosh helper` takes")
@@ -60,7 +60,7 @@ class CyclePlan(Agreement, frozen=True):
 
 
 @guard
-def setup_passed(c: Context) -> Verdict:
+def setup_passed(c: Context[object]) -> Verdict:
     """Reads the last trial run and the board's setup command; refuses unless that command has passed."""
     council = _describe_board_council(c)
     if council is None or not council.has_passed_trial_run(c.regions.tasks.rules):
@@ -69,7 +69,7 @@ def setup_passed(c: Context) -> Verdict:
 
 
 @guard
-def tasks_plannable(c: Context) -> Verdict:
+def tasks_plannable(c: Context[CyclePlan]) -> Verdict:
     """Reads the board and the members; refuses a plan for another cycle, one with a task that cannot begin, and one
     that has room for a running or submitted task but leaves it out. A plan without tasks only submits late merges."""
     council, tasks, named = _describe_board_council(c), c.regions.tasks.entries, c.inputs.tasks
@@ -92,7 +92,7 @@ def _is_task_claimed_or_submitted(task: BoardTask) -> bool:
 
 
 @effect
-def lock_cycle_plan(c: Context) -> Mapping[str, Any]:
+def lock_cycle_plan(c: Context[CyclePlan]) -> Mapping[str, Any]:
     """Record the cycle's plan, with the hashes of the content, members and environment that it is based on.
 
     Work that the previous cycle has accepted but not submitted becomes part of this cycle.
@@ -114,7 +114,7 @@ def lock_cycle_plan(c: Context) -> Mapping[str, Any]:
 
 
 @guard
-def work_over(c: Context) -> Verdict:
+def work_over(c: Context[object]) -> Verdict:
     """Reads the plan's tasks, the members and the time; refuses before the deadline while a task is running, or an
     available member can claim one."""
     council, tasks = _describe_board_council(c), c.regions.tasks.entries
@@ -130,7 +130,7 @@ def work_over(c: Context) -> Verdict:
 
 
 @effect
-def open_cycle_review(c: Context) -> Mapping[str, Any]:
+def open_cycle_review(c: Context[object]) -> Mapping[str, Any]:
     """Record the window of the review, and its deadline."""
     return {
         "execution": _set_plan_and_active_window(
@@ -160,7 +160,7 @@ class AcceptedWork(Inputs, frozen=True):
 
 
 @guard
-def review_over(c: Context) -> Verdict:
+def review_over(c: Context[object]) -> Verdict:
     """Reads the plan's submissions, the members and the time; refuses before the deadline while available members can
     decide one."""
     council, board = _describe_board_council(c), c.regions.tasks
@@ -172,7 +172,7 @@ def review_over(c: Context) -> Verdict:
 
 
 @guard
-def work_approved(c: Context) -> Verdict:
+def work_approved(c: Context[AcceptedWork]) -> Verdict:
     """Reads the named tasks and their verdicts; refuses a task outside the plan, another commit than the submitted one,
     and a submission that lacks its approvals."""
     council, board = _describe_board_council(c), c.regions.tasks
@@ -191,7 +191,7 @@ def work_approved(c: Context) -> Verdict:
 
 
 @effect
-def accept_cycle_work(c: Context) -> Mapping[str, Any]:
+def accept_cycle_work(c: Context[AcceptedWork]) -> Mapping[str, Any]:
     """Accept the named tasks, which puts them into the merge queue.
 
     The deadline for merging them is as long as the time limit for the review.
@@ -211,7 +211,7 @@ def accept_cycle_work(c: Context) -> Mapping[str, Any]:
 
 
 @guard
-def merges_over(c: Context) -> Verdict:
+def merges_over(c: Context[object]) -> Verdict:
     """Reads the accepted tasks and the time; refuses before the deadline while one is not yet merged, delivered,
     delayed or sent back."""
     council = _describe_board_council(c)
@@ -223,7 +223,7 @@ def merges_over(c: Context) -> Verdict:
 
 
 @guard
-def work_to_submit(c: Context) -> Verdict:
+def work_to_submit(c: Context[object]) -> Verdict:
     """Reads the accepted tasks; refuses unless one was merged or delivered, and no submission names it yet."""
     council = _describe_board_council(c)
     delivered = council.list_work_missing_from_cycle_submission(c.regions.tasks.entries) if council else ()
@@ -233,7 +233,7 @@ def work_to_submit(c: Context) -> Verdict:
 
 
 @guard
-def work_submitted(c: Context) -> Verdict:
+def work_submitted(c: Context[object]) -> Verdict:
     """Reads the accepted tasks; refuses while one was merged or delivered, and no submission names it."""
     council = _describe_board_council(c)
     if delivered := council.list_work_missing_from_cycle_submission(c.regions.tasks.entries) if council else ():
@@ -242,7 +242,7 @@ def work_submitted(c: Context) -> Verdict:
 
 
 @effect
-def submit_cycle_work(c: Context) -> Mapping[str, Any]:
+def submit_cycle_work(c: Context[object]) -> Mapping[str, Any]:
     """Record a submission of the cycle's merged commits and pull requests, including those that no earlier
     submission has named. The hash of this list is the submission's artifact.
     """
@@ -257,7 +257,7 @@ def submit_cycle_work(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def complete_cycle(c: Context) -> Mapping[str, Any]:
+def complete_cycle(c: Context[object]) -> Mapping[str, Any]:
     """End the council's cycle, and record which work it has delivered.
 
     The project's active time window stays the same until work begins in another window.
@@ -271,7 +271,7 @@ def complete_cycle(c: Context) -> Mapping[str, Any]:
 
 
 @guard
-def members_replaced(c: Context) -> Verdict:
+def members_replaced(c: Context[object]) -> Verdict:
     """Reads the plan and the members; refuses unless an election has seated other members than the plan's."""
     council = _describe_board_council(c)
     if council is None or not council.has_new_members:
@@ -280,7 +280,7 @@ def members_replaced(c: Context) -> Verdict:
 
 
 @effect
-def interrupt_cycle(c: Context) -> Mapping[str, Any]:
+def interrupt_cycle(c: Context[object]) -> Mapping[str, Any]:
     """End the council's cycle early. The cycle's tasks keep their claims, work and verdicts."""
     results = record_cycle_result(c.regions, CycleOutcome.INTERRUPTED, c.now_ms)
     return {"execution": replace(c.regions.execution, plan=None), "results": results}
@@ -289,11 +289,11 @@ def interrupt_cycle(c: Context) -> Mapping[str, Any]:
 # --- shared -----------------------------------------------------------------------------------------------------------
 
 
-def _describe_board_council(c: Context) -> BoardCouncil | None:
+def _describe_board_council(c: Context[object]) -> BoardCouncil | None:
     return build_board_council(c.regions, c.registry, c.now_ms)
 
 
-def _may_agents_start_attempts(c: Context) -> bool:
+def _may_agents_start_attempts(c: Context[object]) -> bool:
     board = c.regions.tasks
     return not (board.rules.paused or budgets.day_spent(board.rules, board.usage, c.now_ms))
 
@@ -313,7 +313,7 @@ def _require_no_tasks_left_or_deadline_past(council: BoardCouncil, left: Sequenc
     )
 
 
-def _set_plan_and_active_window(c: Context, plan: Plan) -> Execution:
+def _set_plan_and_active_window(c: Context[object], plan: Plan) -> Execution:
     """Return a copy of the region ``execution`` that has ``plan`` as its plan.
 
     The time window named in the proposal becomes its active window.
@@ -322,17 +322,17 @@ def _set_plan_and_active_window(c: Context, plan: Plan) -> Execution:
     return replace(c.regions.execution, plan=plan, active_window_id=c.window_id, beat_index=beat)
 
 
-def _get_council_board_settings(c: Context) -> BoardRule:
+def _get_council_board_settings(c: Context[object]) -> BoardRule:
     assert c.regions.council.board, "council_on_board has seen it"
     return c.regions.council.board
 
 
-def _get_locked_plan(c: Context) -> Plan:
+def _get_locked_plan(c: Context[object]) -> Plan:
     assert c.regions.execution.plan is not None, "WORK, REVIEW and REVERB have a plan"
     return c.regions.execution.plan
 
 
-def _get_board_plan(c: Context) -> BoardPlan:
+def _get_board_plan(c: Context[object]) -> BoardPlan:
     planned = _get_locked_plan(c).board
     assert planned, "a council cannot choose or leave the board while a plan is locked"
     return planned

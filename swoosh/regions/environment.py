@@ -27,7 +27,7 @@ from swoosh import facts, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import find_pending_asset, said, signed_by_operator
 from swoosh.hashing import digest
-from swoosh.inputs import Count, Inputs, OptionalText, Word, check_distinct, check_hashes, check_names
+from swoosh.inputs import Content, Count, Inputs, OptionalText, Reason, Word, check_distinct, check_hashes, check_names
 from swoosh.merkle import MerkleMap
 from swoosh.state import Asset, Trial
 
@@ -126,7 +126,7 @@ class TrialReport(Inputs, frozen=True):
 
 
 @guard
-def setup_current(c: Context) -> Verdict:
+def setup_current(c: Context[TrialReport]) -> Verdict:
     """Reads the board's rules; refuses the trial run of another setup command than theirs."""
     if c.inputs.setup != (c.regions.tasks.rules.setup or ""):
         return refused("the board has another setup command by now; try that one")
@@ -134,14 +134,14 @@ def setup_current(c: Context) -> Verdict:
 
 
 @effect
-def record_trial(c: Context) -> Mapping[str, Any]:
+def record_trial(c: Context[TrialReport]) -> Mapping[str, Any]:
     """Record the trial run of the setup command, with the hash of the content version that is pinned now."""
     sent, content = c.inputs, c.regions.ingestion.content_hash
     return _replace_environment_fields(c, trial=Trial(sent.setup, sent.passed, content, c.now_ms, sent.output))
 
 
 @guard
-def capacity_available(c: Context) -> Verdict:
+def capacity_available(c: Context[Allocation]) -> Verdict:
     """Reads the capacity fact and the project's quota; refuses more than is free or allowed."""
     wanted, quota = sum(asset.units for asset in c.inputs.assets), c.registry.setting("project_quota_units")
     fact = c.fresh("capacity", DEFAULT_CAPACITY_POOL)
@@ -159,7 +159,7 @@ def capacity_available(c: Context) -> Verdict:
 
 
 @guard
-def saga_step_next(c: Context) -> Verdict:
+def saga_step_next(c: Context[AssetStep | AssetReceipt]) -> Verdict:
     """Reads the assets; refuses a step that is not the named asset's next one, and any step while another request
     awaits its confirmation."""
     step, name, assets = _SAGA_STEPS_BY_TRANSITION[c.transition.name], c.inputs.asset, c.regions.environment.assets
@@ -179,7 +179,7 @@ def saga_step_next(c: Context) -> Verdict:
 
 
 @guard
-def all_assets_present(c: Context) -> Verdict:
+def all_assets_present(c: Context[object]) -> Verdict:
     """Reads the assets; refuses unless there is at least one, and all are CONFIRMED."""
     if not c.regions.environment.assets:
         return refused("the project has no assets; allocate them first")
@@ -187,13 +187,13 @@ def all_assets_present(c: Context) -> Verdict:
 
 
 @guard
-def all_assets_reverted(c: Context) -> Verdict:
+def all_assets_reverted(c: Context[object]) -> Verdict:
     """Reads the assets; refuses while an asset that was requested is not yet REVERTED."""
     return _require_asset_states(c, ("REVERTED", "ALLOCATED"))
 
 
 @guard
-def in_service_or_operator(c: Context) -> Verdict:
+def in_service_or_operator(c: Context[object]) -> Verdict:
     """Reads the environment and the signer; refuses if an operator took the environment out of service, unless an
     operator signs."""
     held = c.regions.environment
@@ -208,7 +208,7 @@ def in_service_or_operator(c: Context) -> Verdict:
 
 
 @guard
-def unhealthy_or_operator(c: Context) -> Verdict:
+def unhealthy_or_operator(c: Context[object]) -> Verdict:
     """Reads the health fact and the signer; refuses if an operator has already taken the environment out of service.
     Other signers than operators are also refused unless it is in service and reported as unhealthy."""
     environment = c.regions.environment
@@ -230,7 +230,7 @@ def unhealthy_or_operator(c: Context) -> Verdict:
 
 
 @guard
-def no_fault_reported(c: Context) -> Verdict:
+def no_fault_reported(c: Context[object]) -> Verdict:
     """Reads the health fact; refuses unless it is fresh and green. A project without assets needs no health fact."""
     fact = c.fresh("health", c.project)
     if fact is None:
@@ -246,7 +246,7 @@ def no_fault_reported(c: Context) -> Verdict:
 
 
 @guard
-def assets_present_or_unneeded_v2(c: Context) -> Verdict:
+def assets_present_or_unneeded_v2(c: Context[object]) -> Verdict:
     """Reads the assets, the capacity facts and the signer; refuses unless all assets are CONFIRMED. A project without
     assets is refused only if an outside system has offered capacity within the last day, and no operator signs."""
     environment, capacity = c.regions.environment, c.registry.get_newest_fact("capacity", DEFAULT_CAPACITY_POOL)
@@ -262,7 +262,7 @@ def assets_present_or_unneeded_v2(c: Context) -> Verdict:
 
 
 @effect
-def allocate(c: Context) -> Mapping[str, Any]:
+def allocate(c: Context[Allocation]) -> Mapping[str, Any]:
     """Record the planned assets. Nothing is requested yet."""
     held = c.regions.environment
     assets = MerkleMap({asset.name: Asset("ALLOCATED", asset.kind, asset.units) for asset in c.inputs.assets})
@@ -272,23 +272,23 @@ def allocate(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def saga_step(c: Context) -> Mapping[str, Any]:
+def saga_step(c: Context[AssetStep | AssetReceipt]) -> Mapping[str, Any]:
     """Move the asset to the step's state. Store the name and log index of a request, or the receipt of an answer."""
     step, assets, sent = _SAGA_STEPS_BY_TRANSITION[c.transition.name], c.regions.environment.assets, c.inputs
-    news = {"effect": sent.effect, "index": c.log_index} if step.requests else {"receipt": sent.receipt}
+    news = {"effect": sent.effect, "index": c.log_index} if isinstance(sent, AssetStep) else {"receipt": sent.receipt}
     return _replace_environment_fields(
         c, assets=assets.set(sent.asset, replace(assets[sent.asset], state=step.target, **news))
     )
 
 
 @effect
-def record_environment(c: Context) -> Mapping[str, Any]:
+def record_environment(c: Context[EnvironmentBuilt]) -> Mapping[str, Any]:
     """Record the hash of the environment that was built."""
     return _replace_environment_fields(c, environment_hash=c.inputs.environment_hash)
 
 
 @effect
-def return_to_service(c: Context) -> Mapping[str, Any]:
+def return_to_service(c: Context[Content]) -> Mapping[str, Any]:
     """Record that the environment is healthy for the given content, even if an operator had taken it out of service.
 
     An environment without assets also gets its hash here.
@@ -299,7 +299,7 @@ def return_to_service(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def take_out_of_service(c: Context) -> Mapping[str, Any]:
+def take_out_of_service(c: Context[Reason]) -> Mapping[str, Any]:
     """Record why the environment is out of service, and which operator signed, if any.
 
     The environment then no longer counts as healthy for any content version.
@@ -309,7 +309,7 @@ def take_out_of_service(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def remove_environment(c: Context) -> Mapping[str, Any]:
+def remove_environment(c: Context[Reason]) -> Mapping[str, Any]:
     """Remove all assets of the environment, and forget that an operator has taken it out of service.
 
     The reason is kept until the next allocation.
@@ -319,7 +319,7 @@ def remove_environment(c: Context) -> Mapping[str, Any]:
     )
 
 
-def _require_matching_receipt(c: Context, asset: Asset) -> Verdict:
+def _require_matching_receipt(c: Context[AssetStep | AssetReceipt], asset: Asset) -> Verdict:
     """Return a passing verdict if the receipt in the inputs is for the effect that was requested for ``asset``, and
     otherwise a refusal.
     """
@@ -328,7 +328,7 @@ def _require_matching_receipt(c: Context, asset: Asset) -> Verdict:
     return passed(f"the receiver answered effect {asset.effect}")
 
 
-def _require_asset_states(c: Context, states: tuple[str, ...]) -> Verdict:
+def _require_asset_states(c: Context[object], states: tuple[str, ...]) -> Verdict:
     """Return a passing verdict if every asset of the environment is in one of ``states``, and otherwise a refusal."""
     assets = c.regions.environment.assets
     others = sorted(name for name, asset in assets.items() if asset.state not in states)
@@ -338,5 +338,5 @@ def _require_asset_states(c: Context, states: tuple[str, ...]) -> Verdict:
     return passed(f"{len(assets)} assets are {' or '.join(states)}")
 
 
-def _replace_environment_fields(c: Context, **changes: Any) -> Mapping[str, Any]:
+def _replace_environment_fields(c: Context[object], **changes: Any) -> Mapping[str, Any]:
     return {"environment": replace(c.regions.environment, **changes)}

@@ -26,8 +26,10 @@ from swoosh.inputs import (
     Address,
     Agreement,
     Count,
+    HasTask,
     Inputs,
     OptionalText,
+    TaskName,
     Text,
     check_distinct,
     check_hashes,
@@ -109,7 +111,7 @@ class Artifacts(Inputs, frozen=True):
 
 
 @guard
-def pins_hold(c: Context) -> Verdict:
+def pins_hold(c: Context[object]) -> Verdict:
     """Reads the plan; refuses if the content, the council's members or the environment have changed since the plan was
     locked."""
     r, plan = c.regions, c.regions.execution.plan
@@ -128,13 +130,13 @@ def pins_hold(c: Context) -> Verdict:
 
 
 @effect
-def begin_execution(c: Context) -> Mapping[str, Any]:
+def begin_execution(c: Context[object]) -> Mapping[str, Any]:
     """Record the time window in which the project's execution begins."""
     return {"execution": _set_active_window(c)}
 
 
 @effect
-def lock_plan_v2(c: Context) -> Mapping[str, Any]:
+def lock_plan_v2(c: Context[PlanLock]) -> Mapping[str, Any]:
     """Record the plan, with the hashes of the content, members and environment that it is based on, and open all
     its tasks. If a finished task of an earlier plan has the same id as a new task, rename the finished task to
     ID@CYCLE.
@@ -170,7 +172,7 @@ def _rename_clashing_finished_tasks(results: CouncilResultsRegion, tasks: Merkle
     return replace(results, entries=entries)
 
 
-def _move_finished_tasks_to_results(c: Context, *, delivered: bool) -> CouncilResultsRegion:
+def _move_finished_tasks_to_results(c: Context[object], *, delivered: bool) -> CouncilResultsRegion:
     """Add the finished tasks of a council's plan to the region ``results`` when the plan ends, and return that region.
 
     ``delivered`` says whether the plan was delivered or dropped.
@@ -188,7 +190,7 @@ def _move_finished_tasks_to_results(c: Context, *, delivered: bool) -> CouncilRe
 
 
 @effect
-def drop_plan_v2(c: Context) -> Mapping[str, Any]:
+def drop_plan_v2(c: Context[object]) -> Mapping[str, Any]:
     """Remove the plan and its unfinished tasks. Finished tasks, tasks of the board and earlier submissions stay."""
     execution = replace(c.regions.execution, plan=None, tasks=MerkleMap())
     if c.regions.council.board:
@@ -200,7 +202,7 @@ def drop_plan_v2(c: Context) -> Mapping[str, Any]:
 
 
 @guard
-def task_open(c: Context) -> Verdict:
+def task_open(c: Context[TaskName]) -> Verdict:
     """Reads the task; refuses one that is unknown, claimed or done."""
     task = _find_plan_task(c, c.inputs.task)
     if task is None:
@@ -211,7 +213,7 @@ def task_open(c: Context) -> Verdict:
 
 
 @guard
-def agent_seated(c: Context) -> Verdict:
+def agent_seated(c: Context[object]) -> Verdict:
     """Reads the members; refuses a signer that is not a member of the council."""
     role = _get_roles_by_principal(c).get(c.principal)
     if role is None:
@@ -220,7 +222,7 @@ def agent_seated(c: Context) -> Verdict:
 
 
 @guard
-def task_owner(c: Context) -> Verdict:
+def task_owner(c: Context[HasTask]) -> Verdict:
     """Reads the task; refuses anyone but its owner. After the claim expires, the owner may still finish the task until
     it is released."""
     task = _find_plan_task(c, c.inputs.task)
@@ -232,7 +234,7 @@ def task_owner(c: Context) -> Verdict:
 
 
 @guard
-def task_owner_expired_or_operator(c: Context) -> Verdict:
+def task_owner_expired_or_operator(c: Context[TaskName]) -> Verdict:
     """Reads the claim and the time; refuses unless the owner or an operator signs, or the claim has expired."""
     task = _find_plan_task(c, c.inputs.task)
     if task is None:
@@ -252,7 +254,7 @@ def task_owner_expired_or_operator(c: Context) -> Verdict:
 
 
 @guard
-def task_owned_last(c: Context) -> Verdict:
+def task_owned_last(c: Context[DescribedResult]) -> Verdict:
     """Reads the task; refuses unless it is open, and the claim that was released last was that of this member."""
     name, task = c.inputs.task, _find_plan_task(c, c.inputs.task)
     if task is None:
@@ -263,7 +265,7 @@ def task_owned_last(c: Context) -> Verdict:
 
 
 @effect
-def claim_task_v2(c: Context) -> Mapping[str, Any]:
+def claim_task_v2(c: Context[TaskName]) -> Mapping[str, Any]:
     """Record the member's claim to the task, which expires after the plan's time limit for claims.
 
     A late result from the task's previous owner no longer counts.
@@ -281,16 +283,16 @@ def claim_task_v2(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def complete_task_v3(c: Context) -> Mapping[str, Any]:
+def complete_task_v3(c: Context[DescribedResult]) -> Mapping[str, Any]:
     """Record that the task is done, with its evidence and the text of its result. Verdicts that were given while it had
     no result are removed."""
     done = {"state": "DONE", "owner": c.principal, "last_owner": UNSET, "expires_beat": 0, "expires_ms": 0}
-    result = {"evidence": c.inputs.evidence, "result": c.inputs.result or UNSET, "verdicts": {}}
+    result: dict[str, object] = {"evidence": c.inputs.evidence, "result": c.inputs.result or UNSET, "verdicts": {}}
     return {"execution": _replace_task_fields(c.regions.execution, c.inputs.task, {**done, **result})}
 
 
 @effect
-def release_task_v2(c: Context) -> Mapping[str, Any]:
+def release_task_v2(c: Context[TaskName]) -> Mapping[str, Any]:
     """Reopen the task, and record its last owner, because a late result from that owner may still count."""
     execution, name = c.regions.execution, c.inputs.task
     task = execution.tasks[name]
@@ -305,7 +307,7 @@ def release_task_v2(c: Context) -> Mapping[str, Any]:
 
 
 @guard
-def tasks_done_or_deadline(c: Context) -> Verdict:
+def tasks_done_or_deadline(c: Context[object]) -> Verdict:
     """Reads the tasks and the time; refuses while tasks are unfinished and the plan's deadline has not passed."""
     held = c.regions.execution
     undone = sorted(name for name, task in held.tasks.items() if task.state != "DONE")
@@ -320,7 +322,7 @@ def tasks_done_or_deadline(c: Context) -> Verdict:
 
 
 @guard
-def tasks_named(c: Context) -> Verdict:
+def tasks_named(c: Context[Approval]) -> Verdict:
     """Reads the tasks; refuses a verdict on an unknown task, and approval of one that is not done."""
     faults = []
     for name in c.inputs.tasks:
@@ -333,7 +335,7 @@ def tasks_named(c: Context) -> Verdict:
 
 
 @guard
-def not_own_work(c: Context) -> Verdict:
+def not_own_work(c: Context[Approval]) -> Verdict:
     """Reads the owners of the named tasks; refuses a verdict on the signer's own task."""
     named = ((name, _find_plan_task(c, name)) for name in c.inputs.tasks)
     own = [name for name, task in named if task is not None and task.owner == c.principal]
@@ -343,19 +345,19 @@ def not_own_work(c: Context) -> Verdict:
 
 
 @effect
-def open_review(c: Context) -> Mapping[str, Any]:
+def open_review(c: Context[object]) -> Mapping[str, Any]:
     """Record the window of the review."""
     return {"execution": _set_active_window(c)}
 
 
 @effect
-def accept_work(c: Context) -> Mapping[str, Any]:
+def accept_work(c: Context[object]) -> Mapping[str, Any]:
     """Record the beat at which the work was accepted."""
     return {"execution": _set_active_window(c)}
 
 
 @guard
-def reviewer_v3(c: Context) -> Verdict:
+def reviewer_v3(c: Context[object]) -> Verdict:
     """Reads the members whose keys are not revoked; refuses unless one of them or an operator signs."""
     if signed_by_operator(c):
         return passed("an operator judges, whose verdict decides alone")
@@ -366,7 +368,7 @@ def reviewer_v3(c: Context) -> Verdict:
 
 
 @guard
-def rejections_threshold_v3(c: Context) -> Verdict:
+def rejections_threshold_v3(c: Context[object]) -> Verdict:
     """Reads the verdicts and the settings approval_threshold and council_review; refuses unless an operator or enough
     members have rejected a task. If reviews are optional, an unfinished task counts as rejected."""
     review, tasks = _build_council_review(c), c.regions.execution.tasks
@@ -380,7 +382,7 @@ def rejections_threshold_v3(c: Context) -> Verdict:
 
 
 @guard
-def approvals_threshold_v3(c: Context) -> Verdict:
+def approvals_threshold_v3(c: Context[object]) -> Verdict:
     """Reads the verdicts and the settings approval_threshold and council_review; refuses unless an operator or enough
     members have approved each task. If reviews are optional, a finished task that nobody has rejected passes too."""
     review, tasks = _build_council_review(c), c.regions.execution.tasks
@@ -396,7 +398,7 @@ def approvals_threshold_v3(c: Context) -> Verdict:
 
 
 @effect
-def record_approval_v2(c: Context) -> Mapping[str, Any]:
+def record_approval_v2(c: Context[Approval]) -> Mapping[str, Any]:
     """Record the reviewer's latest verdict on each named task.
 
     An operator's verdict replaces the earlier verdicts of all operators.
@@ -419,7 +421,7 @@ def record_approval_v2(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def reopen_rejected_v3(c: Context) -> Mapping[str, Any]:
+def reopen_rejected_v3(c: Context[object]) -> Mapping[str, Any]:
     """Reopen the rejected tasks, and keep the reasons for their rejection.
 
     If a rejected task was still claimed, its owner may still send a late result.
@@ -443,7 +445,7 @@ def reopen_rejected_v3(c: Context) -> Mapping[str, Any]:
     return {"execution": replace(execution, tasks=execution.tasks.update(changed))}
 
 
-def _build_council_review(c: Context) -> CouncilReview:
+def _build_council_review(c: Context[object]) -> CouncilReview:
     return CouncilReview(c.project, c.regions, c.registry)
 
 
@@ -451,7 +453,7 @@ def _build_council_review(c: Context) -> CouncilReview:
 
 
 @guard
-def artifact_hashes(c: Context) -> Verdict:
+def artifact_hashes(c: Context[Artifacts]) -> Verdict:
     """Reads the plan and its submissions; refuses artifacts of another plan, or a submission without a new artifact."""
     held = c.regions.execution
     if held.plan is None or c.inputs.plan_hash != held.plan.plan_hash:
@@ -465,14 +467,14 @@ def artifact_hashes(c: Context) -> Verdict:
 
 
 @guard
-def new_window(c: Context) -> Verdict:
+def new_window(c: Context[object]) -> Verdict:
     """Reads the current time window; refuses if it is unknown, or if it is the one in which the project last worked."""
     opening = windows.check_window_is_new(c.window_id, c.regions.execution.active_window_id, c.registry, c.now_ms)
     return Verdict(opening.ok, (opening.reason,), opening.facts)
 
 
 @effect
-def record_submission(c: Context) -> Mapping[str, Any]:
+def record_submission(c: Context[Artifacts]) -> Mapping[str, Any]:
     """Record the artifacts, the plan and the window of the submission."""
     held = _set_active_window(c)
     submitted = SlurpSubmission(c.inputs.plan_hash, held.active_window_id, c.inputs.artifacts, c.principal)
@@ -480,7 +482,7 @@ def record_submission(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def next_window_v2(c: Context) -> Mapping[str, Any]:
+def next_window_v2(c: Context[object]) -> Mapping[str, Any]:
     """End the council's cycle, and move its finished tasks to the region ``results``.
 
     The project's active time window stays the same until work begins in another window.
@@ -495,7 +497,7 @@ def next_window_v2(c: Context) -> Mapping[str, Any]:
 # --- shared -----------------------------------------------------------------------------------------------------------
 
 
-def _set_active_window(c: Context) -> Execution:
+def _set_active_window(c: Context[object]) -> Execution:
     """Return a copy of the region ``execution`` whose active time window is the one named in the proposal.
 
     The guard window_open has already checked that window.
@@ -522,7 +524,7 @@ def _build_reopened_task_fields(task: Task) -> dict[str, Any]:
     }
 
 
-def _find_plan_task(c: Context, name: str) -> Task | None:
+def _find_plan_task(c: Context[object], name: str) -> Task | None:
     return c.regions.execution.tasks.get(name)
 
 
@@ -538,7 +540,7 @@ def _is_submission_in_current_cycle(submission: SlurpSubmission, held: Execution
     return submission.plan_hash == plan_hash and submission.window_id == held.active_window_id
 
 
-def _get_roles_by_principal(c: Context) -> dict[str, str]:
+def _get_roles_by_principal(c: Context[object]) -> dict[str, str]:
     """Return the role of each member, by its principal."""
     return {member.principal: member.role for member in c.regions.council.members}
 
@@ -548,7 +550,7 @@ def _compute_deadline(start: int, span: int) -> int:
     return min(start + span, limits.INTEGER_MAX) if span else 0
 
 
-def _is_deadline_past(c: Context, beat: int, ms: int) -> bool:
+def _is_deadline_past(c: Context[object], beat: int, ms: int) -> bool:
     return (0 < beat <= windows.beat_index(c.registry)) or (0 < ms <= c.now_ms)
 
 

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from swoosh import facts, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import is_blocking_severity, is_finding_released_or_allowed, said
-from swoosh.inputs import Address, Inputs, Text, Word, check_names
+from swoosh.inputs import Address, Content, Inputs, Reason, Text, Word, check_names
 from swoosh.state import ContentVersion, IngestionRegion
 
 SourceList = Annotated[tuple[Address, ...], Meta(max_length=limits.SOURCES_MAX)]
@@ -49,7 +49,7 @@ class Validation(Inputs, frozen=True):
 
 
 @guard
-def content_clear(c: Context) -> Verdict:
+def content_clear(c: Context[object]) -> Verdict:
     """Reads the policy finding about the fetched content; refuses if it is severe enough for a quarantine, unless a
     person has released it."""
     candidate = c.regions.ingestion.candidate
@@ -66,7 +66,7 @@ def content_clear(c: Context) -> Verdict:
 
 
 @guard
-def content_hash_matches(c: Context) -> Verdict:
+def content_hash_matches(c: Context[Content]) -> Verdict:
     """Reads the candidate and the inputs; refuses an index of any content except the fetched one."""
     fetched, indexed = c.regions.ingestion.candidate, c.inputs.content_hash
     if indexed != fetched:
@@ -75,7 +75,7 @@ def content_hash_matches(c: Context) -> Verdict:
 
 
 @guard
-def previous_version_exists(c: Context) -> Verdict:
+def previous_version_exists(c: Context[object]) -> Verdict:
     """Reads the versions of the content; refuses if there is no earlier version to return to."""
     ingestion = c.regions.ingestion
     target = _find_rollback_version(ingestion)
@@ -86,25 +86,25 @@ def previous_version_exists(c: Context) -> Verdict:
 
 
 @effect
-def resolve_sources(c: Context) -> Mapping[str, Any]:
+def resolve_sources(c: Context[Sources]) -> Mapping[str, Any]:
     """Record the source set, sorted and without duplicates."""
     return _replace_ingestion_fields(c, source_set=_sort_distinct(c.inputs.sources), last_error="")
 
 
 @effect
-def record_candidate(c: Context) -> Mapping[str, Any]:
+def record_candidate(c: Context[Content]) -> Mapping[str, Any]:
     """Record the hash of the fetched content as the candidate for the next content version."""
     return _replace_ingestion_fields(c, candidate=c.inputs.content_hash, validation={})
 
 
 @effect
-def record_validation(c: Context) -> Mapping[str, Any]:
+def record_validation(c: Context[Validation]) -> Mapping[str, Any]:
     """Record the result of each check of the fetched content."""
     return _replace_ingestion_fields(c, validation=c.inputs.outcomes)
 
 
 @effect
-def pin_version(c: Context) -> Mapping[str, Any]:
+def pin_version(c: Context[object]) -> Mapping[str, Any]:
     """Make the fetched and indexed content the project's pinned version, under a new version number that is never
     used again.
     """
@@ -121,7 +121,7 @@ def pin_version(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def record_failure(c: Context) -> Mapping[str, Any]:
+def record_failure(c: Context[Reason]) -> Mapping[str, Any]:
     """Record why the ingestion failed, and discard the content that it had fetched. The pinned content version
     stays.
     """
@@ -129,14 +129,14 @@ def record_failure(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def request_reindex(c: Context) -> Mapping[str, Any]:
+def request_reindex(c: Context[Reindex]) -> Mapping[str, Any]:
     """Begin the ingestion of a new content version. Replace the project's sources if the inputs name any."""
     sources = _sort_distinct(c.inputs.sources) or c.regions.ingestion.source_set
     return _replace_ingestion_fields(c, source_set=sources, candidate="", validation={}, last_error="")
 
 
 @effect
-def roll_back_index(c: Context) -> Mapping[str, Any]:
+def roll_back_index(c: Context[Reason]) -> Mapping[str, Any]:
     """Pin the earlier content version again, and discard any fetched content that was not pinned yet."""
     held = c.regions.ingestion
     target = _find_rollback_version(held)
@@ -169,5 +169,5 @@ def _sort_distinct(addresses: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(sorted(set(addresses)))
 
 
-def _replace_ingestion_fields(c: Context, **changes: Any) -> Mapping[str, Any]:
+def _replace_ingestion_fields(c: Context[object], **changes: Any) -> Mapping[str, Any]:
     return {"ingestion": replace(c.regions.ingestion, **changes)}

@@ -11,7 +11,7 @@ that key. It never has the role admin.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Annotated, Any
+from typing import Annotated, Any, Protocol
 
 from msgspec import Meta
 from msgspec.structs import replace
@@ -69,8 +69,15 @@ class AgentKey(Inputs, frozen=True):
         check_names("name", self.name)
 
 
+class _HasPrincipal(Protocol):
+    """Stands for any inputs that name a key."""
+
+    @property
+    def principal(self) -> str: ...
+
+
 @guard
-def key_new(c: Context) -> Verdict:
+def key_new(c: Context[_HasPrincipal]) -> Verdict:
     """Reads the identities; refuses a malformed key, a key that was registered before, and any key once the limit on
     identities is reached."""
     entries = _get_identities(c)
@@ -86,7 +93,7 @@ def key_new(c: Context) -> Verdict:
 
 
 @guard
-def name_free(c: Context) -> Verdict:
+def name_free(c: Context[Invitation]) -> Verdict:
     """Reads the identities; refuses a name that is in use. Revoked keys and invitations do not count."""
     name = c.inputs.name
     if any(held.name == name and not held.revoked and not held.expires_ms for _, held in _get_identities(c).entries()):
@@ -95,7 +102,7 @@ def name_free(c: Context) -> Verdict:
 
 
 @guard
-def invitation_open(c: Context) -> Verdict:
+def invitation_open(c: Context[object]) -> Verdict:
     """Reads the signer's identity and the time; refuses an invitation that was used or has expired."""
     held = _get_identities(c).get(c.signer)
     if held is None or not held.expires_ms:
@@ -111,7 +118,7 @@ def invitation_open(c: Context) -> Verdict:
 
 
 @guard
-def agent_fits(c: Context) -> Verdict:
+def agent_fits(c: Context[AgentKey]) -> Verdict:
     """Reads the identities; refuses a name that is too long, and a signer that has reached its limit of agents."""
     held = _get_identities(c).get(c.signer)
     if held is None or not held.registered_by:
@@ -125,7 +132,7 @@ def agent_fits(c: Context) -> Verdict:
 
 
 @effect
-def issue_invitation(c: Context) -> Mapping[str, Any]:
+def issue_invitation(c: Context[Invitation]) -> Mapping[str, Any]:
     """Register the invitation, and revoke any unused invitations for the same name."""
     sent = c.inputs
     new = replace(
@@ -140,7 +147,7 @@ def issue_invitation(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def accept_invitation(c: Context) -> Mapping[str, Any]:
+def accept_invitation(c: Context[InvitedKey]) -> Mapping[str, Any]:
     """Register the joining key with the name, roles and projects that the invitation grants, and mark the
     invitation as used.
     """
@@ -150,14 +157,14 @@ def accept_invitation(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def register_agent(c: Context) -> Mapping[str, Any]:
+def register_agent(c: Context[AgentKey]) -> Mapping[str, Any]:
     """Register the key as an agent of the signer, in the signer's project."""
     agent = delegation.build_agent_identity(_get_identities(c)[c.signer], c.inputs.name)
     return _store_identities(c, {principal.normalise(c.inputs.principal): replace(agent, registered_by=c.signer)})
 
 
 @effect
-def revoke_identity_v2(c: Context) -> Mapping[str, Any]:
+def revoke_identity_v2(c: Context[_HasPrincipal]) -> Mapping[str, Any]:
     """Mark the key as revoked.
 
     Also revoke the keys that it has registered as an invitation or as an invited key, and their agents.
@@ -175,10 +182,10 @@ def _list_keys_registered_by(entries: MerkleMap[Identity], key: str) -> Iterator
     return (other for other, held in entries.entries() if held.registered_by == key)
 
 
-def _get_identities(c: Context) -> MerkleMap[Identity]:
+def _get_identities(c: Context[object]) -> MerkleMap[Identity]:
     return c.registry.cluster.identities.entries
 
 
-def _store_identities(c: Context, changed: Mapping[str, Identity]) -> Mapping[str, Any]:
+def _store_identities(c: Context[object], changed: Mapping[str, Identity]) -> Mapping[str, Any]:
     held = c.registry.cluster.identities
     return {"identities": replace(held, entries=held.entries.update(changed.items()))}

@@ -23,7 +23,7 @@ _DENIED_STATUSES = ("denied", "suspended")
 
 
 @guard
-def license_active(c: Context) -> Verdict:
+def license_active(c: Context[object]) -> Verdict:
     """Reads the license fact; refuses unless it is fresh, says active, and its valid_until is in the future."""
     fact = _get_license_fact(c)
     if fact is None:
@@ -36,7 +36,7 @@ def license_active(c: Context) -> Verdict:
 
 
 @guard
-def license_newer(c: Context) -> Verdict:
+def license_newer(c: Context[object]) -> Verdict:
     """Reads the license fact; refuses if the project already runs under this license."""
     fact = _get_license_fact(c)
     if fact is None or fact.digest == c.regions.license.fact_digest:
@@ -45,7 +45,7 @@ def license_newer(c: Context) -> Verdict:
 
 
 @guard
-def license_denied(c: Context) -> Verdict:
+def license_denied(c: Context[object]) -> Verdict:
     """Reads the license fact; refuses unless it says denied or suspended."""
     fact = _get_license_fact(c)
     if fact is None:
@@ -58,7 +58,7 @@ def license_denied(c: Context) -> Verdict:
 
 
 @guard
-def license_unavailable(c: Context) -> Verdict:
+def license_unavailable(c: Context[object]) -> Verdict:
     """Reads the license fact; refuses while it is active, and after a denial, which has no grace period."""
     fact = _get_license_fact(c)
     if fact is None:
@@ -77,7 +77,7 @@ def license_unavailable(c: Context) -> Verdict:
 
 
 @guard
-def grace_over_or_denied(c: Context) -> Verdict:
+def grace_over_or_denied(c: Context[object]) -> Verdict:
     """Reads the license fact and the time; refuses unless the grace period has ended or the license was denied."""
     fact, grace = _get_license_fact(c), c.regions.license
     if fact is not None and _is_license_denial(fact):
@@ -93,14 +93,14 @@ def grace_over_or_denied(c: Context) -> Verdict:
 
 
 @effect
-def renew_license(c: Context) -> Mapping[str, Any]:
+def renew_license(c: Context[object]) -> Mapping[str, Any]:
     """Record the new license fact."""
     fact = _get_license_fact(c)
     return {"license": replace(c.regions.license, fact_digest=fact.digest if fact else "", grace_until=0)}
 
 
 @effect
-def begin_grace(c: Context) -> Mapping[str, Any]:
+def begin_grace(c: Context[object]) -> Mapping[str, Any]:
     """Record when the license's grace period ends.
 
     The period starts at the end of the last license, or now if that has passed. The license authority may grant a later
@@ -114,12 +114,12 @@ def begin_grace(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def expire_license(c: Context) -> Mapping[str, Any]:
+def expire_license(c: Context[object]) -> Mapping[str, Any]:
     """Record that no license is in force."""
     return {"license": replace(c.regions.license, fact_digest="", grace_until=0)}
 
 
-def _get_license_fact(c: Context) -> StoredFact | None:
+def _get_license_fact(c: Context[object]) -> StoredFact | None:
     return c.registry.get_newest_fact("license", c.registry.cluster_id)
 
 
@@ -163,7 +163,7 @@ def _is_license_denial(fact: StoredFact) -> bool:
     return said(fact, facts.LicenseFact).status in _DENIED_STATUSES
 
 
-def _describe_license_for_refusal(c: Context, fact: StoredFact) -> str:
+def _describe_license_for_refusal(c: Context[object], fact: StoredFact) -> str:
     """Describe the license's status according to ``fact``, as text for the reason of a guard's refusal."""
     body = said(fact, facts.LicenseFact)
     text = f"license {body.license_id[:80]} is {body.status[:40]}"
@@ -175,7 +175,7 @@ def _describe_license_for_refusal(c: Context, fact: StoredFact) -> str:
     return f"{text} (this answer is {duration_text(late_ms)} out of date)" if late_ms > 0 else text
 
 
-def _describe_license_for_record(c: Context, fact: StoredFact) -> str:
+def _describe_license_for_record(c: Context[object], fact: StoredFact) -> str:
     """Describe the license for a guard that passes. Decision Records store this text, so it must not change."""
     body = said(fact, facts.LicenseFact)
     stale = f", itself stale for {c.now_ms - fact.expires_at} ms" if fact.expires_at <= c.now_ms else ""

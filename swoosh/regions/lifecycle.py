@@ -7,7 +7,7 @@ all record the same data.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, Any
+from typing import Annotated, Any, Protocol
 
 from msgspec import Meta
 from msgspec.structs import replace
@@ -15,7 +15,14 @@ from msgspec.structs import replace
 from swoosh import limits, state
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import find_pending_asset
-from swoosh.inputs import CouncilFormationWithDescriptions, Inputs, check_distinct, check_names
+from swoosh.inputs import (
+    CouncilFormationWithDescriptions,
+    Formation,
+    Inputs,
+    Reason,
+    check_distinct,
+    check_names,
+)
 from swoosh.schema import SCHEMA_HASH
 
 
@@ -38,7 +45,7 @@ class DescribedProject(Inputs, frozen=True):
 
 
 @guard
-def sagas_at_rest(c: Context) -> Verdict:
+def sagas_at_rest(c: Context[object]) -> Verdict:
     """Reads the assets; refuses while a request to create or remove one awaits its confirmation."""
     moving = find_pending_asset(c.regions.environment)
     if moving:
@@ -47,8 +54,24 @@ def sagas_at_rest(c: Context) -> Verdict:
     return passed("no effect is in flight outside")
 
 
+class _AnyNewProject(Protocol):
+    """Stands for ``DescribedProject`` and its retired versions."""
+
+    @property
+    def brief(self) -> str: ...
+
+    @property
+    def repository(self) -> str: ...
+
+    @property
+    def planned_roles(self) -> tuple[str, ...]: ...
+
+    @property
+    def formation(self) -> Formation | None: ...
+
+
 @effect
-def create_project(c: Context) -> Mapping[str, Any]:
+def create_project(c: Context[_AnyNewProject]) -> Mapping[str, Any]:
     """Record the brief, and the chart the project was created under."""
     meta = state.MetaRegion(
         version=c.registry.cluster.chart.version,
@@ -65,6 +88,6 @@ def create_project(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def close_project(c: Context) -> Mapping[str, Any]:
+def close_project(c: Context[Reason]) -> Mapping[str, Any]:
     """Record why the project ended, and who signed."""
     return {"lifecycle": replace(c.regions.lifecycle, reason=c.inputs.reason, closed_by=c.signer)}

@@ -79,7 +79,7 @@ class Seal(ChangeName, frozen=True):
 
 
 @guard
-def next_members_sound(c: Context) -> Verdict:
+def next_members_sound(c: Context[NextMembers]) -> Verdict:
     """Reads the members and identities; refuses a second change, a size other than 1, 3 or 5, and a name or key that
     was used before."""
     held, sent = _get_members(c), c.inputs
@@ -98,7 +98,7 @@ def next_members_sound(c: Context) -> Verdict:
 
 
 @guard
-def change_unsealed(c: Context) -> Verdict:
+def change_unsealed(c: Context[ChangeName]) -> Verdict:
     """Reads the change of members; refuses unless the named one is in progress and not sealed."""
     change = _get_members(c).change
     if not change or change.begun_at != c.inputs.begun_at:
@@ -109,7 +109,7 @@ def change_unsealed(c: Context) -> Verdict:
 
 
 @guard
-def seal_sound(c: Context) -> Verdict:
+def seal_sound(c: Context[Seal]) -> Verdict:
     """Reads the change and the identities; refuses a seal that does not name exactly the next members, and new keys
     that were registered meanwhile."""
     change = _get_members(c).change
@@ -122,7 +122,7 @@ def seal_sound(c: Context) -> Verdict:
 
 
 @guard
-def change_sealed(c: Context) -> Verdict:
+def change_sealed(c: Context[ChangeName]) -> Verdict:
     """Reads the change of members; refuses unless an earlier log entry has sealed the named one."""
     change = _get_members(c).change
     if not change or change.begun_at != c.inputs.begun_at or not 0 < change.sealed_at < c.log_index:
@@ -131,7 +131,7 @@ def change_sealed(c: Context) -> Verdict:
 
 
 @effect
-def begin_member_change(c: Context) -> Mapping[str, Any]:
+def begin_member_change(c: Context[NextMembers]) -> Mapping[str, Any]:
     """Record which nodes will be members after the change. The new nodes may fetch the log from now on."""
     held, sent = _get_members(c), c.inputs
     adding = {
@@ -142,7 +142,7 @@ def begin_member_change(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def cancel_member_change(c: Context) -> Mapping[str, Any]:
+def cancel_member_change(c: Context[object]) -> Mapping[str, Any]:
     """Cancel the change of members.
 
     The names of its new nodes can never be used again, because certificates for them exist.
@@ -154,7 +154,7 @@ def cancel_member_change(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def seal_member_change(c: Context) -> Mapping[str, Any]:
+def seal_member_change(c: Context[Seal]) -> Mapping[str, Any]:
     """Put the next members in force, register the new nodes' keys, and revoke those of the removed nodes."""
     held, identities = _get_members(c), c.registry.cluster.identities
     change = held.change
@@ -179,12 +179,12 @@ def seal_member_change(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def finish_member_change(c: Context) -> Mapping[str, Any]:
+def finish_member_change(c: Context[object]) -> Mapping[str, Any]:
     """Remove the record of the sealed change of members. The nodes that the change has removed are no longer needed."""
     return {"members": replace(_get_members(c), change=UNSET)}
 
 
-def _iter_identity_changes(c: Context, change: MemberChange) -> Iterator[tuple[str, Identity]]:
+def _iter_identity_changes(c: Context[Seal], change: MemberChange) -> Iterator[tuple[str, Identity]]:
     """Yield the keys that are registered or revoked when a change of members takes effect.
 
     Each item is a principal and its new identity.
@@ -200,7 +200,7 @@ def _iter_identity_changes(c: Context, change: MemberChange) -> Iterator[tuple[s
         yield each.principal, Identity(name, NODE_ROLES)
 
 
-def _describe_unusable_keys(c: Context, keys: Mapping[str, str]) -> Iterator[str]:
+def _describe_unusable_keys(c: Context[object], keys: Mapping[str, str]) -> Iterator[str]:
     entries = c.registry.cluster.identities.entries
     for name, key in sorted(keys.items()):
         if principal.parse_public_key(key) is None:
@@ -211,5 +211,5 @@ def _describe_unusable_keys(c: Context, keys: Mapping[str, str]) -> Iterator[str
         yield f"{len(entries)} identities are registered, which leaves no room for the new nodes' keys"
 
 
-def _get_members(c: Context) -> MembersRegion:
+def _get_members(c: Context[object]) -> MembersRegion:
     return c.registry.cluster.members

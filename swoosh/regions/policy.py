@@ -80,7 +80,7 @@ class PolicyUpdate(Inputs, frozen=True):
 
 
 @guard
-def breach_grave(c: Context) -> Verdict:
+def breach_grave(c: Context[Breach]) -> Verdict:
     """Reads the findings in the inputs; refuses unless one has the severity high, critical or quarantine, and has not
     been released before."""
     grave = [finding for finding in c.inputs.findings if is_blocking_severity(finding.severity)]
@@ -99,7 +99,7 @@ def breach_grave(c: Context) -> Verdict:
 
 
 @guard
-def findings_named(c: Context) -> Verdict:
+def findings_named(c: Context[Release]) -> Verdict:
     """Reads the recorded findings; refuses a release that does not list exactly these findings."""
     recorded = {(finding.rule, finding.location) for finding in c.regions.policy.findings}
     named = {(finding.rule, finding.location) for finding in c.inputs.findings}
@@ -113,7 +113,7 @@ def findings_named(c: Context) -> Verdict:
 
 
 @choice
-def policy_verdict(c: Context) -> str:
+def policy_verdict(c: Context[PolicyUpdate]) -> str:
     """Return the phase after a policy update: QUARANTINED if the new policy still quarantines a recorded finding,
     and otherwise CLEAR.
     """
@@ -121,7 +121,7 @@ def policy_verdict(c: Context) -> str:
 
 
 @effect
-def quarantine(c: Context) -> Mapping[str, Any]:
+def quarantine(c: Context[Breach]) -> Mapping[str, Any]:
     """Record the findings that put the project on hold."""
     findings = tuple(
         PolicyFinding(found.rule, found.severity, found.location, found.value_hash, found.principal or c.principal)
@@ -134,7 +134,7 @@ def quarantine(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def release_findings(c: Context) -> Mapping[str, Any]:
+def release_findings(c: Context[Release]) -> Mapping[str, Any]:
     """End the quarantine: record the reason, and move the recorded findings to the list of released findings."""
     policy = c.regions.policy
     released = (*(policy.released or ()), *policy.findings)[-limits.RELEASES_KEPT :]
@@ -142,7 +142,7 @@ def release_findings(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def apply_policy_v2(c: Context) -> Mapping[str, Any]:
+def apply_policy_v2(c: Context[PolicyUpdate]) -> Mapping[str, Any]:
     """Keep only the recorded findings that the new policy still quarantines.
 
     The other findings are allowed until a later policy forbids them. Findings that a person has released stay released.
@@ -160,9 +160,9 @@ def apply_policy_v2(c: Context) -> Mapping[str, Any]:
     )
 
 
-def _list_still_forbidden_findings(c: Context) -> tuple[PolicyFinding, ...]:
+def _list_still_forbidden_findings(c: Context[PolicyUpdate]) -> tuple[PolicyFinding, ...]:
     return tuple(finding for finding in c.regions.policy.findings if finding.rule in c.inputs.quarantines)
 
 
-def _replace_policy_fields(c: Context, **changes: Any) -> Mapping[str, Any]:
+def _replace_policy_fields(c: Context[object], **changes: Any) -> Mapping[str, Any]:
     return {"policy": replace(c.regions.policy, **changes)}

@@ -7,7 +7,7 @@ They are ordinary proposals: signed, ordered, idempotent and recorded. Their eff
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, Any
+from typing import Annotated, Any, Protocol
 
 from msgspec import Meta, to_builtins
 from msgspec.structs import replace
@@ -16,7 +16,16 @@ from swoosh import limits, principal, proposal, settings
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.errors import Malformed
 from swoosh.facts import KINDS
-from swoosh.inputs import Address, Count, Inputs, OptionalText, Principal, Word, check_distinct, check_hashes
+from swoosh.inputs import (
+    Address,
+    Count,
+    Inputs,
+    OptionalText,
+    Principal,
+    Word,
+    check_distinct,
+    check_hashes,
+)
 from swoosh.state import ADDED_REGIONS, ClusterRegions, FeatureFlag, Identity, ProjectRegions
 
 _PROPOSER_ROLE_REGIONS = tuple(
@@ -68,7 +77,7 @@ class IdentityName(Inputs, frozen=True):
 
 
 @guard
-def identity_sound(c: Context) -> Verdict:
+def identity_sound(c: Context[NewIdentity]) -> Verdict:
     """Reads the identities; refuses a malformed or revoked key, an unknown role, and the role policy together with a
     node or provider role."""
     sent, entries = c.inputs, _get_cluster_regions(c).identities.entries
@@ -92,7 +101,7 @@ def identity_sound(c: Context) -> Verdict:
 
 
 @guard
-def identity_known(c: Context) -> Verdict:
+def identity_known(c: Context[IdentityName]) -> Verdict:
     """Reads the identities; refuses a key that is not registered, or is already revoked."""
     held = _get_cluster_regions(c).identities.entries.get(principal.normalise(c.inputs.principal))
     if held is None or held.revoked:
@@ -101,7 +110,7 @@ def identity_known(c: Context) -> Verdict:
 
 
 @guard
-def admin_remains(c: Context) -> Verdict:
+def admin_remains(c: Context[NewIdentity | IdentityName]) -> Verdict:
     """Reads the identities; refuses to leave the cluster without an admin."""
     entries, name = _get_cluster_regions(c).identities.entries, principal.normalise(c.inputs.principal)
     held = entries.get(name)
@@ -114,7 +123,7 @@ def admin_remains(c: Context) -> Verdict:
 
 
 @effect
-def add_identity(c: Context) -> Mapping[str, Any]:
+def add_identity(c: Context[NewIdentity]) -> Mapping[str, Any]:
     """Register the key. If it is registered already, replace its name, roles and projects."""
     held = _get_cluster_regions(c).identities
     entries = held.entries.set(principal.normalise(c.inputs.principal), _build_identity(c.inputs))
@@ -155,7 +164,7 @@ class SettingValue(Inputs, frozen=True):
 
 
 @guard
-def flag_sound(c: Context) -> Verdict:
+def flag_sound(c: Context[FlagValue]) -> Verdict:
     """Reads the inputs and the time; refuses an unknown flag or value, a bypass without an expiry time, and an expiry
     time for any other flag."""
     name, value, expires = c.inputs.name, c.inputs.value, c.inputs.expires_ms
@@ -182,7 +191,7 @@ class ClockAcceptance(Inputs, frozen=True):
 
 
 @guard
-def rollout_goes_on(c: Context) -> Verdict:
+def rollout_goes_on(c: Context[FlagValue]) -> Verdict:
     """Reads the rollout's last stop sign; refuses to route a part to SWOOSH while the rollout is halted."""
     held = _get_cluster_regions(c).rollout
     if held.sign and c.inputs.value == "swoosh":
@@ -193,7 +202,7 @@ def rollout_goes_on(c: Context) -> Verdict:
 
 
 @guard
-def clocks_meet_later(c: Context) -> Verdict:
+def clocks_meet_later(c: Context[ClockAcceptance]) -> Verdict:
     """Reads the log's time; refuses unless until_ms is later than that."""
     if c.inputs.until_ms <= c.now_ms:
         return refused(f"the log's time is {c.now_ms} already; set until_ms to a later time")
@@ -201,7 +210,7 @@ def clocks_meet_later(c: Context) -> Verdict:
 
 
 @guard
-def setting_sound(c: Context) -> Verdict:
+def setting_sound(c: Context[SettingValue]) -> Verdict:
     """Reads the table of settings; refuses an unknown setting, a value that is out of range, and what the active
     statechart does not have yet."""
     fault = settings.explain_invalid_setting(c.inputs.name, c.inputs.value, c.chart_version)
@@ -209,7 +218,7 @@ def setting_sound(c: Context) -> Verdict:
 
 
 @effect
-def set_flag(c: Context) -> Mapping[str, Any]:
+def set_flag(c: Context[FlagValue]) -> Mapping[str, Any]:
     """Record the flag's value, and its end if it has one."""
     held = _get_cluster_regions(c).flags
     return {
@@ -218,7 +227,7 @@ def set_flag(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def accept_clocks(c: Context) -> Mapping[str, Any]:
+def accept_clocks(c: Context[ClockAcceptance]) -> Mapping[str, Any]:
     """Record the admin's acceptance of the nodes' clocks as a flag that expires at the given time."""
     held = _get_cluster_regions(c).flags
     return {
@@ -229,7 +238,7 @@ def accept_clocks(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def set_setting(c: Context) -> Mapping[str, Any]:
+def set_setting(c: Context[SettingValue]) -> Mapping[str, Any]:
     """Record the setting if it differs from the default."""
     held, name, value = _get_cluster_regions(c).settings, c.inputs.name, c.inputs.value
     values = {other: kept for other, kept in held.values.items() if other != name}
@@ -309,7 +318,7 @@ class RolloutPlan(Inputs, frozen=True):
 
 
 @guard
-def member_may_rejoin(c: Context) -> Verdict:
+def member_may_rejoin(c: Context[Rejoin]) -> Verdict:
     """Reads the members; refuses an unknown node, and a store that is already accepted. Unless the setting auto_rejoin
     is on, it also refuses every signer but an admin."""
     cluster, node, incarnation = _get_cluster_regions(c), c.inputs.node, c.inputs.incarnation
@@ -324,7 +333,7 @@ def member_may_rejoin(c: Context) -> Verdict:
 
 
 @guard
-def chart_supported(c: Context) -> Verdict:
+def chart_supported(c: Context[Activation]) -> Verdict:
     """Reads the active statechart and the members; refuses a statechart that is already active, or that a member does
     not have."""
     cluster, sent = _get_cluster_regions(c), c.inputs
@@ -336,8 +345,18 @@ def chart_supported(c: Context) -> Verdict:
     return passed(f"all {len(cluster.members.nodes)} members support chart {sent.chart_hash}")
 
 
+class _AnyPruning(Protocol):
+    """Stands for ``Pruning`` and its retired versions."""
+
+    @property
+    def project(self) -> str: ...
+
+    @property
+    def before_index(self) -> int: ...
+
+
 @guard
-def horizon_sound(c: Context) -> Verdict:
+def horizon_sound(c: Context[_AnyPruning]) -> Verdict:
     """Reads up to which log index the project's keys are forgotten; refuses an index that is not later than that, or
     that is past the end of the log."""
     horizons, project = _get_cluster_regions(c).ledgers.horizons, c.inputs.project
@@ -352,7 +371,7 @@ def horizon_sound(c: Context) -> Verdict:
 
 
 @effect
-def rejoin_member_v2(c: Context) -> Mapping[str, Any]:
+def rejoin_member_v2(c: Context[Rejoin]) -> Mapping[str, Any]:
     """Record the id of the node's new store, which the peers accept from now on. The member keeps its address."""
     held, node = _get_cluster_regions(c).members, c.inputs.node
     member = replace(held.nodes[node], incarnation=c.inputs.incarnation, rejoined=held.nodes[node].rejoined + 1)
@@ -360,14 +379,14 @@ def rejoin_member_v2(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def activate_chart(c: Context) -> Mapping[str, Any]:
+def activate_chart(c: Context[Activation]) -> Mapping[str, Any]:
     """Record the chart that applies from the next entry on."""
     held = _get_cluster_regions(c).chart
     return {"chart": replace(held, chart_hash=c.inputs.chart_hash, version=c.inputs.version)}
 
 
 @effect
-def prune_ledger(c: Context) -> Mapping[str, Any]:
+def prune_ledger(c: Context[_AnyPruning]) -> Mapping[str, Any]:
     """Record the log index before which the project's idempotency keys are forgotten.
 
     A proposal whose key is older than that can be applied a second time.
@@ -377,14 +396,14 @@ def prune_ledger(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def halt_rollout(c: Context) -> Mapping[str, Any]:
+def halt_rollout(c: Context[StopSign]) -> Mapping[str, Any]:
     """Record the measurement (stop sign) that has halted the rollout."""
     held = _get_cluster_regions(c).rollout
     return {"rollout": replace(held, sign=c.inputs.sign, value=c.inputs.value, source=c.inputs.source)}
 
 
 @guard
-def plan_is_new(c: Context) -> Verdict:
+def plan_is_new(c: Context[RolloutPlan]) -> Verdict:
     """Reads the current rollout plan; refuses a plan whose number is not higher."""
     held = _get_cluster_regions(c).rollout.plan
     if held and c.inputs.number <= held["number"]:
@@ -393,13 +412,13 @@ def plan_is_new(c: Context) -> Verdict:
 
 
 @effect
-def follow_plan(c: Context) -> Mapping[str, Any]:
+def follow_plan(c: Context[RolloutPlan]) -> Mapping[str, Any]:
     """Record the new rollout plan and its time, and clear the stop sign that had halted the rollout, if any."""
     held, plan = _get_cluster_regions(c).rollout, to_builtins(c.inputs)
     return {"rollout": replace(held, sign="", value="", source="", plan=plan, planned_ms=c.now_ms)}
 
 
-def _get_cluster_regions(c: Context) -> ClusterRegions:
+def _get_cluster_regions(c: Context[object]) -> ClusterRegions:
     return c.registry.cluster
 
 

@@ -30,7 +30,7 @@ class OldResults(Inputs, frozen=True):
 
 
 @guard
-def results_expired(c: Context) -> Verdict:
+def results_expired(c: Context[OldResults]) -> Verdict:
     """Reads the current policy, the finished tasks and the time; refuses a task whose plan has not been over for the
     whole period, and tasks that are not archived although the policy wants that."""
     policy = retention.get_retention_policy(c.registry.cluster, c.regions)
@@ -48,7 +48,7 @@ def results_expired(c: Context) -> Verdict:
 
 
 @effect
-def remove_results(c: Context) -> Mapping[str, Any]:
+def remove_results(c: Context[OldResults]) -> Mapping[str, Any]:
     """Remove the named finished tasks of the council with their results, and add them to the count of removed tasks."""
     results = c.regions.results
     entries = results.entries

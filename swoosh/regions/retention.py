@@ -51,7 +51,7 @@ class ProjectPeriod(Period, frozen=True):
 
 
 @guard
-def period_sound(c: Context) -> Verdict:
+def period_sound(c: Context[Period]) -> Verdict:
     """Reads the inputs; refuses a period under a second, and one under a day unless that is allowed."""
     period = c.inputs.period_ms
     if not period:
@@ -67,14 +67,14 @@ def period_sound(c: Context) -> Verdict:
 
 
 @effect
-def set_retention(c: Context) -> Mapping[str, Any]:
+def set_retention(c: Context[ProjectPeriod]) -> Mapping[str, Any]:
     """Record the project's own retention policy, or remove that policy so that the cluster's policy applies."""
     policy = UNSET if c.inputs.follow_cluster else RetentionPolicy(c.inputs.period_ms, c.inputs.archive)
     return {"retention": replace(c.regions.retention, policy=policy)}
 
 
 @effect
-def set_cluster_retention(c: Context) -> Mapping[str, Any]:
+def set_cluster_retention(c: Context[Period]) -> Mapping[str, Any]:
     """Record the cluster's retention policy, which applies to all projects that have no policy of their own."""
     policy = RetentionPolicy(c.inputs.period_ms, c.inputs.archive) if c.inputs.period_ms else UNSET
     return {"settings": replace(c.registry.cluster.settings, retention=policy)}
@@ -101,7 +101,7 @@ class TimeGaps(Inputs, frozen=True):
 
 
 @effect
-def accept_time_gaps(c: Context) -> Mapping[str, Any]:
+def accept_time_gaps(c: Context[TimeGaps]) -> Mapping[str, Any]:
     """Record that an admin has accepted these gaps in the observed time, so that they count toward the age of records.
 
     Only the newest accepted gaps are kept, because the leader soon forgets an accepted gap.
@@ -140,7 +140,7 @@ class LastRemoved(Inputs, frozen=True):
 
 
 @guard
-def records_expired(c: Context) -> Verdict:
+def records_expired(c: Context[LastRemoved]) -> Verdict:
     """Reads the current policy and the time; refuses records that are too new, already removed, too many for one
     step, or not archived although the policy wants that."""
     sent, policy = c.inputs, retention.get_retention_policy(c.registry.cluster, c.regions)
@@ -158,7 +158,7 @@ def records_expired(c: Context) -> Verdict:
 
 
 @effect
-def remove_records(c: Context) -> Mapping[str, Any]:
+def remove_records(c: Context[LastRemoved]) -> Mapping[str, Any]:
     """Record the last removed record, and the hashes from which the project's hash chains now start.
 
     Each node's store deletes the records and their idempotency keys when it applies this step.
@@ -171,7 +171,7 @@ def remove_records(c: Context) -> Mapping[str, Any]:
 
 
 @guard
-def project_closed(c: Context) -> Verdict:
+def project_closed(c: Context[object]) -> Verdict:
     """Reads the lifecycle; refuses a project that has not ended."""
     if c.regions.lifecycle.phase != "TERMINATED":
         return refused(
@@ -181,7 +181,7 @@ def project_closed(c: Context) -> Verdict:
 
 
 @effect
-def erase_project(c: Context) -> Mapping[str, Any]:
+def erase_project(c: Context[object]) -> Mapping[str, Any]:
     """Empty every region, and remove all earlier records. The project keeps its id, and stays closed."""
     before, blank, held = c.before, ProjectRegions(), c.regions.meta
     # Only those that are not empty. Else the rows to write would depend on whether a node has read its state from disk.

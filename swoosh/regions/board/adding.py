@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Annotated, Any
+from typing import Annotated, Any, Protocol, TypeVar
 
 from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import asdict, replace
@@ -35,6 +35,8 @@ from swoosh.regions.board.fields import (
 )
 from swoosh.regions.board.tasks import replace_tasks
 from swoosh.state import PRIORITY_NORMAL, BoardTask, Goal, IssueDetails, PlanOrigin, Tasks
+
+TaskT_co = TypeVar("TaskT_co", covariant=True)
 
 
 class PlanOriginInput(Inputs, frozen=True):
@@ -99,8 +101,25 @@ class TasksWithCommands(Inputs, frozen=True):
         check_distinct("tasks", tuple(task.id for task in self.tasks))
 
 
+class HasTasks(Protocol[TaskT_co]):
+    """Stands for any inputs that list new or changed tasks."""
+
+    @property
+    def tasks(self) -> Sequence[TaskT_co]: ...
+
+
+class HasDependencies(Protocol):
+    """Stands for any version of a new or proposed task."""
+
+    @property
+    def id(self) -> str: ...
+
+    @property
+    def after(self) -> tuple[str, ...]: ...
+
+
 @guard
-def tasks_fit_v2(c: Context) -> Verdict:
+def tasks_fit_v2(c: Context[HasTasks[HasDependencies]]) -> Verdict:
     """Reads the board; refuses an id that is taken, an unknown dependency, a dependency cycle, and too many unfinished
     tasks."""
     new = c.inputs.tasks
@@ -124,7 +143,7 @@ def describe_new_task_problems(board: Tasks, new: Sequence[tuple[str, tuple[str,
     return problems
 
 
-def describe_task_limit_overflow(c: Context, more: int) -> list[str]:
+def describe_task_limit_overflow(c: Context[object], more: int) -> list[str]:
     """Check whether adding ``more`` unfinished tasks would exceed the board's limit.
 
     Return a list with one message if so, and otherwise an empty list.
@@ -144,8 +163,18 @@ def describe_task_limit_overflow(c: Context, more: int) -> list[str]:
     ]
 
 
+class _AnyNewTask(Protocol):
+    """Stands for ``NewTaskInput`` and its retired versions."""
+
+    @property
+    def goal(self) -> bool: ...
+
+    @property
+    def origin(self) -> object: ...
+
+
 @guard
-def follow_ups_allowed(c: Context) -> Verdict:
+def follow_ups_allowed(c: Context[HasTasks[_AnyNewTask]]) -> Verdict:
     """Reads the board's rules; refuses tasks from an agent if they exceed the project's limit on follow-up tasks, are
     goals, or claim to come from a plan."""
     board, new = c.regions.tasks, c.inputs.tasks
@@ -162,7 +191,7 @@ def follow_ups_allowed(c: Context) -> Verdict:
     return passed(f"tasks from agents so far: {added}")
 
 
-def _is_signed_by_agent(c: Context) -> bool:
+def _is_signed_by_agent(c: Context[object]) -> bool:
     """Return whether the proposal's signer has only an agent's rights.
 
     That is not so for operators and proposers, or for a node that signs on behalf of a forge or of WHOOSH's callers.
@@ -170,8 +199,18 @@ def _is_signed_by_agent(c: Context) -> bool:
     return c.signer == c.principal and not {"operator", "proposer:*", "proposer:execution"} & set(c.roles)
 
 
+class _HasAcceptance(Protocol):
+    """Stands for a new or revised task, which may have an acceptance command."""
+
+    @property
+    def id(self) -> str: ...
+
+    @property
+    def acceptance(self) -> str | UnsetType: ...
+
+
 @guard
-def acceptance_from_operator(c: Context) -> Verdict:
+def acceptance_from_operator(c: Context[HasTasks[_HasAcceptance]]) -> Verdict:
     """Reads the signer; refuses to set, change or remove an acceptance command unless an operator signs."""
     named = [each.id for each in c.inputs.tasks if each.acceptance is not UNSET]
     if not named:
@@ -185,7 +224,7 @@ def acceptance_from_operator(c: Context) -> Verdict:
 
 
 @effect
-def add_tasks_v3(c: Context) -> Mapping[str, Any]:
+def add_tasks_v3(c: Context[TasksWithCommands]) -> Mapping[str, Any]:
     """Put the tasks on the board. If an agent adds them, count them and record that agent in each."""
     board = c.regions.tasks
     new = [(sent.id, _build_board_task(sent, c.now_ms)) for sent in c.inputs.tasks]

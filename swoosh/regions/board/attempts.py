@@ -14,9 +14,9 @@ from msgspec.structs import replace
 
 from swoosh import budgets, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.inputs import Count, Inputs, OptionalText, Word, check_hashes, check_member
+from swoosh.inputs import Count, HasTask, Inputs, OptionalText, Word, check_hashes, check_member
 from swoosh.regions.board.fields import Amount, OptionalWord, check_commit_hashes
-from swoosh.regions.board.messages import mark_messages_read
+from swoosh.regions.board.messages import HasAttemptReport, mark_messages_read
 from swoosh.regions.board.tasks import collect_task_authors, get_proposal_task, refuse_unknown_task, store_proposal_task
 from swoosh.regions.board.usage import UsageReport, store_task_with_added_usage
 from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, Tasks, Usage, UsageTotal
@@ -55,7 +55,7 @@ class AttemptReport(Inputs, frozen=True):
 
 
 @guard
-def attempt_current(c: Context) -> Verdict:
+def attempt_current(c: Context[HasAttemptReport]) -> Verdict:
     """Reads the claim; refuses a report about an earlier attempt, or about another agent's attempt."""
     report, task = c.inputs.attempt, c.regions.tasks.entries.get(c.inputs.task)
     if report is not None and task is not None and (report.number, c.principal) != (task.claims, task.owner):
@@ -66,7 +66,7 @@ def attempt_current(c: Context) -> Verdict:
     return passed("it is about the present attempt")
 
 
-def build_attempt_record(c: Context, outcome: str, *, cause: str = "", reason: str = "") -> Attempt:
+def build_attempt_record(c: Context[HasTask], outcome: str, *, cause: str = "", reason: str = "") -> Attempt:
     """Build the record of an attempt that ends now with ``outcome``.
 
     The attempt is the one that is running on the task named in the proposal.
@@ -86,7 +86,7 @@ def build_attempt_record(c: Context, outcome: str, *, cause: str = "", reason: s
     )
 
 
-def record_ended_attempt(c: Context, task: BoardTask, attempt: Attempt, report: AttemptReport | None) -> Tasks:
+def record_ended_attempt(c: Context[HasTask], task: BoardTask, attempt: Attempt, report: AttemptReport | None) -> Tasks:
     """Add the record ``attempt`` to ``task``, and return the board with that task stored under the id named in the
     proposal.
 
@@ -101,7 +101,7 @@ def record_ended_attempt(c: Context, task: BoardTask, attempt: Attempt, report: 
     return store_task_with_added_usage(c, ended, unreported, c.now_ms)
 
 
-def store_task_and_interrupt_attempt(c: Context, task: BoardTask, reason: str) -> Tasks:
+def store_task_and_interrupt_attempt(c: Context[HasTask], task: BoardTask, reason: str) -> Tasks:
     """Store ``task`` under the id named in the proposal, and return the updated board.
 
     If the task was claimed, also record that its running attempt was stopped for ``reason``.
@@ -137,7 +137,7 @@ class PastAttempt(Inputs, frozen=True):
 
 
 @guard
-def attempt_past(c: Context) -> Verdict:
+def attempt_past(c: Context[PastAttempt]) -> Verdict:
     """Reads the task; refuses an attempt that still has its claim, that never began, or that was another agent's."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
@@ -155,7 +155,7 @@ def attempt_past(c: Context) -> Verdict:
 
 
 @effect
-def record_attempt_v2(c: Context) -> Mapping[str, Any]:
+def record_attempt_v2(c: Context[PastAttempt]) -> Mapping[str, Any]:
     """Add the record of a review, or complete the record of an interrupted attempt, and add the reported usage.
 
     A worker that has changed something counts as an author of the task, however its claim has ended.

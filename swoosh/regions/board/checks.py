@@ -40,7 +40,7 @@ class CheckStart(Inputs, frozen=True):
 
 
 @effect
-def start_check(c: Context) -> Mapping[str, Any]:
+def start_check(c: Context[CheckStart]) -> Mapping[str, Any]:
     """Record the check that a merger has started, with its tasks and its deadline."""
     board, sent = c.regions.tasks, c.inputs
     running = RunningCheck(sent.purpose, sent.tasks, c.now_ms, c.now_ms + sent.timeout_ms)
@@ -88,7 +88,7 @@ class CheckReport(Inputs, frozen=True):
 
 
 @guard
-def check_current(c: Context) -> Verdict:
+def check_current(c: Context[CheckReport]) -> Verdict:
     """Reads the board's rules; refuses a result unless it comes from the project's current setup command and check."""
     rules, sent = c.regions.tasks.rules, c.inputs
     if (sent.command, sent.setup) != (rules.check, rules.setup or ""):
@@ -97,7 +97,7 @@ def check_current(c: Context) -> Verdict:
 
 
 @effect
-def record_check(c: Context) -> Mapping[str, Any]:
+def record_check(c: Context[CheckReport]) -> Mapping[str, Any]:
     """Add the finished check to the merge queue's latest checks, and to the checks of each task whose accepted
     commit it has included.
     """

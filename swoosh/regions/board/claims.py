@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from swoosh import budgets
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.inputs import Count, Inputs, OptionalText, Text, Word
+from swoosh.inputs import Count, HasTask, Inputs, OptionalText, Text, Word
 from swoosh.regions.board.fields import LeaseMs
 from swoosh.regions.board.messages import mark_messages_read
 from swoosh.regions.board.tasks import (
@@ -39,7 +39,7 @@ class TaskClaim(Inputs, frozen=True):
 
 
 @guard
-def task_ready(c: Context) -> Verdict:
+def task_ready(c: Context[TaskClaim]) -> Verdict:
     """Reads the task and its dependencies; refuses if it is not open, or still waits for another task."""
     name, tasks = c.inputs.task, c.regions.tasks.entries
     task = tasks.get(name)
@@ -54,7 +54,7 @@ def task_ready(c: Context) -> Verdict:
 
 
 @effect
-def take_task_v2(c: Context) -> Mapping[str, Any]:
+def take_task_v2(c: Context[TaskClaim]) -> Mapping[str, Any]:
     """Record the claim, and add the claiming agent to the task's authors. Clear anything that the task was waiting for.
 
     The branch and the commit of an earlier attempt stay, so that the work can go on from there.
@@ -97,7 +97,7 @@ class Heartbeat(Inputs, frozen=True):
 
 
 @guard
-def task_held(c: Context) -> Verdict:
+def task_held(c: Context[HasTask]) -> Verdict:
     """Reads the task; refuses anyone but the agent that claimed it. After the claim expires, that agent may continue
     until the task is returned."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
@@ -110,7 +110,7 @@ def task_held(c: Context) -> Verdict:
 
 
 @effect
-def extend_claim_v2(c: Context) -> Mapping[str, Any]:
+def extend_claim_v2(c: Context[Heartbeat]) -> Mapping[str, Any]:
     """Extend the claim from now, and record what the heartbeat reports. Add the usage that is new."""
     task, sent = get_proposal_task(c), c.inputs
     renewed = replace(task, expires_ms=c.now_ms + sent.lease_ms, note=sent.note or task.note)
@@ -137,7 +137,7 @@ class FailedTry(Inputs, frozen=True):
 
 
 @guard
-def another_try_left(c: Context) -> Verdict:
+def another_try_left(c: Context[FailedTry]) -> Verdict:
     """Reads the task's failures; refuses if this attempt is the last within its retry limit."""
     board, name = c.regions.tasks, c.inputs.task
     if name in board.entries and board.entries[name].failures + 1 >= board.rules.tries:
@@ -146,7 +146,7 @@ def another_try_left(c: Context) -> Verdict:
 
 
 @effect
-def count_failed_try(c: Context) -> Mapping[str, Any]:
+def count_failed_try(c: Context[FailedTry]) -> Mapping[str, Any]:
     """Count a failed attempt at the task, and record its reason. The agent keeps its claim."""
     task = get_proposal_task(c)
     failed = replace(task, failures=task.failures + 1, reasons=append_reopen_reason(task, c.inputs.reason))

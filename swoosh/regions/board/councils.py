@@ -12,13 +12,14 @@ from swoosh.catalog import Context, Verdict, guard, passed, refused
 from swoosh.council_description import build_board_council, list_certified_members
 from swoosh.guards import signed_by_operator
 from swoosh.hlc import duration_text
+from swoosh.inputs import HasTask
 from swoosh.regions.board.tasks import refuse_unknown_task
 
 _NO_COUNCIL_REASON = "no council works on the board"
 
 
 @guard
-def council_allows_claim(c: Context) -> Verdict:
+def council_allows_claim(c: Context[HasTask]) -> Verdict:
     """Reads the council, its plan and the window; refuses a claim without a seat, the task's role, a place in the
     locked plan, the phase WORK and its window. The brief's owner may claim a goal in any phase."""
     council = build_board_council(c.regions, c.registry, c.now_ms)
@@ -57,7 +58,7 @@ def _explain_claim_obstacle(obstacle: ClaimObstacle, name: str, council: BoardCo
 
 
 @guard
-def judge_seated(c: Context) -> Verdict:
+def judge_seated(c: Context[object]) -> Verdict:
     """Reads the council; refuses a verdict from an agent without a seat. An operator needs none."""
     if not c.regions.council.board:
         return passed(_NO_COUNCIL_REASON)
@@ -69,14 +70,14 @@ def judge_seated(c: Context) -> Verdict:
 
 
 @guard
-def board_without_council(c: Context) -> Verdict:
+def board_without_council(c: Context[object]) -> Verdict:
     """Reads the council; refuses if it works on the board."""
     if c.regions.council.board:
         return refused("a council works on this board, and takes results only from the member who has the task")
     return passed(_NO_COUNCIL_REASON)
 
 
-def find_signer_council_role(c: Context) -> str | UnsetType:
+def find_signer_council_role(c: Context[object]) -> str | UnsetType:
     """Return the signer's role in the council that works on the task board.
 
     Return UNSET if there is no such council, or if the signer is not a member.

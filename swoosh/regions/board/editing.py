@@ -6,14 +6,14 @@ A task's instructions can change only while nobody works on the task, because wo
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, Any
+from typing import Annotated, Any, Protocol
 
 from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import asdict, replace
 
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.inputs import Inputs, OptionalText, Text, check_distinct
+from swoosh.inputs import HasTask, Inputs, OptionalText, Text, check_distinct
 from swoosh.regions.board import adding, dependencies, usage
 from swoosh.regions.board.fields import NEEDED_TASKS_MAX, Body, Dependencies, Labels, Order, Paths, Priority
 from swoosh.regions.board.tasks import (
@@ -41,7 +41,7 @@ class EditedTask(Inputs, frozen=True):
 
 
 @guard
-def task_unbegun(c: Context) -> Verdict:
+def task_unbegun(c: Context[HasTask]) -> Verdict:
     """Reads the task; refuses if somebody is working on it or has done it, since that work follows the present text."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
@@ -52,7 +52,7 @@ def task_unbegun(c: Context) -> Verdict:
 
 
 @effect
-def edit_task_v2(c: Context) -> Mapping[str, Any]:
+def edit_task_v2(c: Context[EditedTask]) -> Mapping[str, Any]:
     """Replace the title and the text, and the details of the issue if the task has some."""
     task, sent = get_proposal_task(c), c.inputs
     edited = replace(task, title=sent.title, text=sent.text, outside=sent.outside)
@@ -94,8 +94,6 @@ class TaskRevision(Inputs, frozen=True):
     def changes_the_work(self) -> bool:
         """Return whether this revision drops the task or changes its instructions, so that an attempt that has
         already begun would be wrong or useless.
-
-        The retired ``TaskRevision`` has a property of the same name, since ``revisions_fit`` judges both.
         """
         instructions = (self.title, self.text, self.after, self.acceptance)
         return bool(self.drop) or any(each is not UNSET for each in instructions)
@@ -111,8 +109,24 @@ class RevisionsWithCommands(Inputs, frozen=True):
         check_distinct("tasks", tuple(task.id for task in self.tasks))
 
 
+class _AnyRevision(Protocol):
+    """Stands for ``TaskRevision`` and its retired versions."""
+
+    @property
+    def id(self) -> str: ...
+
+    @property
+    def after(self) -> tuple[str, ...] | UnsetType: ...
+
+    @property
+    def reopen(self) -> str: ...
+
+    @property
+    def changes_the_work(self) -> bool: ...
+
+
 @guard
-def revisions_fit(c: Context) -> Verdict:
+def revisions_fit(c: Context[adding.HasTasks[_AnyRevision]]) -> Verdict:
     """Reads the tasks; refuses to reword or drop a task on which work has begun, to reopen one that was not dropped,
     and to create a dependency cycle."""
     tasks, revisions = c.regions.tasks.entries, c.inputs.tasks
@@ -127,7 +141,7 @@ def revisions_fit(c: Context) -> Verdict:
     return refused(*problems) if problems else passed(f"{len(revisions)} tasks are revised")
 
 
-def _describe_revision_problem(task: BoardTask | None, sent: TaskRevision) -> str | None:
+def _describe_revision_problem(task: BoardTask | None, sent: _AnyRevision) -> str | None:
     if task is None:
         return f"there is no task {sent.id[:80]} on the board"
     if sent.reopen:
@@ -138,7 +152,7 @@ def _describe_revision_problem(task: BoardTask | None, sent: TaskRevision) -> st
 
 
 @effect
-def revise_tasks_v2(c: Context) -> Mapping[str, Any]:
+def revise_tasks_v2(c: Context[RevisionsWithCommands]) -> Mapping[str, Any]:
     """Change, drop or reopen each task as its revision says. A task that is reopened gets all its tries back."""
     board, revised = c.regions.tasks, []
     for sent in c.inputs.tasks:

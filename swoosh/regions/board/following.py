@@ -25,7 +25,7 @@ _LEFT_OUT_OF_REBUILD_REASON = "its work was left out when the target was rebuilt
 
 
 @guard
-def following_unchanged(c: Context) -> Verdict:
+def following_unchanged(c: Context[FollowedCommit | WorkLocations | RebuildRequest | TargetRebuild]) -> Verdict:
     """Reads what is recorded about the user's branch; refuses a step that was decided before that changed."""
     if (version := _get_following_record(c.regions.tasks).version) != c.inputs.version:
         return refused(f"the record of the user's branch has version {version} by now; read it, and decide again")
@@ -72,7 +72,7 @@ class FollowedCommit(Inputs, frozen=True):
 
 
 @effect
-def follow_base(c: Context) -> Mapping[str, Any]:
+def follow_base(c: Context[FollowedCommit]) -> Mapping[str, Any]:
     """Record the commit of the user's branch that the target follows."""
     board, sent = c.regions.tasks, c.inputs
     return {
@@ -107,7 +107,7 @@ class WorkLocations(Inputs, frozen=True):
 
 
 @effect
-def locate_work(c: Context) -> Mapping[str, Any]:
+def locate_work(c: Context[WorkLocations]) -> Mapping[str, Any]:
     """Record which of the user's commits contain the work of merged tasks, and which merge commits of a rebuilt
     target branch replace earlier merge commits.
     """
@@ -160,7 +160,7 @@ class RebuildRequest(Inputs, frozen=True):
 
 
 @effect
-def request_rebuild(c: Context) -> Mapping[str, Any]:
+def request_rebuild(c: Context[RebuildRequest]) -> Mapping[str, Any]:
     """Record that a person wants the target rebuilt, with their answers."""
     following = _get_following_record(c.regions.tasks)
     new = (RebuildAnswer(each.commit, each.choice, each.task) for each in c.inputs.answers)
@@ -189,7 +189,7 @@ class TargetRebuild(target.TargetMove, frozen=True, kw_only=True):
 
 
 @effect
-def rebuild_target(c: Context) -> Mapping[str, Any]:
+def rebuild_target(c: Context[TargetRebuild]) -> Mapping[str, Any]:
     """Record the new commit of the rebuilt target branch, and the commits that it replaces.
 
     Reopen or drop each merged task whose work a person has chosen to leave out.

@@ -8,14 +8,14 @@ once, however many drivers read it and however often they restart.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, Any
+from typing import Annotated, Any, Protocol
 
 from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import replace
 
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.inputs import Inputs, OptionalText, Word, check_member
+from swoosh.inputs import HasTask, Inputs, OptionalText, Word, check_member
 from swoosh.regions.board import attempts, messages, questions, stopping, usage
 from swoosh.regions.board.tasks import (
     collect_task_authors,
@@ -31,8 +31,15 @@ ForgeEventTimes = Annotated[dict[Word, EventTimeMs], Meta(max_length=limits.FORG
 """Maps the id of each comment, review or other event at a forge to its time by the forge's clock, in milliseconds."""
 
 
+class _HasEvents(HasTask, Protocol):
+    """Stands for any inputs that act on events at the forge."""
+
+    @property
+    def events(self) -> Mapping[str, int]: ...
+
+
 @guard
-def events_unhandled(c: Context) -> Verdict:
+def events_unhandled(c: Context[_HasEvents]) -> Verdict:
     """Reads the task; refuses a step that acts on an event at the forge a second time."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
@@ -83,7 +90,7 @@ class Steering(Inputs, frozen=True):
 
 
 @guard
-def steering_possible(c: Context) -> Verdict:
+def steering_possible(c: Context[Steering]) -> Verdict:
     """Reads the task; refuses an answer if no question is open, a retry unless the task is stuck or finished, a message
     to a finished task, and dropping a task that is merged or dropped."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
@@ -114,7 +121,7 @@ def _may_forge_comment_answer_request(task: BoardTask, answer: str) -> bool:
 
 
 @effect
-def steer_task(c: Context) -> Mapping[str, Any]:
+def steer_task(c: Context[Steering]) -> Mapping[str, Any]:
     """Record the forge's events as handled, and carry out the action: store the message or the answer, reopen the task
     with its failures reset, or drop the task.
 

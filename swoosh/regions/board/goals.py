@@ -47,7 +47,7 @@ def convert_to_proposed_tasks(drafts: Sequence[TaskDraft]) -> tuple[ProposedTask
     return tuple(ProposedTask(**asdict(each)) for each in drafts)
 
 
-def check_plan_can_be_added(c: Context, plan: Sequence[TaskDraft] | Sequence[ProposedTask]) -> Verdict:
+def check_plan_can_be_added(c: Context[object], plan: Sequence[adding.HasDependencies]) -> Verdict:
     """Return a passing verdict if the tasks in ``plan``, the plan for a goal, can be added to the board now.
 
     Otherwise return a refusal with the reasons.

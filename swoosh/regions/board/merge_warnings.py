@@ -50,7 +50,7 @@ class WarningReport(WarningKey, frozen=True, kw_only=True):
 
 
 @effect
-def record_warning(c: Context) -> Mapping[str, Any]:
+def record_warning(c: Context[WarningReport]) -> Mapping[str, Any]:
     """Record a merger's warning, replacing any warning with the same code and task.
 
     The earlier warning's time is kept if both name the same commit.
@@ -70,7 +70,7 @@ def record_warning(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def clear_warning(c: Context) -> Mapping[str, Any]:
+def clear_warning(c: Context[WarningKey]) -> Mapping[str, Any]:
     """Remove the warning with this code and task, if there is one."""
     board = c.regions.tasks
     queue = board.queue or MergeQueue()

@@ -9,14 +9,14 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.inputs import Count, Inputs, OptionalText, Word
+from swoosh.inputs import Count, HasTaskAndCommit, Inputs, OptionalText, Word
 from swoosh.regions.board.fields import check_commit_hashes
 from swoosh.regions.board.tasks import change_task_state, get_proposal_task, refuse_unknown_task, store_proposal_task
 from swoosh.state import BoardTask, Check, PullState
 
 
 @guard
-def task_accepted(c: Context) -> Verdict:
+def task_accepted(c: Context[HasTaskAndCommit]) -> Verdict:
     """Reads the task; refuses unless it is accepted, and the step is about its accepted commit."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
@@ -42,7 +42,7 @@ class DelayWithCause(Inputs, frozen=True):
 
 
 @effect
-def delay_merge_v2(c: Context) -> Mapping[str, Any]:
+def delay_merge_v2(c: Context[DelayWithCause]) -> Mapping[str, Any]:
     """Record why the merge of the task's accepted commit is delayed."""
     delayed = replace(get_proposal_task(c), delay=c.inputs.reason, delay_cause=c.inputs.cause or UNSET)
     return {"tasks": store_proposal_task(c, delayed)}
@@ -68,7 +68,7 @@ class CheckedMerge(Inputs, frozen=True):
 
 
 @guard
-def check_passed(c: Context) -> Verdict:
+def check_passed(c: Context[CheckedMerge]) -> Verdict:
     """Reads the task's checks; refuses a merge that names a check which the submission has not passed."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if not sent.check:
@@ -79,7 +79,7 @@ def check_passed(c: Context) -> Verdict:
 
 
 @effect
-def record_merge_v2(c: Context) -> Mapping[str, Any]:
+def record_merge_v2(c: Context[CheckedMerge]) -> Mapping[str, Any]:
     """Mark the task as merged, and record the commit of the target branch that contains its work.
 
     Of the task's checks, keep only the check that the step names.

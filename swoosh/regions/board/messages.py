@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Protocol
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.inputs import Inputs, Text
+from swoosh.inputs import HasTask, Inputs, Text
 from swoosh.regions.board.tasks import get_proposal_task, refuse_unknown_task, store_proposal_task
 from swoosh.state import BoardTask, TaskMessage
 
@@ -24,7 +24,7 @@ class NewMessage(Inputs, frozen=True):
 
 
 @guard
-def task_takes_messages(c: Context) -> Verdict:
+def task_takes_messages(c: Context[NewMessage]) -> Verdict:
     """Reads the task; refuses if its work has been submitted, since no agent would read the message."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
@@ -37,7 +37,7 @@ def task_takes_messages(c: Context) -> Verdict:
 
 
 @effect
-def add_message(c: Context) -> Mapping[str, Any]:
+def add_message(c: Context[NewMessage]) -> Mapping[str, Any]:
     """Store the message in the task, for its running attempt and all later attempts."""
     return {"tasks": store_proposal_task(c, append_message(get_proposal_task(c), c.inputs.text, c.principal, c.now_ms))}
 
@@ -51,8 +51,25 @@ def append_message(task: BoardTask, text: str, by: str, now_ms: int) -> BoardTas
     return replace(task, messages=(*(task.messages or ()), message)[-limits.MESSAGES_KEPT :])
 
 
+class _AnyAttemptReport(Protocol):
+    """Stands for ``AttemptReport`` and its retired versions."""
+
+    @property
+    def number(self) -> int: ...
+
+    @property
+    def messages(self) -> int | None: ...
+
+
+class HasAttemptReport(HasTask, Protocol):
+    """Stands for any inputs that may report on the attempt that they end."""
+
+    @property
+    def attempt(self) -> _AnyAttemptReport | None: ...
+
+
 @guard
-def messages_read(c: Context) -> Verdict:
+def messages_read(c: Context[HasAttemptReport]) -> Verdict:
     """Reads the task's messages; refuses a submission if the agent reports that it has not received all of them."""
     report, task = c.inputs.attempt, c.regions.tasks.entries.get(c.inputs.task)
     if task is not None and report is not None and report.messages is not None and report.messages < task.messages_sent:

@@ -34,7 +34,7 @@ class Presence(Inputs, frozen=True):
 
 
 @effect
-def record_presence(c: Context) -> Mapping[str, Any]:
+def record_presence(c: Context[Presence]) -> Mapping[str, Any]:
     """Record the signer's pool of agents, and remove the pools that have left or whose lease has expired.
 
     If there are still too many pools, also remove the other pools that expire first.

@@ -7,7 +7,7 @@ driver can tell them from those of people, put them below a dependent task, and 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, Any
+from typing import Annotated, Any, Protocol
 
 from msgspec import UNSET, Meta, UnsetType, field
 from msgspec.structs import replace
@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import signed_by_operator
-from swoosh.inputs import Inputs, Text, Word, check_member
+from swoosh.inputs import HasTaskAndCommit, Inputs, Text, Word, check_member
 from swoosh.regions.board import attempts, forge_events, stopping, usage, verdicts
 from swoosh.regions.board.fields import Source, check_commit_hashes, check_task_ids
 from swoosh.regions.board.tasks import (
@@ -72,8 +72,15 @@ class DeliveryRuleWithStacks(Inputs, frozen=True):
         return Delivery(self.forge, self.reopens, self.stacks or UNSET) if self.forge else UNSET
 
 
+class _AnyDeliveryRule(Protocol):
+    """Stands for ``DeliveryRuleWithStacks`` and its retired versions."""
+
+    @property
+    def delivery(self) -> Delivery | UnsetType: ...
+
+
 @guard
-def delivery_settable(c: Context) -> Verdict:
+def delivery_settable(c: Context[_AnyDeliveryRule]) -> Verdict:
     """Reads the board's rules; refuses to change or turn off delivery by pull request, unless an operator signs."""
     delivery = c.regions.tasks.rules.delivery
     if delivery and delivery != c.inputs.delivery and not signed_by_operator(c):
@@ -82,7 +89,7 @@ def delivery_settable(c: Context) -> Verdict:
 
 
 @effect
-def set_delivery_v2(c: Context) -> Mapping[str, Any]:
+def set_delivery_v2(c: Context[DeliveryRuleWithStacks]) -> Mapping[str, Any]:
     """Record how accepted work is delivered.
 
     Also mark at once, for each existing pull request, whether dependent tasks may begin on top of it.
@@ -159,8 +166,15 @@ class PullRequestWithContent(Inputs, frozen=True):
             raise ValueError(f"url: expected the https or http address of the pull request, got {self.url[:80]!r}")
 
 
+class _AnyPullRequest(HasTaskAndCommit, Protocol):
+    """Stands for ``PullRequestWithContent`` and its retired versions."""
+
+    @property
+    def number(self) -> int: ...
+
+
 @guard
-def pull_request_current(c: Context) -> Verdict:
+def pull_request_current(c: Context[_AnyPullRequest]) -> Verdict:
     """Reads the task; refuses a pull request that is already merged, a second open pull request, and a commit that is
     not the task's submission."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
@@ -177,7 +191,7 @@ def pull_request_current(c: Context) -> Verdict:
 
 
 @effect
-def record_pull_request_v2(c: Context) -> Mapping[str, Any]:
+def record_pull_request_v2(c: Context[PullRequestWithContent]) -> Mapping[str, Any]:
     """Record the task's pull request, replacing any earlier record.
 
     The recorded commits of the pull request are kept if its number and submission are unchanged and the step names no
@@ -218,7 +232,7 @@ class ChangeRequest(Inputs, frozen=True):
 
 
 @effect
-def request_changes(c: Context) -> Mapping[str, Any]:
+def request_changes(c: Context[ChangeRequest]) -> Mapping[str, Any]:
     """Record a rejection with its comments, count the attempt as failed, and open the task again."""
     task, sent, rules = get_proposal_task(c), c.inputs, c.regions.tasks.rules
     rejected = replace(
@@ -259,7 +273,7 @@ class PullRequestMerge(Inputs, frozen=True):
 
 
 @guard
-def pull_request_open(c: Context) -> Verdict:
+def pull_request_open(c: Context[PullRequestClosure | PullRequestMerge]) -> Verdict:
     """Reads the task; refuses unless the pull request is the task's, and is recorded as open."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
@@ -270,13 +284,13 @@ def pull_request_open(c: Context) -> Verdict:
 
 
 @effect
-def decline_task(c: Context) -> Mapping[str, Any]:
+def decline_task(c: Context[PullRequestClosure]) -> Mapping[str, Any]:
     """Record the pull request as closed, and let the task wait for a person."""
     return {"tasks": _mark_task_stuck_after_pull_ended(c, PullState.CLOSED)}
 
 
 @effect
-def record_missed_merge(c: Context) -> Mapping[str, Any]:
+def record_missed_merge(c: Context[PullRequestClosure]) -> Mapping[str, Any]:
     """Record the pull request as merged, although the base branch lacks its change. Let the task wait for a person,
     unless it is finished."""
     task = get_proposal_task(c)
@@ -289,7 +303,7 @@ def record_missed_merge(c: Context) -> Mapping[str, Any]:
     return {"tasks": _mark_task_stuck_after_pull_ended(c, PullState.MERGED)}
 
 
-def _mark_task_stuck_after_pull_ended(c: Context, pull_state: PullState) -> Tasks:
+def _mark_task_stuck_after_pull_ended(c: Context[PullRequestClosure], pull_state: PullState) -> Tasks:
     """Mark the task named in the proposal as stuck, and give its pull request the state ``pull_state``.
 
     Return the updated board.
@@ -308,7 +322,7 @@ def _mark_task_stuck_after_pull_ended(c: Context, pull_state: PullState) -> Task
 
 
 @effect
-def record_forge_merge(c: Context) -> Mapping[str, Any]:
+def record_forge_merge(c: Context[PullRequestMerge]) -> Mapping[str, Any]:
     """Mark the task as merged, with the submission that its pull request contained.
 
     End the task's running attempt, if there is one.

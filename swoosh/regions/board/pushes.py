@@ -61,7 +61,7 @@ class FailedPush(UnpushedCommit, frozen=True):
 
 
 @guard
-def push_awaited(c: Context) -> Verdict:
+def push_awaited(c: Context[UnpushedCommit]) -> Verdict:
     """Reads the task; refuses unless the named commit is its submission, and waits for its push."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
@@ -74,7 +74,7 @@ def push_awaited(c: Context) -> Verdict:
 
 
 @guard
-def push_permitted(c: Context) -> Verdict:
+def push_permitted(c: Context[PushedCommit | FailedPush]) -> Verdict:
     """Reads the task; refuses while its submission is withheld, and no operator has allowed or approved it."""
     task = c.regions.tasks.entries.get(c.inputs.task)
     if task is not None and task.is_withheld:
@@ -83,7 +83,7 @@ def push_permitted(c: Context) -> Verdict:
 
 
 @effect
-def allow_push(c: Context) -> Mapping[str, Any]:
+def allow_push(c: Context[UnpushedCommit]) -> Mapping[str, Any]:
     """Record that the withheld submission may be pushed to the shared remote.
 
     The submission still needs to be approved.
@@ -95,7 +95,7 @@ def allow_push(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def record_push(c: Context) -> Mapping[str, Any]:
+def record_push(c: Context[PushedCommit]) -> Mapping[str, Any]:
     """Record the branch of the shared remote to which the submission was pushed.
 
     The submission can be reviewed and merged from now on.
@@ -104,7 +104,7 @@ def record_push(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def record_failed_push(c: Context) -> Mapping[str, Any]:
+def record_failed_push(c: Context[FailedPush]) -> Mapping[str, Any]:
     """Record why the remote has refused the push. If the work is the cause, count a failure and open the task again."""
     task, sent = get_proposal_task(c), c.inputs
     if sent.failed:

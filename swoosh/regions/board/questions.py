@@ -34,7 +34,7 @@ class TaskAnswer(Inputs, frozen=True):
 
 
 @guard
-def question_asked(c: Context) -> Verdict:
+def question_asked(c: Context[TaskAnswer]) -> Verdict:
     """Reads the task; refuses unless it is waiting for an answer."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
@@ -50,7 +50,7 @@ def is_waiting_for_answer(task: BoardTask) -> bool:
 
 
 @effect
-def answer_question(c: Context) -> Mapping[str, Any]:
+def answer_question(c: Context[TaskAnswer]) -> Mapping[str, Any]:
     """Store the question and its answer for the task's later attempts, and reopen the task.
 
     The task's count of failed attempts does not change.
@@ -119,7 +119,7 @@ class NewRequest(Inputs, frozen=True):
 
 
 @effect
-def record_request(c: Context) -> Mapping[str, Any]:
+def record_request(c: Context[NewRequest]) -> Mapping[str, Any]:
     """Store the agent's request in the task, where it stays until the agent makes another request or the attempt
     ends.
     """
@@ -144,7 +144,7 @@ class RequestAnswer(Inputs, frozen=True):
 
 
 @guard
-def request_open(c: Context) -> Verdict:
+def request_open(c: Context[RequestAnswer]) -> Verdict:
     """Reads the agent's current request; refuses an answer to a different request, a second answer, and a choice that
     was not offered."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
@@ -160,7 +160,7 @@ def request_open(c: Context) -> Verdict:
 
 
 @effect
-def answer_request(c: Context) -> Mapping[str, Any]:
+def answer_request(c: Context[RequestAnswer]) -> Mapping[str, Any]:
     """Record the answer, which the agent reads from the board."""
     task = get_proposal_task(c)
     assert task.request, "request_open has seen it"

@@ -16,7 +16,8 @@ from msgspec.structs import replace
 from swoosh import limits, retention
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.hlc import format_timestamp
-from swoosh.inputs import Inputs, check_distinct
+from swoosh.inputs import HasTask, Inputs, check_distinct
+from swoosh.regions.board.editing import RevisionsWithCommands
 from swoosh.regions.board.fields import check_task_ids
 from swoosh.regions.board.tasks import refuse_unknown_task, replace_tasks
 from swoosh.removed_tasks import describe_removed_task_refusal, strip_task_after_retention
@@ -88,7 +89,7 @@ def _describe_reason_to_keep_task(name: str, task: BoardTask, board: Tasks, answ
 
 
 @guard
-def tasks_expired(c: Context) -> Verdict:
+def tasks_expired(c: Context[OldTasks]) -> Verdict:
     """Reads the current policy, the tasks and the time; refuses a task that has not been finished for the whole
     period or is still needed, and tasks that are not archived although the policy wants that."""
     board, policy = c.regions.tasks, retention.get_retention_policy(c.registry.cluster, c.regions)
@@ -111,7 +112,7 @@ def tasks_expired(c: Context) -> Verdict:
 
 
 @effect
-def remove_tasks(c: Context) -> Mapping[str, Any]:
+def remove_tasks(c: Context[OldTasks]) -> Mapping[str, Any]:
     """Remove the details of the named tasks, keeping only their ids, outcomes and commits."""
     board = c.regions.tasks
     return {
@@ -125,7 +126,7 @@ def remove_tasks(c: Context) -> Mapping[str, Any]:
 
 
 @guard
-def task_kept(c: Context) -> Verdict:
+def task_kept(c: Context[HasTask | RevisionsWithCommands]) -> Verdict:
     """Reads the task or tasks that the step names; refuses one that was removed after the retention period."""
     sent = c.inputs
     for name in [sent.task] if hasattr(sent, "task") else [each.id for each in sent.tasks]:
@@ -134,7 +135,7 @@ def task_kept(c: Context) -> Verdict:
     return passed("no removed task is named")
 
 
-def keep_removed_tasks_empty(c: Context, board: Tasks) -> Tasks:
+def keep_removed_tasks_empty(c: Context[object], board: Tasks) -> Tasks:
     """Undo an effect's changes to tasks that were removed after the retention period, and return the corrected board.
 
     ``board`` is the effect's result. Delete any text that the effect has added to a removed task. If the effect has

@@ -9,7 +9,7 @@ so a target that keeps moving is not the cause.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, Any
+from typing import Annotated, Any, Protocol
 
 from msgspec import UNSET, Meta
 from msgspec.structs import replace
@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from swoosh import budgets, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import signed_by_operator
-from swoosh.inputs import Inputs, Text, check_member
+from swoosh.inputs import HasTask, HasTaskAndCommit, Inputs, Text, check_member
 from swoosh.regions.board import attempts, removal, usage
 from swoosh.regions.board.fields import check_commit_hashes, check_task_ids
 from swoosh.regions.board.tasks import (
@@ -80,7 +80,7 @@ class SetbackWithCause(Inputs, frozen=True):
 
 
 @guard
-def task_reopenable(c: Context) -> Verdict:
+def task_reopenable(c: Context[HasTaskAndCommit]) -> Verdict:
     """Reads the task; refuses if it is open or being worked on, or if the step names another commit than the accepted
     one."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
@@ -94,7 +94,7 @@ def task_reopenable(c: Context) -> Verdict:
 
 
 @effect
-def reopen_task_v3(c: Context) -> Mapping[str, Any]:
+def reopen_task_v3(c: Context[SetbackWithCause]) -> Mapping[str, Any]:
     """Reopen the task after a conflict, after a failure, or simply for another attempt.
 
     If the task fails in combination with another task, each of the two records the other's id. The caller need not have
@@ -111,7 +111,7 @@ def reopen_task_v3(c: Context) -> Mapping[str, Any]:
     return {"tasks": board}
 
 
-def _reopen_after_conflict(c: Context) -> BoardTask:
+def _reopen_after_conflict(c: Context[SetbackWithCause]) -> BoardTask:
     """Reopen the task named in the proposal, because its submission has a merge conflict. Return the reopened task.
 
     If an earlier attempt had the same conflict, count a failed attempt.
@@ -134,7 +134,7 @@ def _reopen_after_conflict(c: Context) -> BoardTask:
     return count_free_retry(usage.mark_stuck_if_budget_spent(waiting, rules, c.now_ms), sent.reason)
 
 
-def _reopen_without_counting_failure(c: Context) -> BoardTask:
+def _reopen_without_counting_failure(c: Context[SetbackWithCause]) -> BoardTask:
     """Reopen the task named in the proposal without counting a failed attempt. Return the reopened task.
 
     If an operator signs, the task's counts of failures and of free retries are reset. A stuck or finished task that has
@@ -149,7 +149,14 @@ def _reopen_without_counting_failure(c: Context) -> BoardTask:
     return usage.mark_stuck_if_budget_spent(opened, rules, c.now_ms)
 
 
-def reopen_after_failure(c: Context) -> BoardTask:
+class _HasTaskAndReason(HasTask, Protocol):
+    """Stands for any inputs that say why a task has failed."""
+
+    @property
+    def reason(self) -> str: ...
+
+
+def reopen_after_failure(c: Context[_HasTaskAndReason]) -> BoardTask:
     """Count a failed attempt for the submission of the task named in the proposal, and return the updated task.
 
     The task is open again, or stuck if it has reached its retry limit or spent its budget.

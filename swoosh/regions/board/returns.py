@@ -22,7 +22,7 @@ from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import is_revoked, signed_by_operator
 from swoosh.hlc import format_timestamp
-from swoosh.inputs import Count, Inputs, Text, check_member
+from swoosh.inputs import Count, HasTask, Inputs, Text, check_member
 from swoosh.regions.board import attempts, dependencies, retries, usage
 from swoosh.regions.board.fields import NEEDED_TASKS_MAX, Amount, check_task_ids
 from swoosh.regions.board.tasks import (
@@ -83,7 +83,7 @@ class AttemptEnd(Inputs, frozen=True):
 
 
 @guard
-def task_returnable(c: Context) -> Verdict:
+def task_returnable(c: Context[HasTask]) -> Verdict:
     """Reads the claim and the time; refuses unless its owner or an operator signs, or the claim has expired."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
@@ -102,7 +102,7 @@ def task_returnable(c: Context) -> Verdict:
 
 
 @effect
-def return_task_v3(c: Context) -> Mapping[str, Any]:
+def return_task_v3(c: Context[AttemptEnd]) -> Mapping[str, Any]:
     """Record the attempt, and open the task again. It waits for a person instead if its agent has asked a question, or
     if its tries, its budget or its free retries are used up."""
     task, sent, rules = get_proposal_task(c), c.inputs, c.regions.tasks.rules
@@ -130,7 +130,7 @@ def return_task_v3(c: Context) -> Mapping[str, Any]:
     return {"tasks": board}
 
 
-def _decide_attempt_outcome_and_cause(c: Context) -> tuple[str, str]:
+def _decide_attempt_outcome_and_cause(c: Context[AttemptEnd]) -> tuple[str, str]:
     """Return the outcome and the cause of the attempt that ends now.
 
     The values in the inputs count only if the claim's owner or an operator signs. For any other signer, the attempt
@@ -149,7 +149,7 @@ def _count_leases_lost_in_a_row(records: tuple[Attempt, ...]) -> int:
     return next((count for count, is_lost in enumerate(reversed(lost)) if not is_lost), len(lost))
 
 
-def _compute_authors_after_attempt(c: Context) -> dict[str, int] | UnsetType:
+def _compute_authors_after_attempt(c: Context[AttemptEnd]) -> dict[str, int] | UnsetType:
     """Return the task's authors after the attempt that ends now.
 
     The claim's owner is removed from the authors if it has changed nothing, in this attempt or in an earlier one.
@@ -169,7 +169,7 @@ def _compute_authors_after_attempt(c: Context) -> dict[str, int] | UnsetType:
     return authors or UNSET
 
 
-def _add_needed_dependencies(c: Context) -> tuple[str, ...]:
+def _add_needed_dependencies(c: Context[AttemptEnd]) -> tuple[str, ...]:
     """Return the task's dependencies, extended by the tasks that the blocked attempt ``needs``.
 
     A needed task is skipped if it is unknown or would create a dependency cycle.

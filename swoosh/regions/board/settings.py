@@ -28,7 +28,7 @@ class BoardRules(Inputs, frozen=True):
 
 
 @effect
-def set_task_rules_v2(c: Context) -> Mapping[str, Any]:
+def set_task_rules_v2(c: Context[BoardRules]) -> Mapping[str, Any]:
     """Replace the board's base branch, target branch, check, approvals and tries, and keep its other rules.
 
     Tasks keep the verdicts that they have.
@@ -48,7 +48,7 @@ class BoardBranches(Inputs, frozen=True):
 
 
 @guard
-def base_unset(c: Context) -> Verdict:
+def base_unset(c: Context[object]) -> Verdict:
     """Reads the board's rules; refuses once they name a base branch."""
     if base := c.regions.tasks.rules.base:
         return refused(f"the base branch is {base} already; an operator can change it with TASKS_CONFIGURED")
@@ -56,7 +56,7 @@ def base_unset(c: Context) -> Verdict:
 
 
 @effect
-def set_branches(c: Context) -> Mapping[str, Any]:
+def set_branches(c: Context[BoardBranches]) -> Mapping[str, Any]:
     """Set the board's base branch. Also set its target branch, unless the board already has a target branch."""
     board = c.regions.tasks
     rules = replace(board.rules, base=c.inputs.base, target=board.rules.target or c.inputs.target)
@@ -90,7 +90,7 @@ class RuleChanges(Inputs, frozen=True):
 
 
 @effect
-def change_task_rules(c: Context) -> Mapping[str, Any]:
+def change_task_rules(c: Context[RuleChanges]) -> Mapping[str, Any]:
     """Change the board's rules that the inputs name. A rule with an empty value is removed."""
     board, sent = c.regions.tasks, asdict(c.inputs)
     changes = {name: UNSET if value in (None, "", ()) else value for name, value in sent.items() if value is not UNSET}

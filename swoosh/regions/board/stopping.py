@@ -13,7 +13,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.inputs import Inputs, Text
+from swoosh.inputs import HasTask, Inputs, Text
 from swoosh.regions.board import attempts
 from swoosh.regions.board.tasks import change_task_state, clear_owner, get_proposal_task, refuse_unknown_task
 from swoosh.state import AgentPause, BoardTask, Wait, WaitCause
@@ -32,7 +32,7 @@ class PauseRequest(Inputs, frozen=True):
 
 
 @guard
-def agents_unpaused(c: Context) -> Verdict:
+def agents_unpaused(c: Context[object]) -> Verdict:
     """Reads the rules; refuses a claim while a person has paused the agents."""
     if c.regions.tasks.rules.paused:
         return refused("the agents are paused; `swoosh resume` lets them go on")
@@ -40,14 +40,14 @@ def agents_unpaused(c: Context) -> Verdict:
 
 
 @effect
-def pause_agents(c: Context) -> Mapping[str, Any]:
+def pause_agents(c: Context[PauseRequest]) -> Mapping[str, Any]:
     """Record that the agents are paused."""
     board = c.regions.tasks
     return {"tasks": replace(board, rules=replace(board.rules, paused=AgentPause(c.now_ms, c.inputs.now)))}
 
 
 @effect
-def resume_agents(c: Context) -> Mapping[str, Any]:
+def resume_agents(c: Context[object]) -> Mapping[str, Any]:
     """End the pause of the agents, if they are paused."""
     board = c.regions.tasks
     return {"tasks": replace(board, rules=replace(board.rules, paused=UNSET))}
@@ -65,7 +65,7 @@ class TaskStop(Inputs, frozen=True):
 
 
 @guard
-def task_stoppable(c: Context) -> Verdict:
+def task_stoppable(c: Context[TaskStop]) -> Verdict:
     """Reads the task; refuses unless it is open or being worked on."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
@@ -76,7 +76,7 @@ def task_stoppable(c: Context) -> Verdict:
 
 
 @effect
-def stop_task(c: Context) -> Mapping[str, Any]:
+def stop_task(c: Context[TaskStop]) -> Mapping[str, Any]:
     """End the task's running attempt, if there is one, and let the task wait for a person.
 
     The stop does not count as a failed attempt.
@@ -108,7 +108,7 @@ class TaskReturn(Inputs, frozen=True):
 
 
 @guard
-def task_unfinished(c: Context) -> Verdict:
+def task_unfinished(c: Context[HasTask]) -> Verdict:
     """Reads the task; refuses if it was merged or dropped."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
@@ -119,7 +119,7 @@ def task_unfinished(c: Context) -> Verdict:
 
 
 @effect
-def drop_task_v2(c: Context) -> Mapping[str, Any]:
+def drop_task_v2(c: Context[TaskReturn]) -> Mapping[str, Any]:
     """Drop the task, and end its attempt if there is one. No other task waits for it any more."""
     task = drop(get_proposal_task(c), c.inputs.reason, c.now_ms)
     return {"tasks": attempts.store_task_and_interrupt_attempt(c, task, c.inputs.reason)}

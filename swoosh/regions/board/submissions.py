@@ -9,8 +9,8 @@ somebody else has claimed the task since.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Annotated, Any
+from collections.abc import Mapping, Sequence
+from typing import Annotated, Any, Protocol
 
 from msgspec import UNSET, Meta
 from msgspec.structs import asdict, replace
@@ -18,8 +18,9 @@ from msgspec.structs import asdict, replace
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.hashing import is_hex
-from swoosh.inputs import Count, Inputs, OptionalText, Text, Word, check_distinct
+from swoosh.inputs import Count, HasTaskAndCommit, Inputs, OptionalText, Text, Word, check_distinct
 from swoosh.regions.board import attempts, councils, goals, pushes
+from swoosh.regions.board.adding import HasDependencies
 from swoosh.regions.board.fields import Amount, Branch, Source, check_commit_hashes, check_signature_format
 from swoosh.regions.board.tasks import change_task_state, get_proposal_task, refuse_unknown_task, store_proposal_task
 from swoosh.state import BoardTask, EvidenceRun, Finding, PushCause, Unpushed
@@ -123,8 +124,15 @@ class SubmissionWithEvidence(TaskWork, frozen=True):
             raise ValueError("unpushed: send it with a commit, and with holds if that is withheld")
 
 
+class _AnySubmission(HasTaskAndCommit, Protocol):
+    """Stands for every version of a submission that can propose a plan."""
+
+    @property
+    def proposal(self) -> Sequence[HasDependencies]: ...
+
+
 @guard
-def proposal_fits(c: Context) -> Verdict:
+def proposal_fits(c: Context[_AnySubmission]) -> Verdict:
     """Reads the board; refuses a proposed plan if the task is not a goal, or if the plan's tasks could not be added."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None or not sent.proposal:
@@ -135,7 +143,7 @@ def proposal_fits(c: Context) -> Verdict:
 
 
 @effect
-def finish_task_with_evidence_v2(c: Context) -> Mapping[str, Any]:
+def finish_task_with_evidence_v2(c: Context[SubmissionWithEvidence]) -> Mapping[str, Any]:
     """Record the submission and its attempt. The task is accepted at once if the board needs no approvals, and has
     no council.
 
@@ -170,7 +178,7 @@ def finish_task_with_evidence_v2(c: Context) -> Mapping[str, Any]:
 
 
 @guard
-def signed_for_caller(c: Context) -> Verdict:
+def signed_for_caller(c: Context[object]) -> Verdict:
     """Reads the signer; refuses an agent that has a key of its own, since that can renew its claim."""
     if c.signer == c.principal:
         return refused("only a node hands in a late result, for a caller of WHOOSH's routes; claim the task again")
@@ -178,7 +186,7 @@ def signed_for_caller(c: Context) -> Verdict:
 
 
 @guard
-def task_held_last(c: Context) -> Verdict:
+def task_held_last(c: Context[TaskWork]) -> Verdict:
     """Reads the task; refuses unless it is open, and its last claim was that of this agent."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
@@ -190,7 +198,7 @@ def task_held_last(c: Context) -> Verdict:
 
 
 @effect
-def finish_task_late(c: Context) -> Mapping[str, Any]:
+def finish_task_late(c: Context[TaskWork]) -> Mapping[str, Any]:
     """Record the work as the result of the last attempt. The task is accepted if the board needs no approvals."""
     task = get_proposal_task(c)
     last = task.ended_claim

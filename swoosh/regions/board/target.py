@@ -49,7 +49,7 @@ class TargetMove(Inputs, frozen=True):
 
 
 @guard
-def target_unchanged(c: Context) -> Verdict:
+def target_unchanged(c: Context[TargetMove | TargetReset]) -> Verdict:
     """Reads the recorded commit of the target branch; refuses a move that starts from another commit, or that was
     decided before a reset."""
     queue = c.regions.tasks.queue or MergeQueue()
@@ -62,7 +62,7 @@ def target_unchanged(c: Context) -> Verdict:
 
 
 @effect
-def record_target(c: Context) -> Mapping[str, Any]:
+def record_target(c: Context[TargetMove]) -> Mapping[str, Any]:
     """Record the target branch's new commit, and the commits on it that no merger has made."""
     board, sent = c.regions.tasks, c.inputs
     queue = board.queue or MergeQueue()
@@ -97,7 +97,7 @@ class TargetReset(Inputs, frozen=True):
 
 
 @effect
-def reset_target_v2(c: Context) -> Mapping[str, Any]:
+def reset_target_v2(c: Context[TargetReset]) -> Mapping[str, Any]:
     """Record the target's commit and the discarded tip. Open or drop the named tasks that are merged or accepted.
     Tasks that were removed after the retention period are always dropped."""
     board, sent = c.regions.tasks, c.inputs
@@ -129,7 +129,7 @@ def _may_work_be_on_target_branch(task: BoardTask) -> bool:
     return task.state == "MERGED" or (task.state == "ACCEPTED" and bool(task.commit))
 
 
-def reopen_or_drop_lost_task(c: Context, task: BoardTask, reason: str, *, drop: bool) -> BoardTask:
+def reopen_or_drop_lost_task(c: Context[object], task: BoardTask, reason: str, *, drop: bool) -> BoardTask:
     """Return a copy of ``task`` after the target branch has lost the task's work.
 
     The task is dropped if ``drop`` is true, and is otherwise reopened with its failures reset.

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, refused
+from swoosh.inputs import HasTask
 from swoosh.state import BoardTask, TaskRules, Tasks
 
 
@@ -17,7 +18,7 @@ def refuse_unknown_task(name: str) -> Verdict:
     return refused(f"there is no task {name[:80]} on the board")
 
 
-def get_proposal_task(c: Context) -> BoardTask:
+def get_proposal_task(c: Context[HasTask]) -> BoardTask:
     """Return the task whose id is in the proposal's input ``task``, as it was before the transition.
 
     A guard must already have checked that the task exists.
@@ -25,7 +26,7 @@ def get_proposal_task(c: Context) -> BoardTask:
     return c.regions.tasks.entries[c.inputs.task]
 
 
-def store_proposal_task(c: Context, task: BoardTask) -> Tasks:
+def store_proposal_task(c: Context[HasTask], task: BoardTask) -> Tasks:
     """Store ``task`` under the id in the proposal's input ``task``, and return the updated board."""
     return replace_tasks(c.regions.tasks, [(c.inputs.task, task)])
 

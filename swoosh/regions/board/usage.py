@@ -15,7 +15,7 @@ from msgspec.structs import asdict, replace
 
 from swoosh import budgets, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.inputs import Inputs
+from swoosh.inputs import HasTask, Inputs
 from swoosh.regions.board.fields import Amount
 from swoosh.regions.board.tasks import replace_tasks, store_proposal_task
 from swoosh.state import BoardTask, Budget, TaskRules, Tasks, Usage, UsageTotal, Wait, WaitCause
@@ -37,7 +37,7 @@ class UsageReport(Inputs, frozen=True):
         return Usage(**asdict(self))
 
 
-def store_task_with_added_usage(c: Context, task: BoardTask, more: UsageTotal, used_at_ms: int) -> Tasks:
+def store_task_with_added_usage(c: Context[HasTask], task: BoardTask, more: UsageTotal, used_at_ms: int) -> Tasks:
     """Add the usage ``more`` to ``task``, store the task under the id named in the proposal, and return the updated
     board.
 
@@ -64,7 +64,7 @@ def mark_stuck_if_budget_spent(task: BoardTask, rules: TaskRules, now_ms: int) -
 
 
 @guard
-def budget_left(c: Context) -> Verdict:
+def budget_left(c: Context[HasTask]) -> Verdict:
     """Reads the budgets and the usage; refuses a claim if the day's or the task's budget is spent."""
     board = c.regions.tasks
     task = board.entries.get(c.inputs.task)
@@ -94,7 +94,7 @@ class BudgetChanges(Inputs, frozen=True):
 
 
 @effect
-def set_budgets(c: Context) -> Mapping[str, Any]:
+def set_budgets(c: Context[BudgetChanges]) -> Mapping[str, Any]:
     """Change the budgets that the inputs name.
 
     Open tasks that have spent the new budget become stuck. Tasks that were stuck on their budget are reopened if they

@@ -6,8 +6,8 @@ task, unless they are an operator.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Annotated, Any
+from collections.abc import Mapping, Sequence
+from typing import Annotated, Any, Protocol
 
 from msgspec import UNSET, Meta
 from msgspec.structs import asdict, replace
@@ -16,8 +16,9 @@ from swoosh import limits
 from swoosh.board_council import is_goal_being_planned
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import is_revoked, signed_by_operator
-from swoosh.inputs import Count, Inputs, OptionalText, Text
+from swoosh.inputs import Count, HasTask, HasTaskAndCommit, Inputs, OptionalText, Text
 from swoosh.regions.board import attempts, councils, goals, retries, usage
+from swoosh.regions.board.adding import HasDependencies
 from swoosh.regions.board.fields import check_signature_format
 from swoosh.regions.board.tasks import (
     change_task_state,
@@ -76,7 +77,7 @@ class VerdictWithCommands(Inputs, frozen=True):
 
 
 @guard
-def verdict_awaited(c: Context) -> Verdict:
+def verdict_awaited(c: Context[HasTaskAndCommit]) -> Verdict:
     """Reads the task; refuses unless it awaits verdicts on exactly the named commit."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
@@ -89,7 +90,7 @@ def verdict_awaited(c: Context) -> Verdict:
 
 
 @guard
-def judged_by_another(c: Context) -> Verdict:
+def judged_by_another(c: Context[HasTask]) -> Verdict:
     """Reads the task's owner; refuses a verdict on one's own work, except from an operator."""
     task = c.regions.tasks.entries.get(c.inputs.task)
     if task is not None and task.owner == c.principal and not signed_by_operator(c):
@@ -98,7 +99,7 @@ def judged_by_another(c: Context) -> Verdict:
 
 
 @guard
-def judged_by_no_author(c: Context) -> Verdict:
+def judged_by_no_author(c: Context[HasTask]) -> Verdict:
     """Reads the task's authors; refuses a verdict from the agent of an earlier attempt, unless an operator signs."""
     task = c.regions.tasks.entries.get(c.inputs.task)
     if task is not None and task.owner != c.principal and task.is_written_by(c.principal) and not signed_by_operator(c):
@@ -106,8 +107,18 @@ def judged_by_no_author(c: Context) -> Verdict:
     return passed("no earlier author judges the work")
 
 
+class _AnyVerdict(HasTask, Protocol):
+    """Stands for every version of a verdict that can approve a plan."""
+
+    @property
+    def verdict(self) -> str: ...
+
+    @property
+    def tasks(self) -> Sequence[HasDependencies]: ...
+
+
 @guard
-def plan_fits(c: Context) -> Verdict:
+def plan_fits(c: Context[_AnyVerdict]) -> Verdict:
     """Reads the plan that a goal proposes; refuses an approval if the plan's tasks, or those that an operator sends
     instead, cannot be added."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
@@ -120,7 +131,7 @@ def plan_fits(c: Context) -> Verdict:
 
 
 @effect
-def judge_task_v5(c: Context) -> Mapping[str, Any]:
+def judge_task_v5(c: Context[VerdictWithCommands]) -> Mapping[str, Any]:
     """Record the verdict, and remove the verdicts of revoked identities.
 
     A rejection counts the attempt as failed, and reopens the task. An operator's approval accepts the task. Enough
@@ -159,7 +170,17 @@ def judge_task_v5(c: Context) -> Mapping[str, Any]:
     return {"tasks": board}
 
 
-def build_verdict_history_entry(c: Context, verdict: str, by: str) -> PastVerdict:
+class _HasReview(HasTaskAndCommit, Protocol):
+    """Stands for any inputs that comment on a submission."""
+
+    @property
+    def reason(self) -> str: ...
+
+    @property
+    def comments(self) -> Sequence[LineCommentInput]: ...
+
+
+def build_verdict_history_entry(c: Context[_HasReview], verdict: str, by: str) -> PastVerdict:
     """Build an entry for a task's history of verdicts. ``by`` is the author of the ``verdict``.
 
     The commit, the reason and the comments come from the proposal's inputs.
