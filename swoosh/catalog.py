@@ -20,7 +20,14 @@ from swoosh.errors import ChartError
 from swoosh.facts import NewestFacts, StoredFact
 from swoosh.outcome import GuardOutcome
 from swoosh.settings import get_setting_value
-from swoosh.state import REGION_TYPES, ClusterRegions, Identity, Project, ProjectRegions, build_uncreated_project_state
+from swoosh.state import (
+    REGION_TYPES,
+    ClusterRegions,
+    Identity,
+    ProjectOutline,
+    ProjectRegions,
+    build_uncreated_project_state,
+)
 
 if TYPE_CHECKING:
     import typing_extensions
@@ -90,7 +97,7 @@ class Context(NamedTuple, Generic[InputsT_co]):
     voters: tuple[str, ...]
     trusting: bool
     chart_version: int = 1
-    before: Project = build_uncreated_project_state("")
+    before: ProjectOutline = build_uncreated_project_state("")
 
     @property
     def now_ms(self) -> int:

@@ -451,7 +451,7 @@ class Machine:
         self._rows = source if isinstance(source, RowSource) else None
         self.cache = ProjectCache(cache_bytes, lambda: source.position().index)
         self.cache.on_evicted.append(self._update_hashes_of_evicted_project)
-        self._outlines: dict[str, Project] = {}
+        self._outlines: dict[str, state.ProjectOutline] = {}
         self._heads: MerkleMap[ProjectHeadHashes] = MerkleMap(dict(source.projects()))
         self._moved: dict[str, Project] = {}
         """The cached projects whose hashes in ``_heads`` are outdated."""
@@ -513,9 +513,8 @@ class Machine:
         """Return whether a project is only in the store. A source that is no ``RowSource`` counts as memory."""
         return project_id not in self.cache and self._rows is not None and project_id in self._heads
 
-    def read_outline(self, project_id: str) -> Project | None:
-        """Return a project if it is in memory, and otherwise its outline (state/outline.py). Return None if it does not
-        exist.
+    def read_outline(self, project_id: str) -> state.ProjectOutline | None:
+        """Return a project's outline (state/outline.py), or None if the project does not exist.
 
         This neither loads the project nor keeps it in memory longer.
         """

@@ -104,7 +104,7 @@ _EMPTY_LEAF = _MerkleLeaf({})
 
 
 class MerkleMap(Mapping[str, V], Generic[V]):
-    """Maps strings to values immutably, and has a root hash. ``set`` and ``without`` return new maps."""
+    """Maps strings to values immutably, and has a root hash. ``set`` and ``without_key`` return new maps."""
 
     __slots__ = ("_node",)
 
@@ -112,9 +112,9 @@ class MerkleMap(Mapping[str, V], Generic[V]):
         entries = {key: _build_entry(key, value) for key, value in (items or {}).items()}
         self._node: _Node = _build_subtree(entries, 0)
 
-    @classmethod
-    def _from_node(cls, node: _Node) -> MerkleMap[V]:
-        made = cls.__new__(cls)
+    @staticmethod
+    def _from_node(node: _Node) -> MerkleMap[V]:
+        made: MerkleMap[V] = MerkleMap.__new__(MerkleMap)
         made._node = node
         return made
 

@@ -15,7 +15,7 @@ from swoosh import state, windows
 from swoosh.catalog import INPUTS, Context, SharedRegistry, run_guard
 from swoosh.chart import Chart, Transition
 from swoosh.reducer import explain_closed_gate, explain_wrong_phase
-from swoosh.state import Project
+from swoosh.state import Project, ProjectOutline
 
 
 class GuardPreview(NamedTuple):
@@ -91,7 +91,7 @@ def iter_possible_transitions(
             )
 
 
-def holds(transition: Transition, project: Project) -> Iterator[str]:
+def holds(transition: Transition, project: ProjectOutline) -> Iterator[str]:
     """Yield a description of each hold or phase that prevents the transition now."""
     for gate in transition.gates:
         closing = explain_closed_gate(gate.closed_while, project)
@@ -104,7 +104,7 @@ def holds(transition: Transition, project: Project) -> Iterator[str]:
 
 def would_guards_pass(
     chart: Chart,
-    project: Project,
+    project: ProjectOutline,
     registry: SharedRegistry,
     transition: Transition,
     now_us: int,
@@ -113,7 +113,7 @@ def would_guards_pass(
     signer: str,
     principal: str,
 ) -> bool:
-    """Return whether the holds, phases and guards allow a proposal without evidence. ``project`` may be an outline."""
+    """Return whether the holds, phases and guards allow a proposal without evidence."""
     if any(holds(transition, project)):
         return False
     context = Context(*_build_preview_context(chart, project, registry, transition, now_us))._replace(
@@ -131,7 +131,7 @@ def _preview_guard(name: str, context: Context) -> GuardPreview:
 
 
 def _build_preview_context(
-    chart: Chart, project: Project, registry: SharedRegistry, transition: Transition, now_us: int
+    chart: Chart, project: ProjectOutline, registry: SharedRegistry, transition: Transition, now_us: int
 ) -> Context:
     return _PreviewContext(
         project=project.id,
@@ -154,7 +154,9 @@ def _build_preview_context(
     )
 
 
-def _get_required_window_id(transition: Transition, project: Project, registry: SharedRegistry, now_ms: int) -> str:
+def _get_required_window_id(
+    transition: Transition, project: ProjectOutline, registry: SharedRegistry, now_ms: int
+) -> str:
     """Return the id of the time window that a proposal of ``transition`` must name now.
 
     Return a placeholder if the cluster lets callers choose their own windows, because any new id is then accepted.

@@ -24,7 +24,7 @@ from swoosh.old_names import restore_old_names
 from swoosh.outcome import CLOSED_GATE_REASONS, Accepted, Code, GuardOutcome, Refused
 from swoosh.parts import WHOLE_PROJECT, ProjectPart
 from swoosh.proposal import CLUSTER, NormalizedProposal
-from swoosh.state import SERVED_REGION_NAMES, HlcLast, Project, Regions, RemovedRecords
+from swoosh.state import SERVED_REGION_NAMES, HlcLast, Project, ProjectOutline, Regions, RemovedRecords
 from swoosh.wal import WalRecord
 
 
@@ -312,7 +312,7 @@ def _advance_hlc_if_needed(proposal: NormalizedProposal, project: Project, part:
     )
 
 
-def explain_closed_gate(closed_while: Mapping[str, tuple[str, ...]], project: Project) -> str | None:
+def explain_closed_gate(closed_while: Mapping[str, tuple[str, ...]], project: ProjectOutline) -> str | None:
     """Return why a statechart gate is closed for ``project``, or None if the gate is open.
 
     ``closed_while`` maps regions to the phases that close the gate.
@@ -324,7 +324,7 @@ def explain_closed_gate(closed_while: Mapping[str, tuple[str, ...]], project: Pr
     return None
 
 
-def explain_wrong_phase(transition: Transition, project: Project) -> str | None:
+def explain_wrong_phase(transition: Transition, project: ProjectOutline) -> str | None:
     """Describe the first region whose phase does not allow the transition, or return None if there is none."""
     for region, phases in {transition.region: transition.sources, **transition.asks}.items():
         phase = getattr(project.regions, region).phase

@@ -31,10 +31,10 @@ async def collect_board_gauges(app: web.Application) -> dict[str, BoardGauges]:
     node, found = app[NODE_APP_KEY], {}
     for name in (await scan_projects_with_boards(app)).project_ids[:MEASURED_PROJECTS_MAX]:
         if project := get_committed_project(node, name):
-            if node.machine.needs_loading(name):
+            if (whole := node.machine.cache.peek(name)) is None:
                 totals = await app[STORED_TASK_COUNTS].read(node.machine, node.clock, name)
             else:
-                totals = (await load_board_snapshot(app, project)).board.totals
+                totals = (await load_board_snapshot(app, whole)).board.totals
             found[name] = _compute_board_gauges(as_project(project.regions).tasks, totals, node.clock.wall_us() // 1000)
     return found
 

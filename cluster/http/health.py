@@ -29,7 +29,7 @@ from cluster.telemetry import logs
 from cluster.telemetry.metrics import Gauges
 from swoosh import state
 from swoosh.project_status import get_project_condition
-from swoosh.state import Project
+from swoosh.state import ProjectOutline
 
 routes = web.RouteTableDef()
 
@@ -267,7 +267,7 @@ def compute_health_status(node: Node, quorum: QuorumStatus) -> str:
     )
 
 
-def _build_project_health_fields(node: Node, project: Project | None) -> dict[str, Any]:
+def _build_project_health_fields(node: Node, project: ProjectOutline | None) -> dict[str, Any]:
     """Build the fields of `GET /health` that describe one project.
 
     Anybody may read these fields, so `waiting_for` is null on a node whose other routes need a read token.

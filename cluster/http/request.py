@@ -24,6 +24,7 @@ from cluster.telemetry.metrics import Metrics
 from swoosh import limits, proposal, state
 from swoosh.errors import Malformed
 from swoosh.outcome import Code, build_not_admitted_response
+from swoosh.state import ProjectOutline
 
 if TYPE_CHECKING:
     from cluster.telemetry.traces import TransitionTracer  # needs the extra `otel`
@@ -328,8 +329,8 @@ def require_existing_project(project: state.Project | None, name: str) -> state.
     return project
 
 
-def get_committed_project(node: Node, project_id: str) -> state.Project | None:
-    """Return the project's committed state, which is only an outline if the project is not in memory.
+def get_committed_project(node: Node, project_id: str) -> ProjectOutline | None:
+    """Return the outline of the project's committed state.
 
     Return None if the project does not exist or this node has not caught up with the log.
     """

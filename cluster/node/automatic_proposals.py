@@ -36,7 +36,16 @@ from swoosh.proposal import DEFAULT_PROJECT, STEWARD_KEY
 from swoosh.reducer import Place
 from swoosh.regions.license import is_license_active
 from swoosh.regions.members import FINISHED
-from swoosh.state import SERVED_REGION_NAMES, AttemptCause, AttemptOutcome, BoardTask, Project, ProjectRegions, Task
+from swoosh.state import (
+    SERVED_REGION_NAMES,
+    AttemptCause,
+    AttemptOutcome,
+    BoardTask,
+    Project,
+    ProjectOutline,
+    ProjectRegions,
+    Task,
+)
 
 CHANGE_CHECK_PAUSE_SECONDS = 0.05
 SWEEP_INTERVAL_SECONDS = 0.5
@@ -257,15 +266,16 @@ class AutomaticProposer:
             self._idle_projects.add(project_id)
             return None
         self._idle_projects.discard(project_id)
-        if project is not self._machine.cache.peek(project_id):
+        whole = self._machine.cache.peek(project_id)
+        if whole is None or whole is not project:
             if not any(self._may_be_accepted(project_id, step) for step in self._iter_candidates(project, licensed)):
                 return None
-            project = await self._leadership.projects.load(project_id)
-            assert project is not None, "no project is ever deleted"
-        signed = (self._sign_proposal_if_acceptable(project, step) for step in self._iter_candidates(project, licensed))
+            whole = await self._leadership.projects.load(project_id)
+            assert whole is not None, "no project is ever deleted"
+        signed = (self._sign_proposal_if_acceptable(whole, step) for step in self._iter_candidates(whole, licensed))
         return next((item for item in signed if item is not None), None)
 
-    def _is_idle(self, project: Project, licensed: bool) -> bool:
+    def _is_idle(self, project: ProjectOutline, licensed: bool) -> bool:
         """Return whether ``_iter_candidates`` yields nothing until the project, its health or the license changes."""
         regions = project.regions
         if not isinstance(regions, ProjectRegions):
@@ -279,7 +289,7 @@ class AutomaticProposer:
             or any(automatic.may_be_due(summary) for automatic in AUTOMATIC_TRANSITIONS)
         )
 
-    def _iter_candidates(self, project: Project, licensed: bool) -> Iterator[_CandidateStep]:
+    def _iter_candidates(self, project: ProjectOutline, licensed: bool) -> Iterator[_CandidateStep]:
         """Yield the steps that may be due in a project. ``_is_idle`` must know of every kind."""
         regions = project.regions
         if not isinstance(regions, ProjectRegions):
@@ -433,7 +443,7 @@ class AutomaticProposer:
         fact = self._machine.registry.get_newest_fact("agent", principal)
         return self._could_agent_have_reported("", 0 if fact is None else fact.observed_at)
 
-    def _track_whether_project_on_hold(self, project: Project) -> None:
+    def _track_whether_project_on_hold(self, project: ProjectOutline) -> None:
         """Track whether a project is on hold, because its agents cannot renew their claims during that time."""
         shape = self._machine.chart.get_statechart(project.id).transitions.get("TASK_RETURNED")
         if shape is not None and any(holds(shape, project)):

@@ -17,7 +17,7 @@ from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.machine import Machine
 from swoosh.merkle import MerkleMap
 from swoosh.retention import get_last_erasure
-from swoosh.state import BoardTask, MergeQueue, Project, ProjectUsage, Tasks, as_project
+from swoosh.state import BoardTask, MergeQueue, Project, ProjectOutline, ProjectUsage, Tasks, as_project
 
 BOARD_VERSIONS_MAX = 4_096
 """A node keeps this many earlier board versions, counted over all projects.
@@ -38,7 +38,7 @@ def get_board_version(project: Project) -> str:
     return project.region_hashes.get("Tasks", UNUSED_BOARD_VERSION)
 
 
-def _has_board(project: Project) -> bool:
+def _has_board(project: ProjectOutline) -> bool:
     return "Tasks" in project.regions.epoch and get_last_erasure(project.regions) is None
 
 

@@ -21,7 +21,16 @@ from swoosh import state
 from swoosh.chart import Chart
 from swoosh.machine import Machine
 from swoosh.outlook import holds
-from swoosh.state import BoardTask, FinishedTask, Project, ProjectRegions, Task, TaskLocation, as_project
+from swoosh.state import (
+    BoardTask,
+    FinishedTask,
+    Project,
+    ProjectOutline,
+    ProjectRegions,
+    Task,
+    TaskLocation,
+    as_project,
+)
 
 STATUS = {
     "OPEN": "open",
@@ -201,9 +210,12 @@ class TaskStatusIndex(LazyProjectIndex):
         if self._machine.needs_loading(project_id):
             self._compress_lists(project_id)
 
-    def _build_lists(self, previous: _ProjectLists | None, project: Project) -> Generator[None, None, _ProjectLists]:
-        if self._machine.needs_loading(project.id):
-            return (yield from _list_stored_tasks(self._machine.chart, project))
+    def _build_lists(
+        self, previous: _ProjectLists | None, outline: ProjectOutline
+    ) -> Generator[None, None, _ProjectLists]:
+        project = self._machine.cache.peek(outline.id)
+        if project is None:
+            return (yield from _list_stored_tasks(self._machine.chart, outline))
         lists = previous if isinstance(previous, _UpdatableLists) else _UpdatableLists(project.id)
         yield from lists.update_in_steps(self._machine.chart, project)
         return lists
@@ -219,7 +231,7 @@ class TaskStatusIndex(LazyProjectIndex):
             self._lists[project_id] = _CompressedLists.from_keys(lists.project.state_hash, lists.keys, lists.removed)
 
 
-def _list_stored_tasks(chart: Chart, outline: Project) -> Generator[None, None, _CompressedLists]:
+def _list_stored_tasks(chart: Chart, outline: ProjectOutline) -> Generator[None, None, _CompressedLists]:
     regions, keys = as_project(outline.regions), {status: list[TaskKey]() for status in _LISTS}
     removed = regions.results.removed
     for location in TaskLocation:
@@ -240,7 +252,7 @@ def _compress_keys(keys: Sequence[TaskKey]) -> Iterator[bytes]:
         yield zlib.compress(msgspec.msgpack.encode(keys[start : start + KEYS_PER_BLOCK]), zlib.Z_BEST_SPEED)
 
 
-def _are_tasks_claimable(chart: Chart, project: Project, location: TaskLocation) -> bool:
+def _are_tasks_claimable(chart: Chart, project: ProjectOutline, location: TaskLocation) -> bool:
     claim = chart.project.transitions.get(_CLAIM_TRANSITION_BY_LOCATION.get(location, ""))
     return claim is not None and not any(holds(claim, project))
 

@@ -50,7 +50,7 @@ from swoosh.merkle import MerkleMap
 from swoosh.outcome import FactAccepted, Refused
 from swoosh.reducer import explain_closed_gate
 from swoosh.regions.council import build_council_poll, list_claimable_roles
-from swoosh.state import Project, ProjectRegions
+from swoosh.state import ProjectOutline, ProjectRegions
 
 POLL_SECONDS = 0.25
 PROJECTS_BETWEEN_PAUSES = 16
@@ -86,7 +86,7 @@ class RecurringAgentRequest(NamedTuple):
 class FormingCouncil(NamedTuple):
     """Describes a council that is being formed. ``roles`` lists its open roles."""
 
-    project: Project
+    project: ProjectOutline
     regions: ProjectRegions
     roles: tuple[str, ...]
 

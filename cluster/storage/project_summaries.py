@@ -12,7 +12,7 @@ from typing import Any, Generic, TypeVar
 
 from cluster.runtime.clock import Clock
 from swoosh.machine import Machine
-from swoosh.state import Project, ProjectRegions, TaskLocation, as_project, select_stored_tasks
+from swoosh.state import ProjectOutline, ProjectRegions, TaskLocation, as_project, select_stored_tasks
 
 TASKS_PER_SLICE = 128
 T = TypeVar("T")
@@ -20,8 +20,8 @@ _SELECTABLE_LOCATIONS = (TaskLocation.PLAN, TaskLocation.BOARD)
 
 
 async def scan_project(
-    machine: Machine, clock: Clock, project_id: str, scan: Callable[[Project], Generator[None, None, T]]
-) -> tuple[Project, T]:
+    machine: Machine, clock: Clock, project_id: str, scan: Callable[[ProjectOutline], Generator[None, None, T]]
+) -> tuple[ProjectOutline, T]:
     """Run ``scan``, which yields after each task, on an existing project's outline. Return that, and the result.
 
     Other requests are served in between. If they change the stored tasks, the scan begins again.
@@ -71,7 +71,7 @@ class TaskSummaries(Generic[T]):
             return known[1]
         return (await scan_project(machine, clock, project_id, self.summarize_in_steps))[1]
 
-    def summarize_in_steps(self, outline: Project) -> Generator[None, None, T]:
+    def summarize_in_steps(self, outline: ProjectOutline) -> Generator[None, None, T]:
         """Return a project's summary, as a part of a longer scan."""
         known = self._summaries.get(outline.id)
         if known is None or known[0] != outline.state_hash:
@@ -90,7 +90,7 @@ class TaskSelector:
         self._machine, self._clock, self._is_wanted = machine, clock, is_wanted
         self._keys = TaskSummaries(self._find_wanted_keys)
 
-    async def read(self, project_id: str) -> Project | None:
+    async def read(self, project_id: str) -> ProjectOutline | None:
         """Return the whole project if it is in memory, and otherwise an outline that iterates over the wanted tasks.
 
         Use the result before the next await.
@@ -99,7 +99,7 @@ class TaskSelector:
             return self._machine.read_outline(project_id)
         return select_stored_tasks(*await scan_project(self._machine, self._clock, project_id, self._read_wanted_tasks))
 
-    def _read_wanted_tasks(self, outline: Project) -> Generator[None, None, dict[TaskLocation, dict[str, Any]]]:
+    def _read_wanted_tasks(self, outline: ProjectOutline) -> Generator[None, None, dict[TaskLocation, dict[str, Any]]]:
         regions, tasks = as_project(outline.regions), {each: dict[str, Any]() for each in _SELECTABLE_LOCATIONS}
         if regions.lifecycle.phase != "TERMINATED":
             for location, name in (yield from self._keys.summarize_in_steps(outline)):

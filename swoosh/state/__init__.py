@@ -83,7 +83,7 @@ from swoosh.state.ingestion import ContentVersion, IngestionRegion
 from swoosh.state.license import LicenseRegion
 from swoosh.state.lifecycle import LifecycleRegion, MetaRegion
 from swoosh.state.members import ClusterMember, MemberChange, MembersRegion, NewMember
-from swoosh.state.outline import RowSource, TaskLocation, read_outline, select_stored_tasks
+from swoosh.state.outline import ProjectOutline, RowSource, TaskLocation, read_outline, select_stored_tasks
 from swoosh.state.pause import PauseRegion, RecoveryRegion
 from swoosh.state.policy import Policy, PolicyFinding
 from swoosh.state.project import (
@@ -214,6 +214,7 @@ __all__ = [
     "PolicyFinding",
     "Project",
     "ProjectHeadRow",
+    "ProjectOutline",
     "ProjectRegions",
     "ProjectUsage",
     "ProposedTask",

@@ -1,25 +1,56 @@
 """Reads a stored project without loading its tasks.
 
-An *outline* is a ``Project`` whose collections of tasks stay in the store, and read their rows on demand. It serves
-sweeps and lists, which need a few phases or tasks of many projects. Its tasks are valid only until the project changes.
-It has no hashes of regions, so no step may be signed on it or applied to it.
+The tasks of an *outline* stay in the store, and are read on demand. It serves sweeps and lists, which need a few phases
+or tasks of many projects. Its tasks are valid only until the project changes.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator, Mapping
 from enum import IntEnum
+from functools import cached_property
 from typing import Any, Protocol, TypeVar, runtime_checkable
 
 from msgspec.structs import replace
 
 from swoosh.errors import CorruptDataError
-from swoosh.merkle import MerkleMap
-from swoosh.state.project import ADDED_REGIONS, Project, ProjectRegions
+from swoosh.merkle import MerkleMap, _Node
+from swoosh.state.project import ADDED_REGIONS, Project, ProjectRegions, Regions
 from swoosh.state.rows import convert_decode_errors, decode_collection_entry, decode_head_row, decode_region
 from swoosh.state.structure import COLLECTION_VALUE_TYPES, REGION_TYPES
 
 V = TypeVar("V")
+
+
+class ProjectOutline(Protocol):
+    """Offers what is known of a project without loading it. A whole ``Project`` can serve as its own outline.
+
+    It lacks the hashes of the regions, so no step can be signed on it or applied to it.
+    """
+
+    @property
+    def id(self) -> str: ...
+
+    @property
+    def regions(self) -> Regions: ...
+
+    @property
+    def state_hash(self) -> str: ...
+
+    @property
+    def seq(self) -> int: ...
+
+    @property
+    def wal_head(self) -> str: ...
+
+    @property
+    def dr_head(self) -> str: ...
+
+    @property
+    def ledger_digest(self) -> str: ...
+
+    @property
+    def quarantined(self) -> bool: ...
 
 
 @runtime_checkable
@@ -50,12 +81,12 @@ _TASK_COLLECTIONS = (("execution", "tasks"), ("tasks", "entries"), ("results", "
 
 
 class StoredCollection(MerkleMap[V]):
-    """Reads the entries of a collection from the store, in the order of their keys. It has no hash, and cannot change.
+    """Reads the entries of a collection from the store, in the order of their keys.
 
     With ``selected``, iteration and counts cover only these entries. Lookups still find all.
-    """
 
-    __slots__ = ("_path", "_selected", "_source")
+    A hash, a comparison or a changed copy needs the whole tree. That is correct too, but reads every entry.
+    """
 
     def __init__(self, source: RowSource, path: tuple[str, str, str], selected: Mapping[str, V] | None = None) -> None:
         self._source, self._path, self._selected = source, path, selected
@@ -67,6 +98,13 @@ class StoredCollection(MerkleMap[V]):
     def entries(self) -> Iterator[tuple[str, V]]:
         if self._selected is not None:
             return iter(self._selected.items())
+        return self._read_entries()
+
+    @cached_property
+    def _node(self) -> _Node:  # type: ignore[override]
+        return MerkleMap(dict(self._read_entries()))._node
+
+    def _read_entries(self) -> Iterator[tuple[str, V]]:
         return ((key, self._decode(data)) for key, data in self._source.iterate_collection_rows(self._path))
 
     def count(self, test: Callable[[V], bool]) -> int:
@@ -100,7 +138,7 @@ class StoredCollection(MerkleMap[V]):
         return value
 
 
-def read_outline(source: RowSource, project_id: str) -> Project:
+def read_outline(source: RowSource, project_id: str) -> ProjectOutline:
     """Read the outline of an existing project. Raise CorruptDataError if a row is missing or damaged."""
     regions: dict[str, Any] = {}
     with convert_decode_errors(project_id):
@@ -120,7 +158,7 @@ def read_outline(source: RowSource, project_id: str) -> Project:
     return Project(project_id, ProjectRegions(**regions), {}, head.state_hash, *chains)
 
 
-def select_stored_tasks(outline: Project, selected: Mapping[TaskLocation, Mapping[str, Any]]) -> Project:
+def select_stored_tasks(outline: ProjectOutline, selected: Mapping[TaskLocation, Mapping[str, Any]]) -> ProjectOutline:
     """Return an outline in which iteration over the stored tasks yields only the ``selected`` ones."""
     regions = {}
     for location, tasks in selected.items():
@@ -128,4 +166,5 @@ def select_stored_tasks(outline: Project, selected: Mapping[TaskLocation, Mappin
         region = getattr(outline.regions, name)
         if isinstance(stored := getattr(region, attribute), StoredCollection):
             regions[name] = replace(region, **{attribute: stored.select(tasks)})
-    return replace(outline, regions=replace(outline.regions, **regions))
+    chains = (outline.seq, outline.wal_head, outline.dr_head, outline.ledger_digest)
+    return Project(outline.id, replace(outline.regions, **regions), {}, outline.state_hash, *chains)

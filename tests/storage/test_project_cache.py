@@ -148,6 +148,14 @@ def test_an_outline_notices_a_lost_region():
         solo.stored.read_outline("a")
 
 
+def test_the_tasks_of_an_outline_can_do_all_that_loaded_ones_can():
+    solo = with_boards(a=3)
+    stored, loaded = (each.read_outline("a").regions.tasks.entries for each in (solo.stored, solo.machine))
+    assert solo.stored.needs_loading("a")
+    assert (stored, stored.root, list(stored.iter_changes_since(loaded))) == (loaded, loaded.root, [])
+    assert dict(stored.without_key("t0")) == dict(loaded.without_key("t0"))
+
+
 async def assert_same_status_without_loading(solo, selector):
     loads = evict_all(solo.stored)
     whole, outline = (

@@ -9,6 +9,7 @@ from swoosh.catalog import SharedRegistry
 from swoosh.chart import Chart
 from swoosh.project_status import compute_project_status
 from swoosh.proposal import CLUSTER
+from swoosh.state import ProjectOutline
 
 
 def select_page(project_ids: list[str], search: str, after: str, limit: int) -> tuple[list[str], dict[str, object]]:
@@ -29,7 +30,9 @@ def build_status_fields(
     return {"condition": status.condition, "waiting_for": status.waiting_for}
 
 
-def build_project_row(chart: Chart, project: state.Project, registry: SharedRegistry, now_ms: int) -> dict[str, object]:
+def build_project_row(
+    chart: Chart, project: ProjectOutline, registry: SharedRegistry, now_ms: int
+) -> dict[str, object]:
     """Describe a project by its hashes, phases and status."""
     names = state.SERVED_REGION_NAMES[type(project.regions)]
     regions = ((names[name], region) for name, region in state.get_regions_in_use(project.regions).items())

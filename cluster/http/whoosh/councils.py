@@ -34,7 +34,7 @@ from swoosh.hlc import format_timestamp
 from swoosh.outcome import Code
 from swoosh.regions.council import list_claimable_roles
 from swoosh.settings import TASKS_ON_BOARD
-from swoosh.state import Council, CouncilRoleDescription, Formation, Project, ProjectRegions, as_project
+from swoosh.state import Council, CouncilRoleDescription, Formation, Project, ProjectOutline, ProjectRegions, as_project
 
 LOAD_SECONDS, LOOK_SECONDS = 5.0, 0.05
 _ROLE_LIST_FIELDS = ("core_roles", "roles", "planned_roles")
@@ -264,7 +264,7 @@ async def _wait_for_council_roles(request: web.Request, project_id: str, role: s
             await node.clock.sleep(LOOK_SECONDS)
 
 
-def _is_role_planned_but_not_loaded(project: Project | None, role: str) -> bool:
+def _is_role_planned_but_not_loaded(project: ProjectOutline | None, role: str) -> bool:
     """Return whether ``role`` is planned for the project's council, but cannot be claimed yet because the council's
     roles are not loaded.
     """
