@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from cluster.config.file import BYTES_PER_MIB, ConfigFile, OutboundSection
 from cluster.config.files import ReferencedFiles
-from cluster.config.reader import read_config_file, read_toml
+from cluster.config.reader import ParsedConfigFile, merge_reloadable_keys, read_config_file, read_toml
 from cluster.config.values import Address, Misconfigured, parse_address
 from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.system import OutsideSystemSettings
@@ -175,20 +175,27 @@ class NodeConfig:
         return found
 
 
-def load_config(path: Path, environment: Mapping[str, str] | None = None, held: NodeConfig | None = None) -> NodeConfig:
+def load_config(path: Path, environment: Mapping[str, str] | None = None) -> NodeConfig:
     """Load a node's configuration from the file ``path``.
 
-    The variables in ``environment``, by default those of the process, override the file. To reload, pass the running
-    node's configuration as ``held``. Only the keys that a running node reloads (marked ``Live``) are then taken from
-    the file.
+    The variables in ``environment``, by default those of the process, override the file.
 
     Raises:
-        Misconfigured: The file cannot be read, is not TOML, or has unknown keys or invalid or contradictory values. It
-        is also raised if a running node would lose its last read token.
+        Misconfigured: The file cannot be read, is not TOML, or has unknown keys or invalid or contradictory values.
     """
-    file, notices, credentials = read_config_file(path, environment, None if held is None else held.file)
-    found = build_config(file, path.absolute().parent, notices, credentials=credentials)
-    if held is not None and file.http.read_tokens and found.read_tokens == UNMATCHABLE_READ_TOKENS != held.read_tokens:
+    file, notices, credentials = read_config_file(path, environment)
+    return build_config(file, path.absolute().parent, notices, credentials=credentials)
+
+
+def build_reloaded_config(held: NodeConfig, written: ParsedConfigFile, folder: Path) -> NodeConfig:
+    """Update a running node's configuration with the keys marked ``Live`` of a file in ``folder``.
+
+    Raises:
+        Misconfigured: A referenced file is unreadable or invalid, or the node would lose its last read token.
+    """
+    file = merge_reloadable_keys(held.file, written.file)
+    found = build_config(file, folder, written.notices, credentials=written.credentials)
+    if file.http.read_tokens and found.read_tokens == UNMATCHABLE_READ_TOKENS != held.read_tokens:
         raise Misconfigured(_format_no_token_message(file))
     return found
 

@@ -50,15 +50,10 @@ class ParsedConfigFile(NamedTuple):
     credentials: str
 
 
-def read_config_file(
-    path: Path, environment: Mapping[str, str] | None, held: ConfigFile | None = None
-) -> ParsedConfigFile:
+def read_config_file(path: Path, environment: Mapping[str, str] | None) -> ParsedConfigFile:
     """Read and validate the `swoosh.toml` at ``path``.
 
     The variables in ``environment``, by default those of the process, override the file.
-
-    To reload, pass the running node's parsed file as ``held``. Only the keys that a running node reloads (marked
-    ``Live``) are then taken from the new file.
 
     Raises:
         Misconfigured: The file cannot be read, is not TOML, or has unknown keys or invalid or contradictory values.
@@ -73,11 +68,7 @@ def read_config_file(
     file = msgspec.convert(document, ConfigFile)
     if faults := list(file.faults()):
         raise Misconfigured("\n".join(faults))
-    return ParsedConfigFile(
-        file if held is None else _merge_reloadable_keys(held, file),
-        notices,
-        variables.get(_CREDENTIALS_DIRECTORY_VARIABLE, ""),
-    )
+    return ParsedConfigFile(file, notices, variables.get(_CREDENTIALS_DIRECTORY_VARIABLE, ""))
 
 
 def read_toml(path: Path) -> dict[str, Any]:
@@ -171,7 +162,7 @@ def list_keys_needing_restart(running: ConfigFile, written: ConfigFile) -> list[
     # A node learns from the log which members were added or removed, so only a changed address counts.
     members = {name: written.members.get(name, address) for name, address in running.members.items()}
     wanted = msgspec.structs.replace(written, members=members)
-    return list(_find_differing_keys(_merge_reloadable_keys(running, wanted), wanted))
+    return list(_find_differing_keys(merge_reloadable_keys(running, wanted), wanted))
 
 
 def _find_differing_keys(first: StructT, second: StructT, prefix: str = "") -> Iterator[str]:
@@ -183,7 +174,7 @@ def _find_differing_keys(first: StructT, second: StructT, prefix: str = "") -> I
             yield prefix + name
 
 
-def _merge_reloadable_keys(held: StructT, found: StructT) -> StructT:
+def merge_reloadable_keys(held: StructT, found: StructT) -> StructT:
     """Return a copy of the running node's configuration ``held`` with its reloadable keys updated.
 
     The keys and tables that are marked ``Live`` get their values from the newly read configuration ``found``.
@@ -195,5 +186,5 @@ def _merge_reloadable_keys(held: StructT, found: StructT) -> StructT:
         if is_marked_live_reloadable(metas):
             changes[field.name] = new
         elif is_config_section(kind):
-            changes[field.name] = _merge_reloadable_keys(old, new)
+            changes[field.name] = merge_reloadable_keys(old, new)
     return msgspec.structs.replace(held, **changes)

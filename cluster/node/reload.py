@@ -7,8 +7,8 @@ from pathlib import Path
 
 import structlog
 
-from cluster import config
 from cluster.config import NodeConfig
+from cluster.config.node import build_reloaded_config
 from cluster.config.reader import list_keys_needing_restart, read_config_file
 from cluster.runtime.clock import Clock
 from cluster.runtime.file_watch import FileWatch
@@ -28,9 +28,10 @@ def create_config_file_watch(
     """
 
     def reload() -> None:
-        if reconfigure(config.load_config(path, held=current_config())):
+        written = read_config_file(path, None)
+        if reconfigure(build_reloaded_config(current_config(), written, path.absolute().parent)):
             _log.info("changed configuration taken")
-        if keys := list_keys_needing_restart(current_config().file, read_config_file(path, None).file):
+        if keys := list_keys_needing_restart(current_config().file, written.file):
             _log.warning("configuration", notice=f"restart this node to apply the change of {', '.join(keys)}")
 
     return FileWatch(lambda: (path, *current_config().used), reload, clock, what="changed configuration")

@@ -16,7 +16,8 @@ from jwt.algorithms import OKPAlgorithm
 from cluster import config
 from cluster.cli.serve import iter_startup_warnings
 from cluster.config import Misconfigured
-from cluster.config.node import UNMATCHABLE_READ_TOKENS
+from cluster.config.node import UNMATCHABLE_READ_TOKENS, build_reloaded_config
+from cluster.config.reader import read_config_file
 from cluster.node import integrations_setup
 from cluster.providers.archive import ArchiveSettings
 from cluster.providers.backbeat import BackbeatSettings
@@ -262,12 +263,12 @@ def test_a_running_node_takes_up_live_keys_alone(file: Path) -> None:
     seal_for(file.parent, "gitea.age", "between us\n")
     text = file.read_text().replace("[http]\n", "[http]\nrate_per_ip = 1\n")
     file.write_text(f"{text}\n[whoosh]\ngitea_secret = 'gitea.age'\norigins = ['https://a']\n[bubble]\npath = 'd'\n")
-    found = config.load_config(file, {}, held)
+    found = build_reloaded_config(held, read_config_file(file, {}), file.parent)
     assert (found.whoosh.gitea_secret, found.systems[4]) == (
         "between us", BubbleSettings(path=str(file.parent / "d")),
     )  # fmt: skip
     assert (found.file.http.rate_per_ip, found.whoosh.origins) == (held.file.http.rate_per_ip, ())
-    assert config.load_config(file, {}, found) == found
+    assert build_reloaded_config(found, read_config_file(file, {}), file.parent) == found
 
 
 def test_read_tokens_come_from_a_sealed_file_and_are_not_printed(file: Path) -> None:
@@ -285,9 +286,9 @@ def test_a_file_without_a_token_does_not_open_reads(file: Path) -> None:
     started = config.load_config(file, variables)
     assert started.read_tokens == UNMATCHABLE_READ_TOKENS
     assert started.notices[0].startswith("http.read_tokens: tokens.age holds no token")
-    assert config.load_config(file, variables, started) == started
+    assert build_reloaded_config(started, read_config_file(file, variables), file.parent) == started
     with pytest.raises(Misconfigured, match=r"http\.read_tokens: tokens\.age holds no token"):
-        config.load_config(file, variables, held=config.load_config(file, {}))
+        build_reloaded_config(config.load_config(file, {}), read_config_file(file, variables), file.parent)
 
 
 def test_an_empty_variable_overrides_nothing(file: Path) -> None:
@@ -401,11 +402,15 @@ formation_seconds = 60
     assert (told.formation_seconds, told.rebroadcast_seconds, told.agent_seconds) == (60, 30, 900)
     for secret in (token, "both sides", "between us"):
         assert secret not in repr(found)
-    assert config.load_config(file, {"SWOOSH_WHOOSH_RATE_PER_MINUTE": "7"}, held=found) == found, (
-        "or each start reloads"
-    )
+    assert (
+        build_reloaded_config(found, read_config_file(file, {"SWOOSH_WHOOSH_RATE_PER_MINUTE": "7"}), file.parent)
+        == found
+    ), "or each start reloads"
     seal_for(file.parent, "jwt.age", "another secret that both sides know, too\n")
-    assert config.load_config(file, {"SWOOSH_WHOOSH_RATE_PER_MINUTE": "7"}, held=found) != found
+    assert (
+        build_reloaded_config(found, read_config_file(file, {"SWOOSH_WHOOSH_RATE_PER_MINUTE": "7"}), file.parent)
+        != found
+    )
 
 
 def test_reads_can_be_limited_to_keys_without_a_file_of_tokens(file: Path) -> None:

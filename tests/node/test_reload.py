@@ -13,6 +13,8 @@ from chaos.workload.solo import key_of
 from cluster import config
 from cluster.config import Misconfigured, NodeConfig
 from cluster.config.editing import set_toml_keys
+from cluster.config.node import build_reloaded_config
+from cluster.config.reader import read_config_file
 from cluster.node import reload
 from cluster.providers.issue_settings import IssueSettings
 from cluster.runtime.clock import ManualClock
@@ -49,7 +51,8 @@ def test_a_changed_file_is_taken_up_and_a_wrong_one_is_not(tmp_path: Path) -> No
     (tmp_path / "c" / "policies" / "ours").write_text(POLICY)
     watch.reload_if_changed()
     assert [found.policy.version for found in taken] == ["2026-11-21"] and watch.reload_problem is None
-    assert config.load_config(home / "swoosh.toml", held=taken[0]) == taken[0], "or each start reloads"
+    written = read_config_file(home / "swoosh.toml", None)
+    assert build_reloaded_config(taken[0], written, home) == taken[0], "or each start reloads"
     (tmp_path / "c" / "policies" / "ours").write_text(POLICY.replace("2026-11-21", "2026-11-22"))
     watch.reload_if_changed()
     assert taken[-1].policy.version == "2026-11-22", "whatever its name, and wherever it is"
