@@ -2491,6 +2491,7 @@ components:
                         name: {type: string}
                         ok: {type: [boolean, "null"], description: "Whether the guard passes. It is null if that depends on the proposal's inputs or signer"}
                         reasons: {type: array, items: {type: string}}
+                        shown_reasons: {type: array, items: {type: string}, description: The reasons in the words of the manual}
                       additionalProperties: false
                 additionalProperties: false
 

@@ -4,6 +4,7 @@ import pytest
 
 from cluster.http import tasks
 from swoosh import state
+from swoosh.catalog import GUARDS, passed
 from swoosh.merkle import MerkleMap
 from tests.helpers.desk import KEYS, Desk
 from tests.http.conftest import Caller
@@ -19,6 +20,14 @@ async def test_the_phases_and_the_last_step_are_shown(desk: Desk, ask: Caller) -
     last = body["last"]
     assert (last["transition"], last["source"], last["target"]) == ("COUNCIL_ROLE_CLAIMED", "ELECT", "ELECT")
     assert last["signer"] == KEYS["agent"].principal
+
+
+async def test_the_page_gets_reasons_in_the_words_of_the_manual(desk: Desk, ask: Caller, monkeypatch) -> None:
+    desk.elect()
+    monkeypatch.setitem(GUARDS, "regions_ready", lambda c: passed("no assets that could be ill"))
+    guards = {each["name"]: each for step in (await ask.get("/next-steps")).body["steps"] for each in step["guards"]}
+    assert guards["regions_ready"]["reasons"] == ["no assets that could be ill"]
+    assert guards["regions_ready"]["shown_reasons"] == ["no assets to check"]
 
 
 async def test_each_next_step_says_what_it_lacks(desk: Desk, ask: Caller) -> None:

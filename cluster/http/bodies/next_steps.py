@@ -13,7 +13,8 @@ from swoosh.chart import Chart, Transition
 from swoosh.drawing import LIFECYCLE_REGION, iter_node_regions, list_drawn_phases
 from swoosh.outlook import PossibleTransition, iter_possible_transitions
 from swoosh.proposal import CLUSTER
-from swoosh.state import Project
+from swoosh.rewording import reword_reason
+from swoosh.state import Project, as_project
 
 
 def describe_next_steps(
@@ -38,7 +39,7 @@ def describe_statechart_diagram(chart: Chart, project: Project) -> list[dict[str
     each region.
     """
     lifecycle = chart.project.regions[LIFECYCLE_REGION].phases
-    active = getattr(project.regions, LIFECYCLE_REGION).phase
+    active = as_project(project.regions).lifecycle.phase
     return [
         {
             "name": name,
@@ -89,7 +90,9 @@ def _describe_next_step(project: Project, step: PossibleTransition) -> dict[str,
         "inputs": step.inputs,
         "is_open": step.is_unblocked,
         "held": step.held,
-        "guards": [guard._asdict() for guard in step.guards],
+        "guards": [
+            {**guard._asdict(), "shown_reasons": list(map(reword_reason, guard.reasons))} for guard in step.guards
+        ],
     }
 
 

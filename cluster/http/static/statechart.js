@@ -199,7 +199,7 @@ function leadsOn(step, boxes) {
 function stepDetails(step) {
   const lacking = [
     ...step.held,
-    ...step.guards.filter((guard) => guard.ok === false).flatMap((guard) => guard.reasons.map(reword)),
+    ...step.guards.filter((guard) => guard.ok === false).flatMap((guard) => guard.shown_reasons),
   ];
   const possible = step.guards.some((guard) => guard.ok === null) ? "depends on the proposal" : "possible now";
   const inputs = step.inputs.length ? `, with ${step.inputs.join(", ")}` : "";
@@ -219,14 +219,7 @@ function stepDetails(step) {
 }
 
 function guardItem(guard) {
-  return verdict(guard.ok, guard.name, guard.reasons.map(reword));
-}
-
-/** Does what swoosh/rewording.py does, for the guards that this page can evaluate without a proposal. */
-function reword(reason) {
-  return reason
-    .replace("no assets that could be ill", "no assets to check")
-    .replace("an effect receiver provides assets here", "this cluster has a provisioner for assets");
+  return verdict(guard.ok, guard.name, guard.shown_reasons);
 }
 
 function verdict(ok, name, reasons) {
