@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypedDict
 
 import yaml
 
@@ -128,6 +128,16 @@ class Statechart(NamedTuple):
         return None if name is None else self.transitions[name]
 
 
+class DiagramNode(TypedDict, total=False):
+    """Describes a box in the statechart's picture, which shows a ``region`` or has ``children``."""
+
+    region: str
+    initial: str
+    parallel: bool
+    final: bool
+    children: dict[str, DiagramNode]
+
+
 class Chart(NamedTuple):
     """Holds the whole statechart document.
 
@@ -137,7 +147,7 @@ class Chart(NamedTuple):
 
     machine: str
     version: str
-    tree: dict[str, Any]
+    tree: dict[str, DiagramNode]
     gates: tuple[TransitionGate, ...]
     project: Statechart
     cluster: Statechart
@@ -466,7 +476,7 @@ def _find_diagram_tree_errors(chart: Chart) -> Iterator[str]:
         yield f"the tree lacks {sorted(top_level - set(chart.tree))}, which the lifecycle region rests in"
 
 
-def _iter_tree_regions(tree: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+def _iter_tree_regions(tree: Mapping[str, DiagramNode]) -> Iterator[tuple[str, str]]:
     for node, body in tree.items():
         if "region" in body:
             yield node, body["region"]

@@ -14,7 +14,7 @@ from swoosh.chart import Transition
 from swoosh.errors import InvariantBroken
 from swoosh.hashing import digest
 from swoosh.hlc import HLC
-from swoosh.state import SERVED_REGION_NAMES, ProjectRegions, Regions, Tasks
+from swoosh.state import SERVED_REGION_NAMES, Member, ProjectRegions, Regions, Tasks
 
 _PHASES_REQUIRING_PLAN = ("WORK", "REVIEW", "REVERB")
 _COLLECTION_SIZE_LIMITS = {
@@ -118,7 +118,7 @@ def _find_council_certificate_violations(after: ProjectRegions) -> Iterator[str]
         yield "member_set_hash is not the hash of the members"
 
 
-def _member_to_dict(member: Any) -> dict[str, str]:
+def _member_to_dict(member: Member) -> dict[str, str]:
     return {"role": member.role, "agent": member.agent, "principal": member.principal}
 
 

@@ -17,7 +17,7 @@ from pysyncobj.transport import Transport
 from chaos.simulation.network import Endpoint, Message, Network
 from chaos.simulation.virtual_time import NodeClock, VirtualLoop
 from cluster.raft.driver import Raft
-from cluster.raft.interfaces import PeerLinkStatus
+from cluster.raft.interfaces import MessageReceiver, OutboundFilter, PeerLinkStatus
 from cluster.raft.wire import PeerHello
 from cluster.runtime.exits import ExitCode
 from cluster.storage.syncer import MemorySyncer
@@ -191,8 +191,8 @@ class Process(Endpoint):
 class PeerLinks(Transport):
     """Sends messages to the other nodes, as `PeerTransport` does in production."""
 
-    receiver: Any = None
-    guard: Any = None
+    receiver: MessageReceiver
+    guard: OutboundFilter
 
     def __init__(self, process: Process) -> None:
         super().__init__(None, None, [])

@@ -201,8 +201,12 @@ def extract_history_fields(outcome: Outcome) -> dict[str, Any]:
     """Return the fields of an outcome that the history records."""
     match outcome:
         case Accepted():
-            names = ("state_pre_hash", "state_post_hash", "seq")
-            return {"verdict": ProposalResponseKind.ACCEPTED, **{name: getattr(outcome, name) for name in names}}
+            return {
+                "verdict": ProposalResponseKind.ACCEPTED,
+                "state_pre_hash": outcome.state_pre_hash,
+                "state_post_hash": outcome.state_post_hash,
+                "seq": outcome.seq,
+            }
         case Refused() if outcome.code in NOT_ADMITTED_CODES:
             return {"verdict": ProposalResponseKind.NOT_ADMITTED, "code": outcome.code}
         case Refused():

@@ -7,8 +7,6 @@ can also be started as ``swoosh-kaching-sim``, ``swoosh-backbeat-sim`` and ``swo
 
 from __future__ import annotations
 
-from importlib import import_module
-
 import click
 
 from cluster.cli import plugins
@@ -23,5 +21,5 @@ def simulate() -> None:
 simulate.add_command(kaching.main, "kaching")
 simulate.add_command(backbeat.main, "backbeat")
 simulate.add_command(agent.main, "agent")
-for _plugin in plugins.import_plugin_packages():
-    simulate.add_command(import_module(f"{_plugin.__name__}.simulated").main)
+for _simulator in plugins.import_plugin_simulators():
+    simulate.add_command(_simulator.main)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from datetime import UTC, datetime, timedelta
-from typing import Any
 
 import msgspec
 from aiohttp import web
@@ -52,7 +51,8 @@ async def get_changes(request: web.Request) -> web.Response:
     past_state = await read_past_project_state(request, project, upto, since=since, steps_max=limit)
     known = request.app[NODE_APP_KEY].machine.registry.get_active_identity
     steps = [
-        {**msgspec.to_builtins(step), "name": getattr(known(step.signer), "name", "")} for step in past_state.steps
+        {**msgspec.to_builtins(step), "name": signer.name if (signer := known(step.signer)) else ""}
+        for step in past_state.steps
     ]
     following = past_state.index if len(steps) >= limit and past_state.index < upto.index else None
     body = {"project": project, "changes": steps, "next": following}
@@ -93,7 +93,9 @@ def _parse_time_as_microseconds(name: str, text: str) -> int:
     return max(0, since // timedelta(microseconds=1))
 
 
-async def read_past_project_state(request: web.Request, project: str, upto: LogMark, **further: Any) -> PastState:
+async def read_past_project_state(
+    request: web.Request, project: str, upto: LogMark, *, since: LogMark | None = None, steps_max: int = 0
+) -> PastState:
     """Return the state that ``project`` had at the earlier log position ``upto``.
 
     Raise EarlyResponse if this node cannot provide that state.
@@ -102,7 +104,9 @@ async def read_past_project_state(request: web.Request, project: str, upto: LogM
     if node.look_back is None:
         reason = "this node keeps no earlier states; GET /wal has the records"
         raise EarlyResponse(responses.build_refusal_response(Code.NOT_IMPLEMENTED, reason))
-    found = await node.look_back.read_past_state(project, upto, get_request_deadline(request), **further)
+    found = await node.look_back.read_past_state(
+        project, upto, get_request_deadline(request), since=since, steps_max=steps_max
+    )
     if isinstance(found, Unavailable):
         raise EarlyResponse(found)
     if isinstance(found, StateNotKept):

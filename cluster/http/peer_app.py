@@ -7,7 +7,6 @@ decoded message.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
@@ -24,6 +23,7 @@ from cluster.node.forwarder import ForwardedItems, TallyRequest
 from cluster.node.greetings import GREETING_CALL, NodeStatusGreeting
 from cluster.node.node import Node
 from cluster.node.peer_checks import PEER_CHECK_CALL, PeerCheckRequest, PeerCheckResponse
+from cluster.node.plugin import PeerCallHandler
 from cluster.providers.hmmm_votes import TallyResult
 from cluster.raft import install
 from cluster.raft.install import SnapshotChunkRequest
@@ -32,8 +32,6 @@ from swoosh.entry import unpack_items
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError, Malformed
 from swoosh.outcome import Answer, Code
 from swoosh.snapshot import SnapshotManifest
-
-PeerCallHandler = Callable[[web.Request, str, Any], Awaitable[object]]
 
 LAST_LOG_INDEX_CALL = PeerCall[str, int]("/peer/log", None, Decoder(int))
 """This peer call returns the index of the last entry in a member's log.

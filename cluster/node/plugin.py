@@ -5,10 +5,15 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Protocol
 
+from aiohttp import web
+
 from cluster.network.peer_calls import PeerCall
 from cluster.proposals.chart_support import LeaderObjection
 from cluster.providers.provider import Provider
 from swoosh.entry import Item
+
+PeerCallHandler = Callable[[web.Request, str, Any], Awaitable[object]]
+"""Takes the request, the calling member, and the decoded question of its call."""
 
 
 class NodePlugin(Protocol):
@@ -24,7 +29,7 @@ class NodePlugin(Protocol):
         ...
 
     @property
-    def peer_calls(self) -> Sequence[tuple[PeerCall[Any, Any], Callable[..., Awaitable[object]]]]:
+    def peer_calls(self) -> Sequence[tuple[PeerCall[Any, Any], PeerCallHandler]]:
         """Return the plugin's calls between members, each with its handler, like `PEER_CALL_HANDLERS` in
         cluster/http/peer_app.py.
         """
@@ -34,6 +39,6 @@ class NodePlugin(Protocol):
         """Do the plugin's background work on this node, until cancelled."""
         ...
 
-    def add_to_web_app(self, app: Any) -> None:
+    def add_to_web_app(self, app: web.Application) -> None:
         """Add the plugin's routes, middleware and metrics to the public web application."""
         ...

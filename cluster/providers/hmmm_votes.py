@@ -250,7 +250,9 @@ class VoteCollector:
 
 
 def _describe_failed_answer(answer: Answer) -> str:
-    return "; ".join(answer.reasons) if isinstance(answer, Refused) else getattr(answer, "reason", "")
+    if isinstance(answer, Refused):
+        return "; ".join(answer.reasons)
+    return answer.reason if isinstance(answer, Unavailable) else ""
 
 
 def _refuse_vote(code: Code, vote: SubmittedVote, reason: str) -> Refused:

@@ -18,7 +18,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from types import MappingProxyType
-from typing import Any, Protocol, runtime_checkable
+from typing import Any, Protocol, Required, TypedDict, Unpack, runtime_checkable
 
 from cluster.providers.time_observer import TimeObserver
 from cluster.runtime.clock import Clock
@@ -75,6 +75,16 @@ class CountingProvider(Protocol):
     counts: Counter[str]
 
 
+class SigningOptions(TypedDict, total=False):
+    """Lists the keyword arguments of `NodeSigner.sign_proposal_document`."""
+
+    key: Required[str]
+    window_id: str
+    after: HLC
+    behalf: str | None
+    in_log_time: bool
+
+
 class NodeSigner:
     """Signs proposals, votes and facts with the node's key, whether or not the node is the leader."""
 
@@ -121,7 +131,9 @@ class NodeSigner:
         """
         return signing.sign_to_base64url(self._key.private, data)
 
-    def sign_proposal(self, project: Project, transition: str, inputs: dict[str, Any], **options: Any) -> ProposalItem:
+    def sign_proposal(
+        self, project: Project, transition: str, inputs: dict[str, Any], **options: Unpack[SigningOptions]
+    ) -> ProposalItem:
         """Sign a proposal on the project's current state, as an item for the log.
 
         The options are those of `sign_proposal_document`.

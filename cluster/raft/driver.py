@@ -604,8 +604,12 @@ class Raft:
             return f"{hello.node} (by certificate {peer_id}) is not a peer of {self.me}"
         if hello.config_epoch > self._identity.config_epoch:  # this store may be a copy from before a seal
             self._journal.exit_if_rolled_back(*hello.seen.get(self.me, ("", 0)))
-        for name in ("cluster_id", "genesis_hash", "config_epoch", "member_set_hash"):
-            theirs, ours = getattr(hello, name), getattr(self._identity, name)
+        for name, theirs, ours in (
+            ("cluster_id", hello.cluster_id, self._identity.cluster_id),
+            ("genesis_hash", hello.genesis_hash, self._identity.genesis_hash),
+            ("config_epoch", hello.config_epoch, self._identity.config_epoch),
+            ("member_set_hash", hello.member_set_hash, self._identity.member_set_hash),
+        ):
             if theirs != ours:
                 return f"{name} differs: {peer_id} has {theirs}, we have {ours}"
         self._guard.merge_peer_store_report(peer_id, hello.seen)

@@ -149,16 +149,20 @@ class SnapshotInstaller:
             ):
                 await self._inbox.discard_download()
                 self._discarded.set()
-            self._wanted = None  # the leader asks again if it is still needed
-            await self._requested.wait_for_wakeup(self._clock, RECHECK_SECONDS)
-            if self._wanted is None:
+            if (wanted := await self._wait_for_install_request()) is None:
                 continue
             try:
-                await self.download_snapshot_and_restart(*self._wanted, applied)
+                await self.download_snapshot_and_restart(*wanted, applied)
             except (UnreachableError, TimeoutError, CorruptDataError) as error:
                 _log.warning("no snapshot was installed", reason=str(error))
             finally:
                 self.progress = None
+
+    async def _wait_for_install_request(self) -> tuple[str, int] | None:
+        """Return the leader and the lowest index of the next request, or None if none comes for a while."""
+        self._wanted = None  # the leader asks again if it is still needed
+        await self._requested.wait_for_wakeup(self._clock, RECHECK_SECONDS)
+        return self._wanted
 
     async def replace_diverged_state(self, min_index: int) -> None:
         """Install a snapshot at ``min_index`` or later from any peer, to replace a state that is known to be wrong.

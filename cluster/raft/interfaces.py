@@ -8,12 +8,12 @@ import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import Any, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from pysyncobj.node import Node
 
 from cluster.raft.replica import Role
-from cluster.raft.wire import RaftMessage
+from cluster.raft.wire import PeerHello, RaftMessage
 
 ProposalCallback = Callable[["CommitResult", object], None]
 """Receives the result of a proposed log entry, exactly once.
@@ -109,14 +109,49 @@ class PeerLinkStatus(NamedTuple):
     last_heard: float
 
 
+class MessageReceiver(Protocol):
+    """Handles the hellos and messages that the transport receives.
+
+    The callbacks run on the event loop, one at a time. An exception in a callback ends the process.
+    """
+
+    def build_local_hello(self) -> PeerHello:
+        """Return the first message that this node sends on a new link."""
+
+    def on_hello(self, peer_id: str, hello: PeerHello) -> str | None:
+        """Check a peer's first message on a link. Return None to accept the peer, or the reason to refuse the link."""
+
+    def on_connected(self, peer_id: str, hello: PeerHello) -> None:
+        """Handle a link that is now up in both directions. `hello` is the peer's first message on that link.
+
+        If the link replaces an older link, `on_disconnected` was called first.
+        """
+
+    def on_disconnected(self, peer_id: str) -> None:
+        """Handle the end of the link to a peer. That link delivers no more messages."""
+
+    def on_message(self, peer_id: str, message: RaftMessage) -> None:
+        """Handle one message that `wire.check_message` has accepted."""
+
+    def on_message_batch_end(self) -> None:
+        """Act on the messages that one read from the socket has delivered. This is called once after each such read."""
+
+
+class OutboundFilter(Protocol):
+    """Checks Raft messages before they are sent (message_filter.py)."""
+
+    def filter_outbound(self, peer_id: str, message: RaftMessage) -> RaftMessage | None:
+        """Return the message to send, or None to drop it."""
+
+
 class RaftTransport(Protocol):
     """Declares the transport methods that the Raft driver uses.
 
     An implementation must also be a `pysyncobj.transport.Transport`. See transport.py.
     """
 
-    receiver: Any
-    guard: Any
+    receiver: MessageReceiver
+    guard: OutboundFilter
 
     def send_unfiltered(self, peer_id: str, message: RaftMessage, /) -> bool: ...
     def close_link(self, peer_id: str, /) -> None: ...

@@ -26,14 +26,14 @@ from contextlib import suppress
 from enum import Enum, StrEnum, auto
 from functools import partial
 from ipaddress import ip_address
-from typing import ParamSpec, Protocol, TypeVar, cast
+from typing import ParamSpec, TypeVar, cast
 
 import structlog
 from pysyncobj.node import Node
 from pysyncobj.transport import Transport
 
 from cluster.raft import wire
-from cluster.raft.interfaces import PeerLinkStatus
+from cluster.raft.interfaces import MessageReceiver, OutboundFilter, PeerLinkStatus
 from cluster.raft.wire import PeerHello, RaftMessage, WireError
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock, TimerHandle, wait_for_future_or_deadline
@@ -57,41 +57,6 @@ Address = tuple[str, int]
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 _log = structlog.get_logger(__name__)
-
-
-class MessageReceiver(Protocol):
-    """Handles the hellos and messages that the transport receives.
-
-    The callbacks run on the event loop, one at a time. An exception in a callback ends the process.
-    """
-
-    def build_local_hello(self) -> PeerHello:
-        """Return the first message that this node sends on a new link."""
-
-    def on_hello(self, peer_id: str, hello: PeerHello) -> str | None:
-        """Check a peer's first message on a link. Return None to accept the peer, or the reason to refuse the link."""
-
-    def on_connected(self, peer_id: str, hello: PeerHello) -> None:
-        """Handle a link that is now up in both directions. `hello` is the peer's first message on that link.
-
-        If the link replaces an older link, `on_disconnected` was called first.
-        """
-
-    def on_disconnected(self, peer_id: str) -> None:
-        """Handle the end of the link to a peer. That link delivers no more messages."""
-
-    def on_message(self, peer_id: str, message: RaftMessage) -> None:
-        """Handle one message that `wire.check_message` has accepted."""
-
-    def on_message_batch_end(self) -> None:
-        """Act on the messages that one read from the socket has delivered. This is called once after each such read."""
-
-
-class OutboundFilter(Protocol):
-    """Checks Raft messages before they are sent (message_filter.py)."""
-
-    def filter_outbound(self, peer_id: str, message: RaftMessage) -> RaftMessage | None:
-        """Return the message to send, or None to drop it."""
 
 
 class LinkRefusalReason(StrEnum):
@@ -409,8 +374,10 @@ class PeerConnection(asyncio.Protocol):
         self._timer = self._owner.clock.call_later(LINK_IDLE_TIMEOUT_SECONDS, self._close_if_silent)
 
     def data_received(self, data: bytes) -> None:
-        if self.closed:
-            return
+        if not self.closed:
+            self._handle_received_frames(data)
+
+    def _handle_received_frames(self, data: bytes) -> None:
         if self.stage is HandshakeStage.UP:
             self._record_activity()
         delivered = 0

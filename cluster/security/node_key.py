@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
+
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from swoosh.principal import format_principal
 from swoosh.signing import Signer
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 
 
 class NodeKey(NamedTuple):
@@ -15,6 +20,8 @@ class NodeKey(NamedTuple):
     principal: str
 
     @classmethod
-    def from_private_key(cls, private: Any) -> NodeKey:
-        """Build a node key from ``cryptography``'s Ed25519PrivateKey."""
+    def from_private_key(cls, private: PrivateKeyTypes) -> NodeKey:
+        """Build a node key from a private key. Raise ValueError unless it is an Ed25519 key."""
+        if not isinstance(private, Ed25519PrivateKey):
+            raise ValueError(f"expected an Ed25519 key, got {type(private).__name__}; replace the key file")
         return cls(private, format_principal(private.public_key().public_bytes_raw()))

@@ -47,6 +47,9 @@ this node.
 """
 OUTBOUND_CALL_RESULTS = ("answered", "unreachable", "blocked")
 
+MetricSource = Callable[[], Iterable[Metric]]
+"""Returns the current values of some metrics."""
+
 
 class Gauges(NamedTuple):
     """Holds the state of a node at the time when its metrics are read.
@@ -190,7 +193,7 @@ class Metrics:
             self._guard_fails.labels(guard)
         self.register_collector(self._collect_computed_metrics)
 
-    def register_collector(self, pull: Callable[[], Iterable[Metric]]) -> None:
+    def register_collector(self, pull: MetricSource) -> None:
         """Register a function that provides further metrics whenever the metrics are read."""
         self._registry.register(_CallbackCollector(pull))
 
@@ -485,7 +488,7 @@ _build_counter_family = partial(_build_metric_family, kind=CounterMetricFamily)
 class _CallbackCollector(Collector):
     """Computes its metrics with a callback each time they are read."""
 
-    def __init__(self, pull: Callable[[], Iterable[Metric]]) -> None:
+    def __init__(self, pull: MetricSource) -> None:
         self._pull = pull
 
     def collect(self) -> Iterable[Metric]:

@@ -7,9 +7,9 @@ statechart, and not this package, decides whether a step is allowed.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Mapping
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 import msgspec
 
@@ -19,6 +19,12 @@ from swoosh.client import Accepted, Board, Invalid, Outcome, Refused, Unknown
 from swoosh.state import BoardTask, SteeringAction
 
 SECRET_REDACTED_NOTICE = "Your text seemed to contain a secret, which was replaced with [REDACTED]."
+
+
+class SteeringStep(Protocol):
+    """Sends a step that names a task and has a text."""
+
+    def __call__(self, task: str, text: str, /, *, idem_key: str | None) -> Awaitable[Outcome]: ...
 
 
 class ActionError(ValueError):
@@ -84,7 +90,7 @@ class ActionSender:
         return self.at_forge.task if self.at_forge else (await self.board.excerpt(task)).board.tasks.get(task)
 
     async def send_steering_step(
-        self, task: str, text: str, own_step: Callable[..., Awaitable[Outcome]], relayed: SteeringAction
+        self, task: str, text: str, own_step: SteeringStep, relayed: SteeringAction
     ) -> Outcome:
         """Send a step that steers a task, such as a message or a retry.
 

@@ -8,8 +8,8 @@ forge it is talking to.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Mapping
-from typing import ClassVar
+from collections.abc import Awaitable, Mapping
+from typing import ClassVar, Protocol
 from urllib.parse import quote
 
 from cluster.agents.forges.base import ForgeClient
@@ -17,11 +17,11 @@ from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.http import ForgeHttpConventions
 from swoosh.state import ForgeKind
 
-RunForgeProgram = Callable[..., Awaitable[str]]
-"""Describes a function that runs the forge's command line client with arguments.
 
-The function returns the client's output, or an empty string on failure.
-"""
+class RunForgeProgram(Protocol):
+    """Runs the forge's command line client, and returns its output, or an empty string on failure."""
+
+    def __call__(self, *arguments: str) -> Awaitable[str]: ...
 
 
 class ForgeType(ABC):

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
 from itertools import chain
+from typing import Protocol
 
 from msgspec.structs import replace
 
@@ -42,6 +43,14 @@ RACE_GUARDS = (
     "following_unchanged",
 )
 """Lists the guards that refuse a merger's step because another merger or a person has acted first."""
+
+
+class _ReopeningStep(Protocol):
+    """Sends a step that reopens an accepted task."""
+
+    def __call__(
+        self, task: str, reason: str, /, *, commit: str, files: tuple[str, ...] = ...
+    ) -> Awaitable[Outcome]: ...
 
 
 class MergerStepNotRecorded(Exception):
@@ -272,9 +281,7 @@ class MergerLog:
         step = partial(self._board.reopen, conflict=True, files=named, source=conflict.source)
         await self._propose_task_reopening(name, task, conflict.reason, step)
 
-    async def _propose_task_reopening(
-        self, name: str, task: BoardTask, reason: str, step: Callable[..., Awaitable[Outcome]]
-    ) -> None:
+    async def _propose_task_reopening(self, name: str, task: BoardTask, reason: str, step: _ReopeningStep) -> None:
         reason = sanitize_text_beginning(reason, limits.TEXT_CHARS_MAX)
         outcome = await propose_with_text_or_placeholder(partial(step, name, commit=task.commit), reason)
         if isinstance(outcome, Refused) and outcome.findings:  # the nodes' policy forbids the name of a file

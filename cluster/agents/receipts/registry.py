@@ -9,9 +9,9 @@ serve as a certificate, because the WAL lacks it.
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Mapping
 from functools import partial
-from typing import Any
+from typing import Any, Protocol
 
 import msgspec
 
@@ -28,13 +28,22 @@ _CERTIFICATE_ADDRESS_PATTERN = re.compile(
 )
 
 
-async def register_identity(
-    client: Client, key: str, identity: Identity, propose: Callable[..., Awaitable[Outcome]]
-) -> Outcome:
-    """Register ``key`` with ``identity`` in the cluster, attaching a certificate that ``client`` signs.
+class ProposalSender(Protocol):
+    """Sends a proposal, as ``Client.propose`` does."""
 
-    ``propose`` sends the proposal, and takes the same arguments as ``Client.propose``.
-    """
+    def __call__(
+        self, transition: str, /, *, inputs: dict[str, Any], project: str, evidence: list[str]
+    ) -> Awaitable[Outcome]: ...
+
+
+class CertifiedStep(Protocol):
+    """Sends a prepared proposal with a certificate as its evidence."""
+
+    def __call__(self, *, project: str, evidence: list[str]) -> Awaitable[Outcome]: ...
+
+
+async def register_identity(client: Client, key: str, identity: Identity, propose: ProposalSender) -> Outcome:
+    """Register ``key`` with ``identity`` in the cluster, attaching a certificate that ``client`` signs."""
     step = partial(propose, "IDENTITY_ADDED", inputs=_build_registration_inputs(key, identity))
     return await propose_with_certificate(client, key, identity, step)
 
@@ -51,9 +60,7 @@ def _build_registration_inputs(key: str, identity: Identity) -> dict[str, Any]:
     return {"principal": key, "name": identity.name, "roles": identity.roles, "projects": identity.projects}
 
 
-async def propose_with_certificate(
-    client: Client, key: str, identity: Identity, step: Callable[..., Awaitable[Outcome]]
-) -> Outcome:
+async def propose_with_certificate(client: Client, key: str, identity: Identity, step: CertifiedStep) -> Outcome:
     """Propose a transition that gives ``key`` the ``identity``, and attach a certificate that ``client`` signs.
 
     ``step`` sends the proposal to ``@cluster``. The certificate is sent in its ``evidence`` field, which holds

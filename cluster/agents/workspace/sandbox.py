@@ -283,7 +283,8 @@ class Sandbox:
     def _list_workspace_folders(self) -> Iterator[Path]:
         """Yield the folders that may contain workspaces."""
         yield from list_workspace_roots()
-        yield from (each.folder.parent.parent for each in (self.record, *WorkspaceRecordStore(self.home)))
+        records: list[WorkspaceRecord] = [self.record, *WorkspaceRecordStore(self.home)]
+        yield from (each.folder.parent.parent for each in records)
         yield from (checkout / IN_CHECKOUT_WORKSPACES_FOLDER for checkout in self.source.list_checkouts())
 
     def _ensure_git_settings_files(self) -> Iterator[Path]:

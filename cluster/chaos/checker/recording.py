@@ -108,7 +108,8 @@ async def fetch_node_records(
             start += page.count(b"\n")
 
     try:
-        projects, after = list[str](), ""
+        projects = list[str]()
+        after: str | None = ""
         while after is not None:
             listed = json.loads(await get(f"/projects?limit=200&consistency=local&min_index={index}&after={after}"))
             projects += [row["project"] for row in listed["projects"]]

@@ -29,7 +29,7 @@ async def list_cleanup_items(
     Raises:
         GitError, OSError: the repository cannot be read.
     """
-    found = [
+    found: list[CleanupItem] = [
         *(await list_repository_cleanup_items(home, clock, say) if home else ()),
         *await list_machine_cleanup_items(home, clock),
     ]
