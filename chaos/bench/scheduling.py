@@ -18,8 +18,8 @@ from chaos.output import append, markdown_table
 from chaos.simulation.agents import schedules
 from chaos.simulation.agents.schedules import CONFLICTS, FINISH_SECONDS, TASK_SECONDS
 from chaos.simulation.many import run_all
-from chaos.simulation.mutants import wrap
 from chaos.simulation.plan import Plan
+from chaos.simulation.planting import wrap
 from cluster.chaos.result import RunVerdict
 from swoosh.client import task_order
 from swoosh.state import PRIORITY_NORMAL

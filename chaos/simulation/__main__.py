@@ -27,21 +27,24 @@ import sys
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from enum import StrEnum
+from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from chaos import output
 from chaos.simulation import hours, report
 from chaos.simulation import plan as plans
+from chaos.simulation.checks import CRASH
 from chaos.simulation.many import run_all
-from chaos.simulation.mutants import VARIABLE, Mutant
+from chaos.simulation.mutants import Mutant
 from chaos.simulation.plan import Plan
+from chaos.simulation.plant_mutant import FOUND_STATUS, VARIABLE
 from chaos.simulation.shrink import shrink
-from chaos.simulation.subjects import AGENTS, COUNCILS, MEMBERS, NODES, OPERATIONS, Subject, plant
+from chaos.simulation.subjects import AGENTS, COUNCILS, MEMBERS, NODES, OPERATIONS, Subject, plant, run_with_planted_bug
 
-SEEDS_OF_A_DIRECTED_MUTANT = 8
-"""The number of seeds to try before the directed test."""
 REPEATED = 100
 """One seed in this many is run again in a process with another hash seed. Both runs must be equal."""
 
@@ -167,44 +170,62 @@ def _shrink(subject: Subject, plan: Plan) -> int:
 # --- planted bugs -----------------------------------------------------------------------------------------------------
 
 
+class SearchOutcome(StrEnum):
+    """Says how the search for a planted bug has ended."""
+
+    FOUND = "found"
+    MISSED = "NOT FOUND"
+    CRASHED = "CRASHED"
+
+
+class SearchResult(NamedTuple):
+    """Holds the outcome of a search, and describes the seed or test that has led to it."""
+
+    outcome: SearchOutcome
+    details: str
+
+
 def _mutants(subject: Subject, names: list[str], seeds: int, jobs: int) -> int:
-    """Each mutant alone: by chance within so many seeds, or else by the test it names."""
+    """Each mutant alone: by the test that it names, or else by chance within so many seeds."""
 
-    def search(name: str) -> tuple[tuple[str, str] | None, int]:
-        began = time.monotonic()
-        found = _by_chance(subject, name, seeds, jobs) or _by_test(name, subject.mutants[name])
-        return found, round(time.monotonic() - began)
+    def search(name: str) -> tuple[SearchResult, int]:
+        began, mutant = time.monotonic(), subject.mutants[name]
+        result = _by_test(name, mutant) if mutant.directed else _by_chance(subject, name, seeds, jobs)
+        return result, round(time.monotonic() - began)
 
-    missed = 0
+    outcomes = set()
     has_seeds = all(subject.mutants[name].seed is not None for name in names)  # then each keeps only one core busy
     with ThreadPoolExecutor(jobs if has_seeds else 1) as threads:
-        for name, (found, took_s) in zip(names, threads.map(search, names), strict=True):
-            missed += found is None
-            print(f"{name}: {' '.join(found) if found else 'NOT FOUND'} ({took_s} s)", flush=True)
-            noted = {"name": name, "breaks": subject.mutants[name].what, "found": found, "took_s": took_s}
+        for name, (result, took_s) in zip(names, threads.map(search, names), strict=True):
+            outcomes.add(result.outcome)
+            print(f"{name}: {result.outcome} in {result.details} ({took_s} s)", flush=True)
+            noted = {"name": name, "breaks": subject.mutants[name].what, **result._asdict(), "took_s": took_s}
             output.append(f"{subject.prefix}mutants", noted)
-    return 1 if missed else 0
+    if SearchOutcome.CRASHED in outcomes:
+        print("A crash does not show that a checker finds the bug. Adapt its patch to today's code.")
+    return 0 if outcomes == {SearchOutcome.FOUND} else 1
 
 
-def _by_chance(subject: Subject, name: str, seeds: int, jobs: int) -> tuple[str, str] | None:
-    """The first seed that shows it, and what it shows."""
-    mutant = subject.mutants[name]
-    few = min(seeds, SEEDS_OF_A_DIRECTED_MUTANT) if mutant.directed else seeds
-    for tried in ([] if mutant.seed is None else [mutant.seed], range(few)):
-        for result in run_all(subject.run, (subject.make(seed, 3) for seed in tried), jobs, prepare=(plant, name)):
+def _by_chance(subject: Subject, name: str, seeds: int, jobs: int) -> SearchResult:
+    """Run seeds until a checker finds the bug, or something crashes."""
+    mutant, run = subject.mutants[name], partial(run_with_planted_bug, subject.run)
+    known = [] if mutant.seed is None else [mutant.seed]
+    for tried in (known, range(seeds)):
+        for result in run_all(run, (subject.make(seed, 3) for seed in tried), jobs, prepare=(plant, name)):
+            if result.kind == CRASH:
+                return SearchResult(SearchOutcome.CRASHED, f"seed {result.seed}: {result.violation:.600}")
             if result.kind is not None and mutant.kind in (None, result.kind):
-                return f"seed {result.seed}", result.kind
-    return None
+                return SearchResult(SearchOutcome.FOUND, f"seed {result.seed}: {result.kind}")
+    return SearchResult(SearchOutcome.MISSED, f"{len(known) + seeds} runs")
 
 
-def _by_test(name: str, mutant: Mutant) -> tuple[str, str] | None:
-    """The directed test fails with the mutant planted, and is known to pass without."""
-    test = mutant.directed
-    if not test:
-        return None
-    command = [sys.executable, "-m", "pytest", "-qx", "-p", "chaos.simulation.plant_mutant", test]
-    done = subprocess.run(command, env=os.environ | {VARIABLE: name}, capture_output=True, check=False)
-    return (f"`{test}`", "fails") if done.returncode == 1 else None
+def _by_test(name: str, mutant: Mutant) -> SearchResult:
+    """Run the directed test with the bug planted. The test suites show that it passes without."""
+    command = [sys.executable, "-m", "pytest", "-qx", "-m", "", "-p", "chaos.simulation.plant_mutant", mutant.directed]
+    done = subprocess.run(command, env=os.environ | {VARIABLE: name}, capture_output=True, text=True, check=False)
+    if done.returncode in (0, FOUND_STATUS):
+        return SearchResult(SearchOutcome.FOUND if done.returncode else SearchOutcome.MISSED, mutant.directed)
+    return SearchResult(SearchOutcome.CRASHED, f"{mutant.directed}: {(done.stderr or done.stdout).strip()[-600:]}")
 
 
 if __name__ == "__main__":

@@ -41,6 +41,8 @@ difference that good clocks may have."""
 STOPS_OF_DAMAGED = frozenset({ExitCode.DAMAGED, ExitCode.ROLLED_BACK, ExitCode.DIVERGED, ExitCode.MISCONFIGURED})
 """Exit codes that a node with a damaged disk may end with. It uses the last one when it hears that another store took
 its place."""
+CRASH = "exception"
+"""The kind of violation for an exception that nothing has handled."""
 
 
 class Violation(Exception):
@@ -101,7 +103,8 @@ class Checks(NodeObserver):
             host.disk_failed and stop.code is ExitCode.DISK
         )
         if not is_expected:
-            self.broken(f"stopped {stop.code.name}", f"{process.name}: {stop.reason} {stop.facts!s:.2000}")
+            kind = CRASH if "trace" in stop.facts else f"stopped {stop.code.name}"
+            self.broken(kind, f"{process.name}: {stop.reason} {stop.facts!s:.2000}")
 
     def on_restart(self, process: Process, reason: str, facts: dict[str, object]) -> None:
         self._context.log.keep(process.name, f"RESTART {reason} {facts!s:.300}")
@@ -177,7 +180,7 @@ class Checks(NodeObserver):
         """What a node acknowledges must be on the disks of a majority, or was until one of them was damaged."""
         reply = reply_of(data)
         if reply.status == HTTP_BROKEN:
-            self.broken("handler raised", f"{process.name} answered {reply.body[:500]!r}")
+            self.broken(CRASH, f"{process.name} answered {reply.body[:500]!r}")
         if reply.status != HTTP_OK or b'"state_post_hash"' not in reply.body:
             return
         document = msgspec.json.decode(reply.body)

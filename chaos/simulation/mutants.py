@@ -17,6 +17,7 @@ from weakref import WeakKeyDictionary
 
 import msgspec
 
+from chaos.simulation.planting import substitute, wrap
 from chaos.simulation.process import CURRENT
 from cluster.http import connections, listener
 from cluster.integrity import restore
@@ -36,43 +37,25 @@ from cluster.raft.replica import Replica
 from cluster.raft.skew import ClockSkewMonitor
 from cluster.runtime.file_watch import FileWatch
 from cluster.storage import backup, layout
-from cluster.storage.charts import packaged_chart
 from cluster.storage.kv import ColumnFamily, KeyValue, KeyValueBatch, MemoryKeyValue
-from swoosh import catalog, machine, parts, reducer
+from swoosh import machine, parts, reducer
 from swoosh.hashing import digest
 from swoosh.machine import Machine, StateOverlay
 from swoosh.outcome import Code, build_not_admitted_response
-
-VARIABLE = "SWOOSH_PLANTED"
-"""Names the mutant that the pytest plugin `chaos.simulation.plant_mutant` plants before it runs a directed test."""
 
 
 @dataclass(frozen=True, slots=True)
 class Mutant:
     """A planted bug. ``directed`` is the test that shows it if random runs do not. With a ``kind``, only a violation
-    of that kind counts. ``seed`` is known to show it, and is tried first."""
+    of that kind counts. ``seed`` is known to show it, and is tried first. The directed test must fail with
+    ``raises``."""
 
     what: str
     plant: Callable[[], None]
     directed: str = ""
     kind: str | None = None
     seed: int | None = None
-
-
-def wrap(owner: Any, name: str, make: Callable[[Any], Any]) -> None:
-    """Put ``make(original)`` in the place of a function."""
-    setattr(owner, name, make(getattr(owner, name)))
-
-
-def wrap_rule(name: str, make: Callable[[Any], Any]) -> None:
-    """Put ``make(original)`` in the place of a guard or an effect.
-
-    Retired rules keep their names in the catalog, but no simulation would run a bug in them, so they are refused.
-    """
-    if not any(name in (each.effect, *each.judged_by) for each in packaged_chart().iter_transitions()):
-        raise LookupError(f"statechart.yaml does not use {name}; plant the bug in the rule that has replaced it")
-    rules = catalog.GUARDS if name in catalog.GUARDS else catalog.EFFECTS
-    rules[name] = make(rules[name])
+    raises: type[Exception] = AssertionError
 
 
 # --- durability -------------------------------------------------------------------------------------------------------
@@ -116,7 +99,7 @@ def _acknowledge_before_commit() -> None:
 
 
 def _forget_the_vote() -> None:
-    Journal.getVotedForNodeId = lambda self: None  # type: ignore[method-assign]
+    substitute(Journal, "getVotedForNodeId", lambda self: None)
 
 
 def _count_every_sync() -> None:
@@ -124,7 +107,7 @@ def _count_every_sync() -> None:
         self._dirty = self._promises = True
         self.sync_changes_blocking()
 
-    Journal.force_sync = sync  # type: ignore[method-assign]
+    substitute(Journal, "force_sync", sync)
 
 
 # --- the log ----------------------------------------------------------------------------------------------------------
@@ -136,7 +119,7 @@ def _truncate_on_a_match() -> None:
             return append, None
         return append, append["prevLogIdx"] + len(append["entries"])
 
-    message_filter.strip_already_stored_entries = cut
+    substitute(message_filter, "strip_already_stored_entries", cut)
 
 
 def _count_a_stale_acknowledgement() -> None:
@@ -161,7 +144,7 @@ def _commit_over_an_unverified_tail() -> None:
 
 
 def _believe_an_earlier_connection() -> None:
-    Replica.reset_peer_progress = lambda self, peer: None  # type: ignore[method-assign]
+    substitute(Replica, "reset_peer_progress", lambda self, peer: None)
 
 
 # --- leadership and reads ---------------------------------------------------------------------------------------------
@@ -171,14 +154,14 @@ def _lead_before_applying() -> None:
     def may_append(self: Any) -> bool:
         return self.role is Role.LEADER and self.last_index - self.commit_index < 8
 
-    Raft._may_append_entry = may_append  # type: ignore[method-assign]
+    substitute(Raft, "_may_append_entry", may_append)
 
 
 def _serve_a_local_read_as_linearizable() -> None:
     async def read(self: Any, consistency: str, deadline: float, *, min_index: int = 0) -> None:
         return None
 
-    ReadBarrier.read = read  # type: ignore[method-assign]
+    substitute(ReadBarrier, "read", read)
 
 
 def _refuse_without_a_round() -> None:
@@ -186,21 +169,21 @@ def _refuse_without_a_round() -> None:
         for ticket, judged in verdicts:
             ticket.set_answers(judged)
 
-    ProposalQueue._confirm_leadership_and_answer = confirm  # type: ignore[method-assign]
+    substitute(ProposalQueue, "_confirm_leadership_and_answer", confirm)
 
 
 def _call_a_lost_hop_refused() -> None:
     def lose(self: Any, reason: str) -> None:
         self.set_answers([build_not_admitted_response(Code.NO_LEADER, reason)] * self.size)
 
-    ForwardedCall.answer_with_failure = lose  # type: ignore[method-assign]
+    substitute(ForwardedCall, "answer_with_failure", lose)
 
 
 # --- determinism ------------------------------------------------------------------------------------------------------
 
 
 def _forget_keys() -> None:
-    StateOverlay.ledger = lambda self, project_id, idem_key: None  # type: ignore[method-assign]
+    substitute(StateOverlay, "ledger", lambda self, project_id, idem_key: None)
 
 
 def _float_in_a_hash() -> None:
@@ -215,11 +198,13 @@ def _float_in_a_hash() -> None:
         return apply
 
     wrap(Machine, "apply", make)
-    Machine.cluster_hash = property(lambda self: digest("cluster", {"sum": repr(sums.get(self, 0.1))}))  # type: ignore[method-assign,assignment]
+    substitute(Machine, "cluster_hash", property(lambda self: digest("cluster", {"sum": repr(sums.get(self, 0.1))})))
 
 
 def _order_of_a_dictionary() -> None:
-    Machine.cluster_hash = property(lambda self: digest("cluster", {"projects": list(self.cache._cached)}))  # type: ignore[method-assign,assignment]
+    substitute(
+        Machine, "cluster_hash", property(lambda self: digest("cluster", {"projects": list(self.cache._cached)}))
+    )
 
 
 def _wall_clock_in_the_reducer() -> None:
@@ -247,8 +232,10 @@ def _two_epochs_at_once() -> None:
 
 
 def _accept_on_a_changed_part() -> None:
-    parts.find_affected_part_if_hash_matches = lambda chart, transition, project, inputs, head: (
-        parts.find_affected_part(chart, transition, project, inputs)
+    substitute(
+        parts,
+        "find_affected_part_if_hash_matches",
+        lambda chart, transition, project, inputs, head: parts.find_affected_part(chart, transition, project, inputs),
     )
 
 
@@ -256,21 +243,21 @@ def _accept_on_a_changed_part() -> None:
 
 
 def _believe_any_clock() -> None:
-    ClockSkewMonitor.is_own_clock_off = lambda self: False  # type: ignore[method-assign]
-    ClockSkewMonitor.would_majority_accept_stamp = lambda self, stamp_us, ahead_us, counts: True  # type: ignore[method-assign]
-    MessageFilter._is_stamped_too_far_ahead = lambda self, message: False  # type: ignore[method-assign]
+    substitute(ClockSkewMonitor, "is_own_clock_off", lambda self: False)
+    substitute(ClockSkewMonitor, "would_majority_accept_stamp", lambda self, stamp_us, ahead_us, counts: True)
+    substitute(MessageFilter, "_is_stamped_too_far_ahead", lambda self, message: False)
 
 
 def _scrub_without_looking() -> None:
-    StoreScrubber.verify_whole_store = lambda self: iter(())  # type: ignore[method-assign]
+    substitute(StoreScrubber, "verify_whole_store", lambda self: iter(()))
 
 
 def _judge_by_the_newest_chart() -> None:
-    Machine.chart_of = lambda self, registry: self.build  # type: ignore[method-assign]
+    substitute(Machine, "chart_of", lambda self, registry: self.build)
 
 
 def _activate_without_asking() -> None:
-    chart_support.find_chart_activation_objection = lambda item, machine, builds: None
+    substitute(chart_support, "find_chart_activation_objection", lambda item, machine, builds: None)
 
 
 def _keep_leadership_during_a_sync() -> None:
@@ -317,7 +304,7 @@ def _restore_the_votes() -> None:
         batch.delete(ColumnFamily.META, layout.APPLIED_POSITION_KEY)
         database.write(batch, sync=True)
 
-    restore._remove_node_local_data = forget_the_node
+    substitute(restore, "_remove_node_local_data", forget_the_node)
 
 
 # --- outside ----------------------------------------------------------------------------------------------------------
@@ -345,7 +332,7 @@ def _call_an_unanswered_record_delivered() -> None:
 
 
 def _sleep_through_a_void_license() -> None:
-    wrap(kaching, "POLL_SECONDS", lambda _: 60.0)
+    substitute(kaching, "POLL_SECONDS", 60.0)
 
 
 # --- sockets and files ------------------------------------------------------------------------------------------------
@@ -356,11 +343,11 @@ def _close_a_port_at_once() -> None:
         server.close()
 
     for module in (connections, listener):
-        wrap(module, "close_listening_port", lambda _: close_port)
+        substitute(module, "close_listening_port", close_port)
 
 
 def _let_few_connections_wait() -> None:
-    opening.LISTEN_BACKLOG = 100
+    substitute(opening, "LISTEN_BACKLOG", 100)
 
 
 def _overlook_changes_at_the_start() -> None:
@@ -375,11 +362,11 @@ def _overlook_changes_at_the_start() -> None:
 
 
 def _expect_only_utf_8() -> None:
-    wrap(backup, "DECODE_OR_DEPTH_ERRORS", lambda _: (msgspec.DecodeError,))
+    substitute(backup, "DECODE_OR_DEPTH_ERRORS", (msgspec.DecodeError,))
 
 
 def _let_no_council_rest() -> None:
-    wrap(ProjectWatchlist, "mark_idle", lambda _: lambda _self, _project: None)
+    substitute(ProjectWatchlist, "mark_idle", lambda _self, _project: None)
 
 
 MUTANTS: dict[str, Mutant] = {
@@ -467,6 +454,7 @@ MUTANTS: dict[str, Mutant] = {
         "a backup with other bytes in its text ends in a traceback",
         _expect_only_utf_8,
         "tests/chaos/test_parsers.py::test_foreign_bytes_and_deep_nesting_are_refused_in_words",
+        raises=UnicodeDecodeError,
     ),
     "let-no-council-rest": Mutant(
         "each council that lacks agents costs processor time for ever",

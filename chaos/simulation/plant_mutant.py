@@ -1,9 +1,50 @@
-"""A pytest plugin (`-p chaos.simulation.plant_mutant`): plants the mutant that SWOOSH_PLANTED names."""
+"""A pytest plugin (`-p chaos.simulation.plant_mutant`): plants the mutant that SWOOSH_PLANTED names.
+
+It ends pytest with ``FOUND_STATUS`` only if a check in a test has failed, and nothing has crashed.
+"""
+
+from __future__ import annotations
 
 import os
+import sys
+from typing import TYPE_CHECKING
 
-from chaos.simulation.mutants import VARIABLE
-from chaos.simulation.subjects import plant
+from chaos.simulation import planting
+from chaos.simulation.subjects import ALL_MUTANTS, plant
 
-if name := os.environ.get(VARIABLE):
-    plant(name)
+if TYPE_CHECKING:
+    import pytest
+
+VARIABLE = "SWOOSH_PLANTED"
+FOUND_STATUS = 42
+"""Neither Python nor pytest ends with this status."""
+
+
+def pytest_configure() -> None:
+    plant(os.environ[VARIABLE])
+
+
+def pytest_runtest_makereport(call: pytest.CallInfo[None]) -> None:
+    if call.excinfo is None or call.excinfo.typename == "Skipped":
+        return
+    if call.when != "call" or not _is_failed_check(call.excinfo):
+        planting.note_crash(call.excinfo.value)
+
+
+def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
+    if planting.crashes:
+        print(planting.crashes[0], file=sys.stderr)
+        session.exitstatus = 1
+    elif exitstatus == 1:
+        session.exitstatus = FOUND_STATUS
+
+
+def pytest_collectreport(report: pytest.CollectReport) -> None:
+    if report.failed:
+        planting.crashes.append(f"{report.nodeid} cannot be imported")
+
+
+def _is_failed_check(raised: pytest.ExceptionInfo[BaseException]) -> bool:
+    if raised.typename == "Failed":  # from pytest.raises or pytest.fail, which also ends a test that hangs
+        return not str(raised.value).startswith("Timeout")
+    return raised.errisinstance(ALL_MUTANTS[os.environ[VARIABLE]].raises)

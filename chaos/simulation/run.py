@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 
 from chaos.simulation import plan as plans
-from chaos.simulation.checks import Checks, Violation
+from chaos.simulation.checks import CRASH, Checks, Violation
 from chaos.simulation.clients import Clients
 from chaos.simulation.cluster_state import (
     are_cleaned_up,
@@ -228,7 +228,7 @@ class Simulation:
     def _on_exception(self, _loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         error = context.get("exception")
         if error is not None and not isinstance(error, ProcessEnded):
-            self._checks.broken("exception", f"{context.get('message')}: {error!r}")
+            self._checks.broken(CRASH, f"{context.get('message')}: {error!r}")
 
     def result(self, violation: Violation | None, took: float) -> Result:
         """The result of a run that ended."""

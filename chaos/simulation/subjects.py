@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from chaos.simulation import mutants, plan, run
 from chaos.simulation.agents import council_bugs, council_checks, council_plan, council_run, forge_run
 from chaos.simulation.agents import mutants as agent_mutants
@@ -15,15 +17,21 @@ from chaos.simulation.agents.history_checks import ANSWERED, REBUILT, TAKEN
 from chaos.simulation.agents.merge_checks import BATCH, BISECTION
 from chaos.simulation.agents.planning_checks import CORRECTED, PLAN_ADDED, STOPPED_BY_SYNC
 from chaos.simulation.agents.steering_checks import RESUMED, STOPPED_BY_BUDGET
+from chaos.simulation.checks import CRASH, Checks
 from chaos.simulation.members import mutants as member_mutants
 from chaos.simulation.members import plan as member_plan
 from chaos.simulation.members import run as member_run
 from chaos.simulation.operations import mutants as operation_mutants
 from chaos.simulation.operations import plan as operation_plan
 from chaos.simulation.operations import run as operation_run
+from chaos.simulation.plan import Plan
+from chaos.simulation.planting import crashes, note_crash, substitute
 from chaos.simulation.retention import checks as retention_checks
 from chaos.simulation.retention import mutants as retention_mutants
 from chaos.simulation.retention.old_requests import REFUSED_AS_OLD
+from chaos.simulation.run import Result
+from swoosh import machine
+from swoosh.proposal import NormalizedProposal
 
 
 class Subject(NamedTuple):
@@ -65,4 +73,29 @@ ALL_MUTANTS = {**NODES.mutants, **AGENTS.mutants, **COUNCILS.mutants, **MEMBERS.
 
 def plant(name: str) -> None:
     """Put a bug of any kind into this process, for good."""
+    _watch_for_crashes()
     ALL_MUTANTS[name].plant()
+
+
+def run_with_planted_bug(run: Callable[[Plan], Result], plan: Plan) -> Result:
+    """Run a plan. If anything crashes, report that instead of the violation that it has led to."""
+    crashes.clear()
+    result = run(plan)
+    return replace(result, kind=CRASH, violation=crashes[0]) if crashes else result
+
+
+def _watch_for_crashes() -> None:
+    """Also note exceptions in the reducer and in simulated nodes, such as those after a patch's outdated result."""
+    build_refusal, broken = machine._build_internal_refusal, Checks.broken
+
+    def note_and_refuse(sent: NormalizedProposal, error: Exception) -> object:
+        note_crash(error)
+        return build_refusal(sent, error)
+
+    def note_and_report(checks: Checks, kind: str, text: str) -> None:
+        if kind == CRASH and checks.violation is None:
+            crashes.append(text)
+        broken(checks, kind, text)
+
+    substitute(machine, "_build_internal_refusal", note_and_refuse)
+    substitute(Checks, "broken", note_and_report)

@@ -324,6 +324,8 @@ class Scenario:
         regions = project.regions if project else self._solo.regions()
         value: Any = msgspec.to_builtins(regions, enc_hook=dict)[region]
         for step in rest:
+            if value is NOT_SET:
+                break
             value = value[int(step)] if isinstance(value, list | tuple) else value.get(self._value(step), NOT_SET)
         return value
 

@@ -13,8 +13,8 @@ from chaos.simulation import board
 from chaos.simulation import plan as plans
 from chaos.simulation import shrink as shrinking
 from chaos.simulation.chance import Chance
-from chaos.simulation.mutants import wrap_rule
 from chaos.simulation.plan import Http, Plan, Step
+from chaos.simulation.planting import wrap_rule
 from chaos.simulation.retention.checks import ERASED_TEXTS, REMOVED_RECORDS
 from chaos.simulation.run import Result, run
 from chaos.simulation.subjects import NODES

@@ -7,7 +7,8 @@ from typing import Any
 
 from chaos.simulation.agents.council_checks import CouncilRule
 from chaos.simulation.agents.truth import Guarantee
-from chaos.simulation.mutants import Mutant, wrap, wrap_rule
+from chaos.simulation.mutants import Mutant
+from chaos.simulation.planting import substitute, wrap, wrap_rule
 from cluster.agents.councils.policy import cycle
 from cluster.agents.policy.scheduling import members
 from swoosh import catalog
@@ -27,11 +28,11 @@ def _ignore_the_work_window() -> None:
 
 
 def _accept_with_the_verdict() -> None:
-    wrap(verdicts, "is_goal_being_planned", lambda _: lambda _task: True)
+    substitute(verdicts, "is_goal_being_planned", lambda _task: True)
 
 
 def _accept_without_approvals() -> None:
-    wrap(BoardCouncil, "count_missing_approvals", lambda _: lambda *_arguments: 0)
+    substitute(BoardCouncil, "count_missing_approvals", lambda *_arguments: 0)
 
 
 def _refuse_results_outside_work() -> None:
@@ -51,7 +52,7 @@ def _refuse_verdicts_outside_review() -> None:
 
 
 def _wait_for_stuck_tasks() -> None:
-    wrap(cycle, "is_task_running", lambda _: lambda task: task.state in ("CLAIMED", "STUCK"))
+    substitute(cycle, "is_task_running", lambda task: task.state in ("CLAIMED", "STUCK"))
 
 
 def _keep_the_old_plan() -> None:
@@ -59,7 +60,7 @@ def _keep_the_old_plan() -> None:
 
 
 def _let_every_member_review() -> None:
-    wrap(members, "_choose_reviewers", lambda _: lambda council, task, _missing: council.list_remaining_reviewers(task))
+    substitute(members, "_choose_reviewers", lambda council, task, _missing: council.list_remaining_reviewers(task))
 
 
 _BUGS: tuple[tuple[str, str, int, str, Callable[[], None]], ...] = (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from chaos.simulation.mutants import wrap
+from chaos.simulation.planting import substitute, wrap
 from cluster.agents.pull_requests.policy import delivery
 from cluster.agents.pull_requests.policy.branch import BranchCommit
 from cluster.agents.pull_requests.policy.delivery import HumanCommitObstacle, MergeCompleteness, Plan
@@ -40,12 +40,12 @@ async def _base(writer: PullCommitWriter) -> str:
 
 def trust_each_merge() -> None:
     """Whatever the forge has merged counts as the task's change."""
-    wrap(delivery, "classify_merge_completeness", lambda _: lambda *_, **__: MergeCompleteness.WHOLE)
+    substitute(delivery, "classify_merge_completeness", lambda *_, **__: MergeCompleteness.WHOLE)
 
 
 def push_over_people() -> None:
     """Commits of people count as SWOOSH's own."""
-    wrap(BranchCommit, "has_human_work", lambda _: False)
+    substitute(BranchCommit, "has_human_work", False)
 
 
 def rebuild_without_later_commits() -> None:

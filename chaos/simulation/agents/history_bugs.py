@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from chaos.simulation.mutants import wrap
+from chaos.simulation.planting import wrap
 from cluster.agents.following import comparison
 from cluster.agents.following.policy import decision
 from cluster.agents.following.policy.taken_work import TakenWorkMatches

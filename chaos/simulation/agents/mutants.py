@@ -14,7 +14,8 @@ from msgspec import structs
 
 from chaos.simulation.agents import forge_bugs, history_bugs, pushes
 from chaos.simulation.agents.truth import Guarantee
-from chaos.simulation.mutants import Mutant, wrap, wrap_rule
+from chaos.simulation.mutants import Mutant
+from chaos.simulation.planting import disable_guard, substitute, wrap, wrap_rule
 from cluster.agents.evidence import examiner
 from cluster.agents.evidence.policy.conclusions import NOT_RUN_RESULT
 from cluster.agents.local.plan_sync import PlanSync
@@ -60,7 +61,7 @@ def _always(owner: Any, name: str, result: object) -> Callable[[], None]:
 
 
 def _without_guard(name: str) -> Callable[[], None]:
-    return partial(wrap_rule, name, lambda _: lambda _c: catalog.passed("it was not looked at"))
+    return partial(disable_guard, name)
 
 
 def _ignore_a_lost_claim() -> None:
@@ -76,7 +77,7 @@ def _ignore_a_lost_claim() -> None:
 
 
 def _delete_what_is_not_saved() -> None:
-    wrap(TaskAttempt, "is_published", lambda _: True)
+    substitute(TaskAttempt, "is_published", True)
 
 
 def _save_only_finished_work() -> None:
@@ -84,7 +85,7 @@ def _save_only_finished_work() -> None:
         if attempt.workspace is not None:
             await attempt.workspace.remove()
 
-    wrap(Worker, "_abandon_attempt", lambda _: discard)
+    substitute(Worker, "_abandon_attempt", discard)
 
 
 def _approve_a_quotation() -> None:
@@ -101,11 +102,11 @@ def _forget_the_holds() -> None:
 
 
 def _charge_for_a_limit() -> None:
-    wrap(outcomes, "build_unavailable_ending", lambda _: lambda why: outcomes.build_failed_ending(why.message))
+    substitute(outcomes, "build_unavailable_ending", lambda why: outcomes.build_failed_ending(why.message))
 
 
 def _charge_for_each_lost_lease() -> None:
-    wrap(returns, "FREE_LOST_LEASES_MAX", lambda _: 0)
+    substitute(returns, "FREE_LOST_LEASES_MAX", 0)
 
 
 def _fail_for_free() -> None:
@@ -113,7 +114,7 @@ def _fail_for_free() -> None:
         return lambda reason: original(reason)._replace(outcome=AttemptOutcome.INTERRUPTED)
 
     wrap(outcomes, "build_failed_ending", make)
-    wrap(retries, "FREE_RETRIES_MAX", lambda _: inf)
+    substitute(retries, "FREE_RETRIES_MAX", inf)
 
 
 def _never_wake_blocked_tasks() -> None:
@@ -221,7 +222,7 @@ def _name_the_latest_task() -> None:
     ) -> HistoryCommit:
         return since[-1]
 
-    wrap(FailureExplainer, "_bisect_for_breaking_commit", lambda _: partner)
+    substitute(FailureExplainer, "_bisect_for_breaking_commit", partner)
 
 
 def _move_by_force() -> None:
@@ -242,14 +243,14 @@ def _report_from_ancestry() -> None:
                 return MergerPassOutcome.CHANGED
         return MergerPassOutcome.NOTHING
 
-    wrap(MergeQueueDriver, "record_merges_found_on_target", lambda _: report)
+    substitute(MergeQueueDriver, "record_merges_found_on_target", report)
 
 
 def _restore_by_force() -> None:
     def remedy(drift: BranchDrift, lost: Sequence[str]) -> BranchDriftRemedy:
         return BranchDriftRemedy.FAST_FORWARD if lost and drift is not BranchDrift.AHEAD else BranchDriftRemedy.RECORD
 
-    wrap(keeper, "choose_drift_remedy", lambda _: remedy)
+    substitute(keeper, "choose_drift_remedy", remedy)
 
 
 # --- budgets and steering ---------------------------------------------------------------------------------------------

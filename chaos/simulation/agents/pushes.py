@@ -13,7 +13,7 @@ from typing import Any
 from chaos.simulation.agents.git import lines
 from chaos.simulation.agents.repository import FakeRepository, FakeWorkspace
 from chaos.simulation.agents.truth import SECRET, Guarantee, World
-from chaos.simulation.mutants import wrap
+from chaos.simulation.planting import substitute, wrap
 from cluster.agents.git.remote import PushBlockedByScan, PushNotCompleted, RemoteAccessRefused
 from cluster.agents.interfaces import AgentIdentity, RepositoryError, ResumedWork, SavedWork, Submission
 from cluster.agents.policy.submissions.pushes import PushScanOptions
@@ -131,7 +131,7 @@ class PushChecks:
 
 def push_withheld_work() -> None:
     """Each submission that waits for its push counts as allowed."""
-    wrap(BoardTask, "is_push_allowed", lambda _: property(lambda task: task.awaited_push is not None))
+    substitute(BoardTask, "is_push_allowed", property(lambda task: task.awaited_push is not None))
 
 
 def redo_refused_work() -> None:

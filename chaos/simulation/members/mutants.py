@@ -9,7 +9,8 @@ from typing import Any
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from chaos.simulation.mutants import Mutant, wrap, wrap_rule
+from chaos.simulation.mutants import Mutant
+from chaos.simulation.planting import disable_guard, substitute, wrap, wrap_rule
 from cluster.http import peer_app
 from cluster.node.address_book import PeerAddressBook
 from cluster.node.catch_up import CommittedLogFetcher, FetchedEntries
@@ -21,7 +22,7 @@ from cluster.raft.elections import PreVoteCoordinator
 from cluster.raft.journal import Journal
 from cluster.raft.reads import ReadIndexCoordinator
 from cluster.raft.replica import Replica
-from swoosh.catalog import GUARDS, Context, passed
+from swoosh.catalog import Context
 from swoosh.regions import members
 from swoosh.state import MembersRegion
 
@@ -36,7 +37,7 @@ STORY = "tests/core/test_scenarios.py::test_story[member_change]"
 
 
 def _instead(owner: Any, name: str, replacement: Any) -> Callable[[], None]:
-    return partial(wrap, owner, name, lambda _: replacement)
+    return partial(substitute, owner, name, replacement)
 
 
 def _nothing(*_: object) -> None: ...
@@ -62,7 +63,7 @@ def _vote_alone() -> None:
         return campaign
 
     wrap(PreVoteCoordinator, "start_election_if_due", make)
-    wrap(Replica, "_SyncObj__connectedToAnyone", lambda _: lambda core: core.may_campaign)
+    substitute(Replica, "_SyncObj__connectedToAnyone", lambda core: core.may_campaign)
 
 
 def _begin_terms_anew() -> None:
@@ -138,7 +139,7 @@ MUTANTS = {
     "keep-the-seal": Mutant("a removed node does not hand out the seal", _keep_the_seal, HANDS_OUT),
     "cancel-after-the-seal": Mutant(
         "a sealed change can be cancelled",
-        partial(GUARDS.update, change_unsealed=lambda c: passed("the change is not sealed")),
+        partial(disable_guard, "change_unsealed"),
         STORY,
     ),
     "members-from-the-file": Mutant(

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from chaos.simulation.mutants import Mutant, wrap
+from chaos.simulation.mutants import Mutant
+from chaos.simulation.planting import substitute, wrap
 from cluster.proposals import disk_check
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.providers.time_observer import TimeObserver
@@ -47,7 +48,9 @@ def _refuse_changes_of_members() -> None:
 
 def _wait_for_members_with_low_disks() -> None:
     slowness: Any = vars(DiskMonitor)["slow_sync_problem"]
-    DiskMonitor.slow_sync_problem = property(lambda self: slowness.fget(self) or ("low" if self.is_low else None))  # type: ignore[method-assign, assignment]
+    substitute(
+        DiskMonitor, "slow_sync_problem", property(lambda self: slowness.fget(self) or ("low" if self.is_low else None))
+    )
 
 
 MUTANTS: dict[str, Mutant] = {

@@ -7,7 +7,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from chaos.simulation.mutants import Mutant, wrap, wrap_rule
+from chaos.simulation.mutants import Mutant
+from chaos.simulation.planting import substitute, wrap, wrap_rule
 from chaos.simulation.process import CURRENT
 from cluster.integrity.replay import LogReplay
 from cluster.node.cleanup import ErasureCleanup
@@ -57,8 +58,10 @@ def _replay_without_the_period() -> None:
 
 
 def _forget_all_keys_with_a_removal() -> None:
-    reducer._is_idem_key_retained = lambda entry, project, registry: (
-        retention.get_removed_records_summary(project.regions) is None
+    substitute(
+        reducer,
+        "_is_idem_key_retained",
+        lambda entry, project, registry: retention.get_removed_records_summary(project.regions) is None,
     )
 
 
@@ -85,11 +88,11 @@ def _remove_before_the_archive() -> None:
     async def archive(self: Any, leadership: Any, file: Any) -> None:
         await self._archiver.write(file, leadership.clock)
 
-    ExpiredDataRemover._write_archive_file = archive  # type: ignore[method-assign]
+    substitute(ExpiredDataRemover, "_write_archive_file", archive)
 
 
 def _remove_before_the_sinks() -> None:
-    ExpiredDataRemover._find_last_delivered_seq = lambda self, project_id, first: limits.INTEGER_MAX  # type: ignore[method-assign]
+    substitute(ExpiredDataRemover, "_find_last_delivered_seq", lambda self, project_id, first: limits.INTEGER_MAX)
 
 
 def _skip_the_cleanup_on_one_node() -> None:
