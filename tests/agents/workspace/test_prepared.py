@@ -138,7 +138,7 @@ async def test_a_killed_setup_runs_again_without_what_it_has_left(user):
         ("sleep 60", "may wait for"),
         ("kill -9 $$", "lack of memory"),
         ("echo dns error; exit 2", "check the network"),
-        ("echo 429 Too Many Requests; exit 2", "It is unknown whether"),
+        ("echo 429 Too Many Requests; exit 2", "could not reach its registry"),
     ],
 )
 async def test_a_setup_that_is_interrupted_is_no_failure_of_the_check(user, monkeypatch, trouble, advice):
