@@ -9,39 +9,31 @@ from __future__ import annotations
 
 import ast
 import importlib
-import inspect
 import json
 import re
 import tempfile
 import tomllib
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from copy import copy
 from pathlib import Path
-from textwrap import dedent
-from types import ModuleType
 from typing import Annotated, Any, get_args, get_origin
 
 import click
 import msgspec
 from prometheus_client.parser import text_string_to_metric_families
 
-import swoosh
 from cluster import config
 from cluster.cli import plugins
 from cluster.http.page import PAGE_PATHS
 from cluster.http.responses import STATUS
 from cluster.runtime.exits import ExitCode
 from cluster.telemetry.metrics import EXAMPLE_BOARDS, Gauges, Metrics
-from swoosh import client
 from swoosh.outcome import ADVICE, Code
 from swoosh.settings import SETTINGS
-from swoosh.state import Project
+from tests.released.python_surface import NEEDS, ROOT, describe_python
 
-ROOT = Path(swoosh.__file__).parents[1]
 RECORDED = Path(__file__).with_name("recorded")
-NEEDS = "needs "
-PACKAGES = ("swoosh", "cluster")
 
 Part = dict[str, list[str]]
 
@@ -50,81 +42,7 @@ Part = dict[str, list[str]]
 
 
 def python() -> Part:
-    """What `swoosh` and `swoosh.client` export, what the docs use, and what was recorded before."""
-    exported = {f"{module.__name__}.{name}" for module in (swoosh, client) for name in module.__all__}
-    found: Part = {}
-    for name in exported | set(_named_in_docs()) | set(recorded("python")):
-        thing = _imported(name)
-        if thing is not None and not isinstance(thing, ModuleType):
-            found.update(_described(name, thing))
-    return found
-
-
-def _named_in_docs() -> Iterator[str]:
-    """What the pages for users name; architecture.md leads those who change the code through it."""
-    for page in [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]:
-        if page.name == "architecture.md":
-            continue
-        text = page.read_text(encoding="utf-8")
-        yield from re.findall(r"\b(?:swoosh|cluster)(?:\.\w+)+", text)
-        for _, code in re.findall(r"^( *)```python\n(.*?)^\1```", text, re.DOTALL | re.MULTILINE):
-            yield from _used(ast.parse(dedent(code)))
-
-
-def _used(program: ast.Module) -> Iterator[str]:
-    """What a program imports from our packages, and what it takes from an imported module."""
-    names: dict[str, str] = {}
-    for node in ast.walk(program):
-        if isinstance(node, ast.ImportFrom) and (node.module or "").startswith(PACKAGES):
-            names |= {alias.name: f"{node.module}.{alias.name}" for alias in node.names}
-    yield from names.values()
-    for node in ast.walk(program):
-        if isinstance(node, ast.Attribute) and isinstance(node.value, ast.Name) and node.value.id in names:
-            yield f"{names[node.value.id]}.{node.attr}"
-
-
-def _imported(name: str) -> Any:
-    """What a dotted name stands for, or None."""
-    module, _, attribute = name.rpartition(".")
-    try:
-        return importlib.import_module(name)
-    except ModuleNotFoundError:
-        return getattr(_imported(module), attribute, None) if module else None
-
-
-def _described(name: str, thing: Any) -> Iterator[tuple[str, list[str]]]:
-    """A function, a value, or a class with its methods."""
-    lines = list(_signature(thing)) if callable(thing) else []
-    if isinstance(thing, type):
-        ours = [kind for kind in thing.__mro__ if kind.__module__.startswith(PACKAGES)]
-        lines += [f"is a {kind.__name__}" for kind in ours if issubclass(kind, Exception)]
-        for member in {member for kind in ours for member in vars(kind) if not member.startswith("_")}:
-            if inspect.isroutine(getattr(thing, member)):
-                yield f"{name}.{member}", list(_signature(getattr(thing, member)))
-            else:
-                lines.append(f".{member}")
-    yield name, lines
-
-
-def _signature(thing: Callable[..., Any]) -> Iterator[str]:
-    """How something is called: the place of each argument, its keyword, its default."""
-    if inspect.iscoroutinefunction(thing):
-        yield "await"
-    try:
-        parameters = [each for each in inspect.signature(thing).parameters.values() if each.name != "self"]
-    except ValueError:  # a type alias
-        return
-    for place, each in enumerate(parameters, 1):
-        if each.kind in (each.VAR_POSITIONAL, each.VAR_KEYWORD):
-            yield "*" if each.kind == each.VAR_POSITIONAL else "**"
-            continue
-        if each.kind != each.KEYWORD_ONLY:
-            yield f"({place}) {each.name}"
-        if each.kind != each.POSITIONAL_ONLY:
-            yield f"{each.name}="
-        # A state is recorded by its hash, because its text also lists the unused regions that later releases add.
-        default = each.default.state_hash if isinstance(each.default, Project) else repr(each.default)
-        yield f"{NEEDS}{each.name}" if each.default is each.empty else f"{each.name}={default}"
+    return describe_python(recorded("python"))
 
 
 # --- the command line -------------------------------------------------------------------------------------------------

@@ -15,7 +15,7 @@ from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
 from tests.helpers import scripted_claude
 from tests.helpers.merging import sure
-from tests.helpers.needs import needs
+from tests.helpers.needs import needs, needs_linux
 from tests.helpers.scripts import Story, until
 
 pytestmark = pytest.mark.system
@@ -55,6 +55,7 @@ async def test_failing_work_goes_back_to_its_session_with_the_output_and_costs_a
     assert outcomes(task)["submission"] == "passed"
 
 
+@needs_linux
 async def test_a_conflict_is_resolved_in_the_same_attempt_and_costs_no_try(story):
     await story.add("parser")
     theirs = story.atlas.commit({"notes": "theirs\n"})
