@@ -395,9 +395,9 @@ async def _load_project(leadership: LeaderTermContext, project_id: str) -> Proje
 def _scan_task_times(
     kind: archive.ArchivedTaskKind, regions: ProjectRegions
 ) -> Generator[None, None, _RemovableTaskTimes]:
-    location = state.TaskLocation.BOARD if kind is archive.ArchivedTaskKind.BOARD else state.TaskLocation.RESULTS
+    tasks = regions.tasks.entries if kind is archive.ArchivedTaskKind.BOARD else regions.results.entries
     times_ms = []
-    for name, task in location.get_tasks(regions).entries():
+    for name, task in tasks.entries():
         if isinstance(task, FinishedTask) or is_task_removable(name, task, regions.tasks):
             times_ms.append(task.since_ms)
         yield

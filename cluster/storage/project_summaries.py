@@ -12,7 +12,7 @@ from typing import Any, Generic, TypeVar
 
 from cluster.runtime.clock import Clock
 from swoosh.machine import Machine
-from swoosh.state import ProjectOutline, ProjectRegions, TaskLocation, as_project, select_stored_tasks
+from swoosh.state import BoardTask, ProjectOutline, ProjectRegions, Task, TaskLocation, as_project, select_stored_tasks
 
 TASKS_PER_SLICE = 128
 T = TypeVar("T")
@@ -86,12 +86,14 @@ class TaskSelector:
     No task of a closed project is wanted.
     """
 
-    def __init__(self, machine: Machine, clock: Clock, is_wanted: Callable[[ProjectRegions, Any], bool]) -> None:
+    def __init__(
+        self, machine: Machine, clock: Clock, is_wanted: Callable[[ProjectRegions, Task | BoardTask], bool]
+    ) -> None:
         self._machine, self._clock, self._is_wanted = machine, clock, is_wanted
         self._keys = TaskSummaries(self._find_wanted_keys)
 
     async def read(self, project_id: str) -> ProjectOutline | None:
-        """Return the whole project if it is in memory, and otherwise an outline that iterates over the wanted tasks.
+        """Return a project's outline. Unless the project is in memory, it iterates only over the wanted tasks.
 
         Use the result before the next await.
         """

@@ -7,7 +7,7 @@ One stream of events serves all projects, so a helper needs only one connection,
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Collection, Mapping
+from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from functools import partial
@@ -34,7 +34,7 @@ from cluster.worker.council import CouncilService
 from cluster.worker.git_content import GitContent
 from swoosh.client import Accepted, Client, Outcome, Unavailable
 from swoosh.client.client import RESYNC_EVENT_ID
-from swoosh.state import Delivery, ForgeKind
+from swoosh.state import ConflictSource, Delivery, ForgeKind
 
 SERVICE_RETRY_SECONDS = 60.0
 """Sets how long the helper waits before it restarts a project's merger or council service after a failure."""
@@ -120,13 +120,37 @@ class _SharedStreamBoard(MergerBoardWithMemoryFallback):
         finally:
             del self._listeners[changed]
 
-    async def merged(self, task: str, commit: str, merged: str, **how: Any) -> Outcome:
-        return self._report_if_accepted(
-            await super().merged(task, commit, merged, **how), f"{task} is merged as {merged}"
-        )
+    async def merged(
+        self, task: str, commit: str, merged: str, *, check: int = 0, pull_request: int = 0, idem_key: str | None = None
+    ) -> Outcome:
+        outcome = await super().merged(task, commit, merged, check=check, pull_request=pull_request, idem_key=idem_key)
+        return self._report_if_accepted(outcome, f"{task} is merged as {merged}")
 
-    async def reopen(self, task: str, reason: str, **how: Any) -> Outcome:
-        return self._report_if_accepted(await super().reopen(task, reason, **how), f"{task} is open again: {reason}")
+    async def reopen(
+        self,
+        task: str,
+        reason: str,
+        *,
+        failed: bool = False,
+        commit: str = "",
+        conflict: bool = False,
+        files: Sequence[str] = (),
+        fails_with: str = "",
+        source: ConflictSource | None = None,
+        idem_key: str | None = None,
+    ) -> Outcome:
+        outcome = await super().reopen(
+            task,
+            reason,
+            failed=failed,
+            commit=commit,
+            conflict=conflict,
+            files=files,
+            fails_with=fails_with,
+            source=source,
+            idem_key=idem_key,
+        )
+        return self._report_if_accepted(outcome, f"{task} is open again: {reason}")
 
     def _report_if_accepted(self, outcome: Outcome, text: str) -> Outcome:
         if isinstance(outcome, Accepted):
