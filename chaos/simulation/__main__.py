@@ -221,7 +221,8 @@ def _by_chance(subject: Subject, name: str, seeds: int, jobs: int) -> SearchResu
 
 def _by_test(name: str, mutant: Mutant) -> SearchResult:
     """Run the directed test with the bug planted. The test suites show that it passes without."""
-    command = [sys.executable, "-m", "pytest", "-qx", "-m", "", "-p", "chaos.simulation.plant_mutant", mutant.directed]
+    plugins = ["-p", "chaos.simulation.plant_mutant", "-p", "no:unraisableexception"]  # a failed test may leak sockets
+    command = [sys.executable, "-m", "pytest", "-qx", "-m", "", *plugins, mutant.directed]
     done = subprocess.run(command, env=os.environ | {VARIABLE: name}, capture_output=True, text=True, check=False)
     if done.returncode in (0, FOUND_STATUS):
         return SearchResult(SearchOutcome.FOUND if done.returncode else SearchOutcome.MISSED, mutant.directed)

@@ -444,6 +444,7 @@ MUTANTS: dict[str, Mutant] = {
         "a busy node ignores new connections",
         _let_few_connections_wait,
         "tests/network/test_ports.py::test_hundreds_connect_while_the_process_is_busy",
+        raises=TimeoutError,
     ),
     "overlook-changes-at-the-start": Mutant(
         "a node never takes up a certificate that was renewed while it started",
@@ -454,7 +455,6 @@ MUTANTS: dict[str, Mutant] = {
         "a backup with other bytes in its text ends in a traceback",
         _expect_only_utf_8,
         "tests/chaos/test_parsers.py::test_foreign_bytes_and_deep_nesting_are_refused_in_words",
-        raises=UnicodeDecodeError,
     ),
     "let-no-council-rest": Mutant(
         "each council that lacks agents costs processor time for ever",

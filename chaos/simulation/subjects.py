@@ -31,6 +31,7 @@ from chaos.simulation.retention import mutants as retention_mutants
 from chaos.simulation.retention.old_requests import REFUSED_AS_OLD
 from chaos.simulation.run import Result
 from swoosh import machine
+from swoosh.errors import InvariantBroken
 from swoosh.proposal import NormalizedProposal
 
 
@@ -89,7 +90,8 @@ def _watch_for_crashes() -> None:
     build_refusal, broken = machine._build_internal_refusal, Checks.broken
 
     def note_and_refuse(sent: NormalizedProposal, error: Exception) -> object:
-        note_crash(error)
+        if not isinstance(error, InvariantBroken):  # the reducer's own checker raises this
+            note_crash(error)
         return build_refusal(sent, error)
 
     def note_and_report(checks: Checks, kind: str, text: str) -> None:
