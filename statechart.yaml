@@ -22,7 +22,7 @@
 #   why      what it does, for the manual and `swoosh transitions`; not part of the statechart's hash
 
 machine: SWOOSH
-version: "7"
+version: "8"
 
 # How the statechart is drawn. A box with `region` contains that region's phases.
 tree:
@@ -68,7 +68,7 @@ gates:
   - name: recovering
     closed_while: {recovery: [RECOVERY]}
     blocks: [execution]
-    except: [EXECUTION_PLAN_CHANGED]
+    except: [EXECUTION_PLAN_CHANGED, EXECUTION_SUBMISSION_RECEIVED]
     code: RECOVERING
   - name: unlicensed
     closed_while: {lifecycle: [BOOT]}
@@ -457,7 +457,7 @@ project:
       also: {results: OPEN}
       guards: [plan_has_own_tasks, regions_ready, hashes_match]
       inputs: PlanLock
-      effect: lock_plan_v2
+      effect: lock_plan_v3
       window: plan
       aliases: [PLAN_LOCKED]
       why: Fixes the plan and starts the work. The plan is valid only for the current content, council members and environment.
@@ -568,12 +568,32 @@ project:
       effect: record_submission
       window: reverb
       why: Submits the plan's results for curation. Each artifact is identified by its hash.
+    EXECUTION_SUBMISSION_RECEIVED:
+      region: execution
+      from: [IDLE, PLAN, WORK, REVIEW, REVERB]
+      to: {IDLE: IDLE, PLAN: PLAN, WORK: WORK, REVIEW: REVIEW, REVERB: REVERB}
+      by: [agent]
+      guards: [plan_has_own_tasks, role_held, submission_new]
+      inputs: MemberResult
+      unseen: true
+      effect: keep_member_submission
+      why: Keeps a member's result, in any phase and window. It is reviewed as a finished task of the running or the next plan.
+    EXECUTION_SUBMISSION_FORWARDED:
+      region: execution
+      from: [REVERB]
+      to: REVERB
+      by: [node, proposer, operator]
+      guards: [submission_accepted]
+      inputs: Nothing
+      effect: forward_member_submission
+      window: reverb
+      why: The leader submits a member's result for curation, in that member's name, once it has passed the review.
     EXECUTION_NEXT_WINDOW:
       region: execution
       from: [REVERB]
       to: PLAN
       also: {results: OPEN}
-      guards: [plan_has_own_tasks, new_window]
+      guards: [plan_has_own_tasks, new_window, submissions_forwarded]
       inputs: Nothing
       effect: next_window_v2
       aliases: [NEXT_WINDOW]

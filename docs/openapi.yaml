@@ -1364,7 +1364,7 @@ paths:
       tags: [whoosh]
       operationId: whooshSubmit
       summary: Submit the results
-      description: "Proposes EXECUTION_SUBMITTED for the current plan. The response is 400 unless the project's execution is in its submission phase, REVERB."
+      description: "In REVERB, proposes EXECUTION_SUBMITTED, and `status` is `submitted`. Otherwise it proposes EXECUTION_SUBMISSION_RECEIVED, and `status` is `accepted`: the result is kept, and submitted after its review. Before statechart 8, that response is 400."
       security: [{}, {whooshToken: []}]
       parameters: *whooshId
       requestBody: *whooshBody

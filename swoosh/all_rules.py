@@ -39,6 +39,7 @@ import swoosh.regions.ingestion
 import swoosh.regions.invitations
 import swoosh.regions.license
 import swoosh.regions.lifecycle
+import swoosh.regions.member_submissions
 import swoosh.regions.members
 import swoosh.regions.policy
 import swoosh.regions.registry

@@ -81,6 +81,7 @@ WARNINGS_KEPT = 24  # warnings of mergers
 TARGET_COMMITS_KEPT = 16
 LOCATIONS_MAX = 200  # merges whose new commits one transition records
 SUBMISSIONS_KEPT = 64
+MEMBER_SUBMISSIONS_MAX = 128  # results of a council's members that wait for REVERB
 HISTORY_KEPT = 64  # finished cycles of a council
 
 # Retention.

@@ -23,7 +23,7 @@ from swoosh.council_review import CouncilReview
 from swoosh.council_waits import CouncilWaitReasonFinder
 from swoosh.proposal import CLUSTER
 from swoosh.regions.license import is_license_active
-from swoosh.settings import REVIEW_OPTIONAL, tidal_schedule
+from swoosh.settings import PLAN_FROM_BRIEF, REVIEW_OPTIONAL, tidal_schedule
 from swoosh.state import BoardTask, ProjectRegions, Task
 from swoosh.wait_reasons import (
     UNUSED_PROJECT_WAIT_TEXT,
@@ -192,9 +192,15 @@ class _ProjectWaitReasonFinder:
             purpose = (
                 "The helper plans the unchecked items of BRIEF.md, so commit a change to them. If none runs, start one"
             )
-            yield WaitReason(
-                what, ResponsibleParty.HELPER, "EXECUTION_PLAN_LOCKED", (SuggestedCommand(purpose, "swoosh helper"),)
-            )
+            remedies = [SuggestedCommand(purpose, "swoosh helper")]
+            if regions.cycle == 1 and self._registry.setting("council_plan") != PLAN_FROM_BRIEF:
+                setting = self._format_propose_command(
+                    "SETTING_SET", CLUSTER, name="council_plan", value=PLAN_FROM_BRIEF
+                )
+                remedies.append(
+                    SuggestedCommand("Without that file, an admin lets it plan the project's brief", setting)
+                )
+            yield WaitReason(what, ResponsibleParty.HELPER, "EXECUTION_PLAN_LOCKED", tuple(remedies))
 
     def _iter_ingestion_wait_reasons(self) -> Iterator[WaitReason]:
         ingestion = self._regions.ingestion

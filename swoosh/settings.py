@@ -17,6 +17,7 @@ DAY_MS = 24 * 3600 * 1000
 WINDOW_CLASSES = ("plan", "work", "review", "reverb")
 REVIEW_REQUIRED, REVIEW_OPTIONAL = "required", "optional"
 TASKS_IN_PLAN, TASKS_ON_BOARD = "plan", "board"
+PLAN_FROM_FILE, PLAN_FROM_BRIEF = "file", "brief"
 TIDE_AMPLITUDE_PERCENT_MAX = 1_000
 _AMPLITUDE_SINCE_VERSION = 7
 
@@ -190,6 +191,14 @@ SETTINGS: dict[str, Setting] = {
         "where coding agents work",
         _build_choice_validator(TASKS_IN_PLAN, TASKS_ON_BOARD),
         since=7,
+    ),
+    "council_plan": Setting(
+        PLAN_FROM_FILE,
+        "",
+        "what the helper plans for WHOOSH's agents; file: only the repository's BRIEF.md; brief: without that file, "
+        "the project's brief",
+        _build_choice_validator(PLAN_FROM_FILE, PLAN_FROM_BRIEF),
+        since=8,
     ),
     "auto_rejoin": Setting(
         False,

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from chaos.workload.solo import ELECTORS, Solo
 from swoosh import quorum, windows
+from swoosh.member_submissions import list_planned_submissions
 from swoosh.outcome import Accepted, Refused
 from swoosh.state import Asset, Execution, Plan, ProjectRegions, Task
 
@@ -293,6 +294,8 @@ def _lacks(task: Task, principal: str, word: str) -> bool:
 def _reverb(solo: Solo, r: ProjectRegions) -> Move:
     held, plan = r.execution, r.execution.plan
     assert plan is not None, "a plan is in force in REVERB"
+    if list_planned_submissions(held):
+        return Move("EXECUTION_SUBMISSION_FORWARDED", signer="pam")
     if any(submitted.plan_hash == plan.plan_hash for submitted in held.submissions):
         return Move("EXECUTION_NEXT_WINDOW")
     made = {"plan_hash": plan.plan_hash, "artifacts": [solo.named(f"artifact-{len(held.history) + 1}")]}

@@ -28,7 +28,11 @@ from cluster.runtime.randomness import SystemEntropy
 DEV_NODE_COUNT = 3
 MARKER_FILE_NAME = "made-by-swoosh-dev"
 _DRAFT_FOLDER_NAME = ".swoosh-dev.draft"
-_DEV_CLUSTER_SETTINGS = {**parse_window_settings(DEFAULT_WINDOWS), "council_review": "optional"}
+_DEV_CLUSTER_SETTINGS = {
+    **parse_window_settings(DEFAULT_WINDOWS),
+    "council_review": "optional",
+    "council_plan": "brief",
+}
 _DEV_KEY_ROLES = {**KEY_ROLES, "person": PEOPLE["person"]}
 _OPEN_ROUTES_CONFIG = """
 # Every program on this machine may call WHOOSH's routes without a token. Never use this in production.

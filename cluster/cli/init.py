@@ -217,7 +217,8 @@ def init(
     if replaces and not is_http_url(replaces):
         raise click.BadParameter(f"--replaces: expected http(s)://host[:port], got {replaces[:80]!r}")
     where = (len(places) or int(nodes), host, base_port, places)
-    plan = Plan(*where, parse_window_settings(windows), insecure_signers, replaces)
+    settings = parse_window_settings(windows) | ({"council_plan": "brief"} if replaces and not source else {})
+    plan = Plan(*where, settings, insecure_signers, replaces)
     with exit_on_storage_error():
         cluster = create(directory, plan, SystemClock(), SystemEntropy(), source)
     rows = [(each["id"], each["http"], each["peer"]) for each in cluster["nodes"]]

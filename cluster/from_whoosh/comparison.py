@@ -152,6 +152,8 @@ class ShadowComparison:
         from_nothing: bool = False,
     ) -> None:
         self.record = record
+        self.read_error: WhooshReadError | None = None
+        """Says why the last round could not read WHOOSH, if it could not."""
         self._chart, self._clock, self._patience_ms = chart, clock, patience_ms
         self._shadows: dict[str, ShadowProject] = {}
         self._arrived: list[MirroredEvent] = []
@@ -180,11 +182,12 @@ class ShadowComparison:
         try:
             await self._compare_due_projects(read, now_ms, statuses)
         except WhooshReadError as error:
+            self.read_error = error
             if now_ms - self._read_ms >= OUTAGE_THRESHOLD_MS:
                 self.record = self.record.with_comparison_gap_recorded(now_ms, str(error))
                 self._shadows, self._arrived, self._first_regions = {}, [], None  # begin anew when WHOOSH is back
         else:
-            self._read_ms = now_ms
+            self._read_ms, self.read_error = now_ms, None
             self.record = self.record.with_completed_round_recorded(now_ms)
 
     async def _compare_due_projects(self, read: DocumentReader, now_ms: int, statuses: Mapping[str, str]) -> None:

@@ -36,6 +36,7 @@ _IMPORT_COMMAND = "`swoosh whoosh import`"
 _PEERS_ADVICE = "save WHOOSH's GET /api/v1/bootstrap-peers in a file, and name it in whoosh.bootstrap_peers"
 _SERVED_ROUTES = frozenset((route.method, route.path) for route in build_whoosh_routes())
 _SETTINGS_FOR_CHORUS = (
+    ("council_plan", settings.PLAN_FROM_BRIEF, "A council gets no tasks unless its repository has a BRIEF.md"),
     ("council_review", settings.REVIEW_OPTIONAL, "Results wait for reviews, which WHOOSH's agents never give"),
     ("council_tasks", settings.TASKS_IN_PLAN, "New councils are for coding agents, and not offered to WHOOSH's"),
 )

@@ -45,6 +45,7 @@ from swoosh.state import (
     ProjectOutline,
     ProjectRegions,
     Task,
+    as_project,
 )
 
 CHANGE_CHECK_PAUSE_SECONDS = 0.05
@@ -153,6 +154,11 @@ AUTOMATIC_TRANSITIONS = (
     AutomaticTransition(
         "EXECUTION_QUORUM_LOST",
         lambda s: s.regions.recovery.phase == "STEADY" and _is_council_seated(s),
+        _build_empty_inputs,
+    ),
+    AutomaticTransition(
+        "EXECUTION_SUBMISSION_FORWARDED",
+        lambda s: s.regions.execution.phase == "REVERB" and bool(s.regions.execution.member_submissions),
         _build_empty_inputs,
     ),
     AutomaticTransition("CONTROL_RECOVERED", lambda s: s.regions.recovery.phase == "RECOVERY", _build_empty_inputs),
@@ -359,7 +365,10 @@ class AutomaticProposer:
             return None
         epoch = project.regions.epoch.get(SERVED_REGION_NAMES[type(project.regions)][shape.region], 0)
         key = f"{STEWARD_KEY}{step.transition}:{epoch}"
-        item = self._leadership.sign_proposal(project, step.transition, step.inputs, key=key, behalf=step.behalf)
+        window_id = as_project(project.regions).execution.active_window_id if shape.window == "reverb" else ""
+        item = self._leadership.sign_proposal(
+            project, step.transition, step.inputs, key=key, window_id=window_id, behalf=step.behalf
+        )
         trial = StateOverlay(self._machine, self._machine.chart)
         trial.projects[project.id] = project  # asking the machine would count as a use, and keep it in memory
         (outcome,) = trial.evaluate_item(self._predict_next_place(), item)

@@ -39,7 +39,7 @@ They mean that only if the project has changed since the worker read it.
 class WorkerStep(NamedTuple):
     """Describes a transition that a worker should propose now.
 
-    ``advice`` tells the user what to do if the proposal is refused.
+    ``advice`` tells the user what to do if the proposal is refused, and ``note`` is printed if it is accepted.
     """
 
     transition: str
@@ -47,6 +47,7 @@ class WorkerStep(NamedTuple):
     window_id: str = ""
     evidence: Sequence[str] = ()
     advice: str = ""
+    note: str = ""
 
 
 class WorkerWait(NamedTuple):
@@ -164,7 +165,7 @@ async def _propose_step(
         outcome, moved = await propose(outcome.part_hash), _PROJECT_CHANGED_CODES
     match outcome:
         case Accepted():
-            say(f"{due.transition} accepted at index {outcome.index}")
+            say(f"{due.transition} accepted at index {outcome.index}" + (due.note and f": {due.note}"))
             return None
         case Unknown():
             return outcome.reason

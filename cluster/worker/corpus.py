@@ -35,6 +35,10 @@ class ContentMissing(Exception):
     """Signals that stored content is missing or damaged."""
 
 
+class NoSuchDocument(ContentMissing):
+    """Signals that a tree is intact, and has no document with the wanted name."""
+
+
 class Corpus:
     """Stores content by hash in ``directory``, which is created when the first item is stored."""
 
@@ -132,7 +136,7 @@ class Corpus:
             same = normalize("NFC", entry.path.decode(errors="replace")) == normalize("NFC", name)
             if same and entry.kind != SUBMODULE:
                 return self.read_document(entry.hash)
-        raise ContentMissing(f"{wanted} has no document {name}")
+        raise NoSuchDocument(f"{wanted} has no document {name}")
 
     def _read_tree_entries(self, wanted: str) -> list[ContentTreeEntry]:
         text = _read_stored_file(self._get_tree_path(wanted))

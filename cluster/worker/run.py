@@ -21,7 +21,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import msgspec
+
 from cluster.agents.plans.brief import InvalidBriefPlan, Plan, parse_brief_plan
+from cluster.providers.whoosh_settings import was_council_formed_by_whoosh
 from cluster.worker.common import (
     POLL_INTERVAL_SECONDS,
     WorkerDone,
@@ -31,15 +34,18 @@ from cluster.worker.common import (
     attach_time_window_or_wait,
     get_state_or_wait_reason,
 )
-from cluster.worker.corpus import ContentMissing, Corpus
+from cluster.worker.corpus import ContentMissing, Corpus, NoSuchDocument
+from cluster.worker.planning import ExplainedPlan, is_plan_for_submissions, plan_member_submissions, plan_project_brief
 from swoosh import canonical
 from swoosh import text as text_file
 from swoosh.client import Client, State
 from swoosh.client.tasks import HOLD_REGIONS
 from swoosh.client.transport import ClientClock
 from swoosh.hashing import HASH_PREFIX
+from swoosh.principal import WHOOSH_CALLER_PREFIX
 from swoosh.proposal import CLUSTER
-from swoosh.settings import REVIEW_OPTIONAL
+from swoosh.settings import PLAN_FROM_BRIEF, REVIEW_OPTIONAL
+from swoosh.state import MemberSubmission, MetaRegion
 
 MAX_BRIEF_BYTES = 1 << 20
 
@@ -68,7 +74,7 @@ class ExecutionSettings(NamedTuple):
 class ExecutionWorker:
     """Decides which step is due in the execution of one project."""
 
-    regions: tuple[str, ...] = ("Ingestion", "Council", "Environment", "Execution", "Epoch", *HOLD_REGIONS)
+    regions: tuple[str, ...] = ("Meta", "Ingestion", "Council", "Environment", "Execution", "Epoch", *HOLD_REGIONS)
 
     def __init__(
         self, client: Client, project: str, corpus: Corpus, orders: ExecutionSettings, clock: ClientClock
@@ -111,7 +117,7 @@ class ExecutionWorker:
             self._pins_were_set = True
         elif pins and self._pins_were_set:
             self._pins = pins
-        if plan is not None:
+        if plan is not None and not is_plan_for_submissions(regions["Execution"]["Tasks"]):
             self._locked = (plan["PlanHash"], _get_plan_basis_hashes(plan))
 
     def _is_tooling_sync_due(self, regions: dict[str, Any]) -> bool:
@@ -128,17 +134,16 @@ class ExecutionWorker:
         if regions["Lifecycle"]["Phase"] == "PROJECT_LIFECYCLE":
             return await self._attach_time_window_or_wait("plan", regions, WorkerStep("EXECUTION_BEGUN", stands_on))
         try:
-            plan = self._read_plan_from_brief(stands_on["content_hash"])
+            plan, origin = await self._make_next_plan(regions)
         except InvalidBriefPlan as error:
-            return self._wait_for_next_plan_or_finish(str(error))
-        if plan.plan_hash in execution["History"]:
-            return self._wait_for_next_plan_or_finish(f"plan {plan.plan_hash} was delivered")
-        if self._locked == (plan.plan_hash, stands_on):
-            return self._wait_for_next_plan_or_finish(
-                f"an operator dropped plan {plan.plan_hash}; change the brief, or start this worker again"
-            )
+            waiting = msgspec.convert(execution.get("MemberSubmissions", ()), tuple[MemberSubmission, ...])
+            if (for_results := plan_member_submissions(waiting)) is None:
+                return self._wait_for_next_plan_or_finish(str(error))
+            plan, origin = for_results
         lock = {**stands_on, **self._orders.terms, "plan_hash": plan.plan_hash, "tasks": plan.tasks}
-        return await self._attach_time_window_or_wait("plan", regions, WorkerStep("EXECUTION_PLAN_LOCKED", lock))
+        return await self._attach_time_window_or_wait(
+            "plan", regions, WorkerStep("EXECUTION_PLAN_LOCKED", lock, note=origin)
+        )
 
     async def _decide_step_in_work_phase(self, regions: dict[str, Any]) -> WorkerStep | WorkerWait:
         plan, tasks = regions["Execution"]["Plan"], regions["Execution"]["Tasks"]
@@ -194,22 +199,44 @@ class ExecutionWorker:
         )
 
     async def _is_review_optional(self) -> bool:
+        return await self._has_setting("council_review", REVIEW_OPTIONAL)
+
+    async def _has_setting(self, name: str, value: str) -> bool:
         cluster = await self._client.state(CLUSTER, projection=["Settings"])
-        settings = {} if cluster is None else cluster.projection["Settings"]["Values"]
-        return bool(settings.get("council_review") == REVIEW_OPTIONAL)
+        return cluster is not None and cluster.projection["Settings"]["Values"].get(name) == value
+
+    async def _make_next_plan(self, regions: dict[str, Any]) -> ExplainedPlan:
+        """Make a plan from the brief's file, or else from the project's brief if the cluster's setting allows that.
+
+        Raises:
+            InvalidBriefPlan: The brief has no work left, or its file is invalid.
+            WorkerGaveUp: There is no brief to read.
+        """
+        try:
+            plan, origin = self._read_plan_from_brief(regions["Ingestion"]["ContentHash"]), "the brief's open items"
+        except (OSError, ContentMissing) as error:
+            if not (isinstance(error, NoSuchDocument) and await self._has_setting("council_plan", PLAN_FROM_BRIEF)):
+                raise WorkerGaveUp(
+                    f"no brief: {error}. Add the file to the repository, with a line like `- [ ] Do this` for each "
+                    "task, or change the setting council_plan"
+                ) from None
+            meta = msgspec.convert(regions["Meta"], MetaRegion)
+            if regions["Execution"]["History"] or was_council_formed_by_whoosh(meta):
+                raise InvalidBriefPlan(
+                    f"the council has had the project's brief; commit a {self._orders.brief} for more work"
+                ) from None
+            plan, origin = plan_project_brief(meta.brief, (each["Role"] for each in regions["Council"]["Members"]))
+        if plan.plan_hash in regions["Execution"]["History"]:
+            raise InvalidBriefPlan(f"plan {plan.plan_hash} was delivered")
+        if self._locked == (plan.plan_hash, _get_current_basis_hashes(regions)):
+            raise InvalidBriefPlan(
+                f"an operator dropped plan {plan.plan_hash}; change the brief, or start this worker again"
+            )
+        return ExplainedPlan(plan, origin)
 
     def _read_plan_from_brief(self, content: str) -> Plan:
-        orders = self._orders
-        try:
-            data = (
-                orders.brief_file.read_bytes()
-                if orders.brief_file
-                else self._corpus.read_document_by_name(content, orders.brief)
-            )
-        except (OSError, ContentMissing) as error:
-            raise WorkerGaveUp(
-                f"no brief: {error}. Add the file to the repository, with a line like `- [ ] Do this` for each task"
-            ) from None
+        file, name = self._orders.brief_file, self._orders.brief
+        data = file.read_bytes() if file else self._corpus.read_document_by_name(content, name)
         if len(data) > MAX_BRIEF_BYTES:
             raise WorkerGaveUp(f"the brief has {len(data)} bytes; at most {MAX_BRIEF_BYTES} are read")
         try:
@@ -296,9 +323,16 @@ def _count_approvals_and_rejections(task: dict[str, Any]) -> tuple[int, int]:
 
 
 def _is_plan_submitted(execution: dict[str, Any]) -> bool:
-    """Return whether the current plan was submitted in the active window."""
+    """Return whether the current plan was submitted in the active window.
+
+    A submission by one of WHOOSH's agents holds only that member's own result, and so does not count.
+    """
     wanted = execution["Plan"]["PlanHash"], execution["ActiveWindowID"]
-    return any((each["PlanHash"], each["WindowID"]) == wanted for each in execution["Submissions"])
+    return any(
+        (each["PlanHash"], each["WindowID"]) == wanted
+        for each in execution["Submissions"]
+        if not each["Submitter"].startswith(WHOOSH_CALLER_PREFIX)
+    )
 
 
 def _choose_window_id(regions: dict[str, Any]) -> str:

@@ -90,7 +90,27 @@ services:
       - *genesis
       - *license
 
-  # An example of a client: CHORUS only needs SWOOSH's address. `docker compose --profile chorus up` starts it too.
+  # Gives councils their content and tasks. `docker compose --profile helper up` starts it too, once ./helper has its key.
+  helper:
+    profiles: [helper]
+    image: ${SWOOSH_IMAGE:-swoosh:latest}
+    command: [helper, --key, /app/data/helper.pem]
+    environment:
+      SWOOSH_ENDPOINTS: http://swoosh:8080
+      HOME: /app/data # for git's credentials, and the clones
+      TMPDIR: /app/data
+    volumes:
+      - {type: bind, source: ./helper, target: /app/data, bind: *must-exist}
+    healthcheck: {disable: true} # the image's check is for a node
+    depends_on: [swoosh]
+    init: true
+    restart: unless-stopped
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: [no-new-privileges:true]
+
+  # An example of a client, which `docker compose --profile chorus up` starts too. It also needs the helper, and the nodes
+  # neither call nor admit it until you set whoosh.discover and give it access: see docs/deploy.md#containers-for-chorus.
   chorus:
     profiles: [chorus]
     image: ${CHORUS_IMAGE:-anthonyrawlins/chorus:0.5.48}

@@ -4,6 +4,8 @@
 #
 #   docker stack deploy --compose-file deploy/swarm/stack.yaml swoosh
 #
+# CHORUS also needs helper.yaml, whoosh.discover, and access for its agents: see docs/deploy.md#containers-for-chorus.
+#
 # Deploying a changed file restarts all changed nodes at the same time. To upgrade, update one service after the other.
 
 version: "3.9"

@@ -35,6 +35,7 @@ from swoosh.inputs import (
     check_hashes,
     check_names,
 )
+from swoosh.member_submissions import add_submission_to_plan, list_unplanned_submissions
 from swoosh.merkle import MerkleMap
 from swoosh.state import CouncilResultsRegion, CycleOutcome, Execution, FinishedTask, Plan, SlurpSubmission, Task
 from swoosh.state import Verdict as Review
@@ -136,10 +137,10 @@ def begin_execution(c: Context[object]) -> Mapping[str, Any]:
 
 
 @effect
-def lock_plan_v2(c: Context[PlanLock]) -> Mapping[str, Any]:
+def lock_plan_v3(c: Context[PlanLock]) -> Mapping[str, Any]:
     """Record the plan, with the hashes of the content, members and environment that it is based on, and open all
     its tasks. If a finished task of an earlier plan has the same id as a new task, rename the finished task to
-    ID@CYCLE.
+    ID@CYCLE. Members' results that have waited for a plan become finished tasks of this one.
     """
     sent, beat = c.inputs, windows.beat_index(c.registry)
     plan = Plan(
@@ -155,7 +156,10 @@ def lock_plan_v2(c: Context[PlanLock]) -> Mapping[str, Any]:
     )
     tasks = MerkleMap({name: Task(title) for name, title in sent.tasks.items()})
     results = _rename_clashing_finished_tasks(c.regions.results, tasks)
-    return {"execution": replace(_set_active_window(c), plan=plan, tasks=tasks), "results": results}
+    execution = replace(_set_active_window(c), plan=plan, tasks=tasks, member_submissions=UNSET)
+    for submission in list_unplanned_submissions(c.regions.execution):
+        execution = add_submission_to_plan(execution, c.regions.council, submission)
+    return {"execution": execution, "results": results}
 
 
 def _rename_clashing_finished_tasks(results: CouncilResultsRegion, tasks: MerkleMap[Task]) -> CouncilResultsRegion:

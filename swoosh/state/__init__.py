@@ -69,7 +69,7 @@ from swoosh.state.council import (
     Member,
 )
 from swoosh.state.environment import Asset, EnvironmentRegion, Trial
-from swoosh.state.execution import BoardPlan, DeliveredWork, Execution, Plan, SlurpSubmission, Task
+from swoosh.state.execution import BoardPlan, DeliveredWork, Execution, MemberSubmission, Plan, SlurpSubmission, Task
 from swoosh.state.hashes import (
     EMPTY_PROJECT_STATE_HASH,
     apply_region_changes,
@@ -201,6 +201,7 @@ __all__ = [
     "LineComment",
     "Member",
     "MemberChange",
+    "MemberSubmission",
     "MembersRegion",
     "MergeQueue",
     "MergeWarning",

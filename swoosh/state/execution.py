@@ -86,6 +86,21 @@ class SlurpSubmission(StateValue, frozen=True):
     submitter: str
 
 
+class MemberSubmission(StateValue, frozen=True):
+    """Holds a member's result until it is submitted in REVERB, from statechart 8 on.
+
+    ``task`` names the task as which it is reviewed. ``releases`` is unset until a plan has that task. Then it is the
+    task's count of releases, which a rejection increases.
+    """
+
+    submitter: str
+    artifacts: tuple[str, ...]
+    evidence: str
+    result: str
+    task: str
+    releases: int | msgspec.UnsetType = msgspec.UNSET
+
+
 class Execution(StateRegion, frozen=True):
     """Holds the council's plan, tasks and verdicts (Brief §7).
 
@@ -99,3 +114,4 @@ class Execution(StateRegion, frozen=True):
     beat_index: int = 0
     submissions: tuple[SlurpSubmission, ...] = ()
     history: tuple[str, ...] = ()
+    member_submissions: tuple[MemberSubmission, ...] | msgspec.UnsetType = msgspec.UNSET

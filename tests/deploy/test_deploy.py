@@ -258,3 +258,13 @@ def test_the_load_balancer_uses_the_addresses_of_the_nodes(compose: dict[str, An
     told = compose["services"]["swoosh"]["environment"]
     asked = set(re.findall(r"SWOOSH_LB_NODE_\d", HAPROXY.read_text()))
     assert told == {name: f"swoosh-{name[-1]}:8080" for name in asked}
+
+
+@pytest.mark.parametrize("path", [COMPOSE, DEPLOY / "swarm" / "helper.yaml"], ids=["compose", "swarm"])
+def test_the_helper_has_git_and_a_home_with_its_key_and_opens_no_port(path):
+    document = yaml.safe_load(path.read_text())
+    helper = document["services"]["helper"]
+    [home] = helper["volumes"]
+    assert complaints(document) == [] and "ports" not in helper
+    assert str(Path(helper["command"][-1]).parent) == home["target"] == helper["environment"]["HOME"]
+    assert re.search(r"apt-get install .* git\b", (DEPLOY / "container" / "Containerfile").read_text())

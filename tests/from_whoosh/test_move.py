@@ -104,6 +104,10 @@ async def test_a_file_of_requests_is_compared_without_a_cluster(legacy: Legacy, 
         assert done.exit_code == 0, done.output
         council = json.loads(done.stdout)["summary"]["council"]
         assert (council["compared"], council["differences"]) == (min(count, 2), differences)
+    legacy.create("lyra", "Draw")
+    legacy.whoosh.records.database.execute("UPDATE tasks SET status = 'pending'")
+    assert "'pending' is unknown" in (await legacy.run("shadow", "replay", file, legacy.url)).stderr
+    assert (await legacy.run("shadow", "replay", file, legacy.url, "--task-status", "pending=open")).exit_code == 0
 
 
 async def test_what_whoosh_holds_is_imported_once_and_handed_back(legacy: Legacy, tmp_path: Path) -> None:

@@ -423,6 +423,12 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "EXECUTION_APPROVAL_RECORDED": _verdict,
     "EXECUTION_REVIEW_REJECTED": _reject_review,
     "EXECUTION_SUBMITTED": _submit,
+    "EXECUTION_SUBMISSION_RECEIVED": lambda at: Move(
+        "EXECUTION_SUBMISSION_RECEIVED",
+        {"artifacts": [at.fresh_name("result")], "evidence": "ucxl://result"},
+        signer=_member(at),
+    ),
+    "EXECUTION_SUBMISSION_FORWARDED": lambda _: Move("EXECUTION_SUBMISSION_FORWARDED", signer="n1"),
     "EXECUTION_NEXT_WINDOW": lambda at: Move("EXECUTION_NEXT_WINDOW"),
     "EXECUTION_QUORUM_LOST": _silence,
     "CONTROL_RECOVERED": _presence,

@@ -319,13 +319,11 @@ async def test_the_same_request_can_claim_a_released_task_again(desk: Desk, ask:
     assert regions(desk).execution.tasks["survey"].owner == "whoosh:chorus-7"
 
 
-async def test_a_team_can_submit_only_in_reverb(desk: Desk, ask: Caller) -> None:
+async def test_a_team_submits_in_reverb(desk: Desk, ask: Caller) -> None:
     await working(desk, ask)
     team = (await ask.get(f"/api/v1/teams/{COUNCIL}", **bearer(DEV))).body
     assert (team["status"], team["phase"], team["tasks"]) == ("active", "work", {"total": 2, "completed": 0})
     path, body = f"/api/v1/teams/{COUNCIL}/submissions", {"agent_id": "chorus-7", "artifacts": ["sha256-" + "a" * 64]}
-    early = await ask.post(path, body, **bearer(FLEET))
-    assert (early.status, early.body["code"]) == (400, "WRONG_PHASE")
     for task in ("survey", "index.all"):
         await work(ask, "claim", task, "chorus-7")
         await work(ask, "complete", task, "chorus-7")

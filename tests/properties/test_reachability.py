@@ -80,6 +80,21 @@ def review_with_a_claimed_task() -> At:
     return at
 
 
+def edges_after_rare_failures():
+    """Yield the edges after a breach during BOOT, and after a failed second ingestion. Walks rarely get there."""
+    rows = the_chart().project.transitions
+    for is_reached, names in (
+        (lambda r: r.meta.phase == "CREATED", ("POLICY_BREACHED", "POLICY_BLOCK_CONFIRMED")),
+        (
+            lambda r: r.ingestion.phase == "READY",
+            ("INGESTION_REINDEX_REQUESTED", "INGESTION_FAILED", "INGESTION_INDEX_ROLLED_BACK"),
+        ),
+    ):
+        at = beginning(0, 1, "always_open")
+        drive(at.solo, is_reached, seats=1)
+        yield from (taken(at.solo, random_move(at, rows[name])) for name in names)
+
+
 def edges_of_a_council_on_the_board() -> set[Edge]:
     """Return the edges of a cycle on the board, with replacements in WORK and REVIEW. Walks never choose the board,
     since their way to the next window needs plans with tasks of their own."""
@@ -129,7 +144,7 @@ def test_every_phase_and_transition_of_the_chart_is_reachable() -> None:
     edges that begin there, the least tried ones first."""
     rows = the_chart().project.transitions
     missed, tries = {(row.name, phase) for row in rows.values() for phase in row.sources}, Counter[Edge]()
-    missed -= edges_of_a_council_on_the_board()
+    missed -= {*edges_of_a_council_on_the_board(), *edges_after_rare_failures()}
     for name in ("EXECUTION_TASK_COMPLETED", "EXECUTION_TASK_COMPLETED_LATE", "EXECUTION_TASK_RELEASED"):
         missed.difference_update(towards(review_with_a_claimed_task(), rows[name]))
     for seed, seats, source in WALKS:

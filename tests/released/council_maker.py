@@ -1,5 +1,6 @@
 """Makes the stored sample of a node whose council is in its second cycle, with one task done and one claimed.
 From format 5 on, a second project has a council on the board, with one cycle ended and an approved task in the next.
+From format 6 on, the first project also has a member's result that waits for REVERB.
 
     .venv/bin/python -m tests.released.council_maker tests/released FORMAT
 
@@ -134,6 +135,10 @@ async def fill(cluster, stored_format):
         }
         for name, value in settings.items():
             await step(cluster, "admin", "SETTING_SET", {"name": name, "value": value}, project=CLUSTER)
+    if stored_format >= 6:
+        result = {"artifacts": [digest("sample", "notes")], "evidence": "ucxl://notes", "result": "Notes."}
+        await step(cluster, "agent-1", "EXECUTION_SUBMISSION_RECEIVED", result)
+        await step(cluster, "admin", "SETTING_SET", {"name": "council_plan", "value": "brief"}, project=CLUSTER)
 
 
 async def main(target, stored_format):

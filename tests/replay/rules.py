@@ -24,7 +24,7 @@ RECORDED = Path(__file__).with_name("rules.json")
 CORE = Path(swoosh.__file__).parent
 SHARED = (
     *("guards", "inputs", "limits", "windows", "quorum", "pins", "budgets", "delegation"),
-    *("board_council", "council_description", "council_review", "removed_tasks", "retention"),
+    *("board_council", "council_description", "council_review", "member_submissions", "removed_tasks", "retention"),
 )
 """These modules outside of regions/ hold code that rules use."""
 _KINDS = ("guard", "effect", "choice", "inputs")

@@ -5,13 +5,22 @@ This module has no side effects.
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from cluster.agents.plans import first_notation
-from cluster.agents.plans.markdown import MarkdownDocument
+from cluster.agents.plans.markdown import Checkbox, MarkdownDocument
 from swoosh import limits
 from swoosh.hashing import digest
 from swoosh.task_ids import slugify
+
+_NON_TASK_HEADING_PATTERN = re.compile(
+    r"[\W\d_]*(?:(?:\w+ )?(?:acceptance criteria|constraints|questions|sign[- ]?offs?)|acceptance(?: checklist)?"
+    r"|success criteria|definition of done|non[- ]?goals?|out of scope)(?:[\W_]*|\s*(?:[(:&/,]|and ).*)",
+    re.IGNORECASE,
+)
+_TASK_MARK_PATTERN = re.compile(r"\{(?:#|\w+=)[^{}]*\}\s*$", re.MULTILINE)
 
 
 class Plan(NamedTuple):
@@ -25,15 +34,29 @@ class InvalidBriefPlan(Exception):
     """The brief has no valid plan. The error message gives the reason."""
 
 
+def is_task_checkbox(box: Checkbox) -> bool:
+    """Return whether a brief's checkbox is a task, and not a criterion, constraint, non-goal, question or sign-off.
+
+    The headings above it decide, unless it has a mark in braces such as ``{#name}``, which only tasks have.
+    """
+    is_under_other_heading = any(_NON_TASK_HEADING_PATTERN.fullmatch(each.title) for each in box.headings)
+    return not is_under_other_heading or bool(_TASK_MARK_PATTERN.search(box.paragraph))
+
+
 def parse_brief_plan(markdown: str) -> Plan:
-    """Read the plan from a brief. The order of the tasks does not matter.
+    """Read the plan from a brief. Raise ``InvalidBriefPlan`` as `build_plan_from_checkboxes` does."""
+    return build_plan_from_checkboxes(MarkdownDocument(markdown, "the brief").checkboxes)
+
+
+def build_plan_from_checkboxes(boxes: Iterable[Checkbox]) -> Plan:
+    """Build the plan that has a task for each open checkbox. The order of the tasks does not matter.
 
     Raises:
         InvalidBriefPlan: No item is open, two have the same name, one is too long or has a broken mark, or there are
             too many.
     """
     tasks: dict[str, str] = {}
-    for box in filter(first_notation.is_checkbox_open, MarkdownDocument(markdown, "the brief").checkboxes):
+    for box in filter(first_notation.is_checkbox_open, boxes):
         written, title = first_notation.parse_name_and_title(box)
         name = slugify(written)
         if mark := first_notation.find_malformed_name_mark(box):

@@ -65,10 +65,17 @@ def report(connection: CommandConnection, html: Path | None) -> None:
 @shadow.command(epilog="Example: swoosh shadow replay requests.jsonl http://whoosh:8800")
 @click.argument("file", type=EXISTING_FILE)
 @click.argument("url")
+@click.option(
+    "--task-status",
+    "statuses",
+    multiple=True,
+    metavar="THEIRS=OURS",
+    help="An entry of whoosh.task_statuses, such as pending=open.",
+)
 @html_option
 @token_option
 @output_option
-def replay(file: Path, url: str, html: Path | None, token: str | None, output: str) -> None:
+def replay(file: Path, url: str, statuses: tuple[str, ...], html: Path | None, token: str | None, output: str) -> None:
     """Replay recorded requests, and compare with WHOOSH.
 
     It applies the requests in FILE as SWOOSH would, and compares the result with the data of the WHOOSH at URL. It
@@ -80,8 +87,12 @@ def replay(file: Path, url: str, html: Path | None, token: str | None, output: s
     from cluster.from_whoosh.comparison import GRACE_PERIOD_MS, ShadowComparison
     from cluster.from_whoosh.copies import MirroredRequest, translate_request_to_event
     from cluster.from_whoosh.record import WhooshComparisonResults
-    from cluster.providers.whoosh_settings import DISABLED_WHOOSH_SETTINGS
+    from cluster.providers.whoosh_settings import WhooshSettings
     from cluster.runtime.clock import SystemClock
+
+    whoosh = WhooshSettings(task_statuses=statuses)
+    if fault := next(whoosh.faults(), None):
+        raise click.BadParameter(fault, param_hint="--task-status")
 
     async def compare(requests: list[golden.HttpExchange]) -> WhooshComparisonResults:
         clock = SystemClock()
@@ -93,7 +104,7 @@ def replay(file: Path, url: str, html: Path | None, token: str | None, output: s
             at_ms = each.at_ms or now_ms - (len(requests) - number) * GRACE_PERIOD_MS
             copy = MirroredRequest(at_ms, each.method, each.path, each.body.encode())
             try:
-                event = translate_request_to_event(copy, DISABLED_WHOOSH_SETTINGS) if copy.may_change_projects else None
+                event = translate_request_to_event(copy, whoosh) if copy.may_change_projects else None
                 comparison.enqueue_events([event] if event else [])
             except Malformed as error:
                 comparison.record = comparison.record.with_untranslatable_request_added(
@@ -102,8 +113,10 @@ def replay(file: Path, url: str, html: Path | None, token: str | None, output: s
         async with open_request_sender(url, token) as ask:
             for number in range(REPLAY_COMPARISON_ROUNDS):
                 await comparison.run_comparison_round(
-                    build_document_reader(ask, "WHOOSH"), now_ms + number * GRACE_PERIOD_MS
+                    build_document_reader(ask, "WHOOSH"), now_ms + number * GRACE_PERIOD_MS, whoosh.status_meanings
                 )
+        if comparison.read_error:
+            exit_with_error(str(comparison.read_error))
         return comparison.record
 
     try:

@@ -33,6 +33,7 @@ from swoosh.errors import Malformed
 from swoosh.hashing import is_commit, refers_to_commit_or_evidence
 from swoosh.hlc import format_timestamp
 from swoosh.outcome import Code
+from swoosh.settings import PLAN_FROM_BRIEF
 from swoosh.state import AttemptOutcome, BoardTask, FinishedTask, Project, ProjectRegions, Task, as_project
 
 TaskIntentResolver = Callable[
@@ -70,7 +71,7 @@ async def get_tasks(request: web.Request) -> web.Response:
     wanted = parse_status_parameter(request)
     limit, offset = reading.parse_limit_and_offset(request)
     page = await request.app[TASK_STATUS_INDEX].read_page(wanted, offset, limit)
-    shown = [build_task_view(*each) for each in page.tasks]
+    shown = [_build_view_with_brief(request.app[NODE_APP_KEY], *each) for each in page.tasks]
     counts = {"total": page.total, "limit": limit, "offset": offset}
     return responses.build_ok_response(
         {"tasks": shown, **counts, **({"removed": page.removed} if page.removed else {})}
@@ -98,7 +99,19 @@ async def get_task(request: web.Request) -> web.Response:
     get_request_context(request).project = found.project
     task = _get_task_by_name(found.regions, found.name)
     assert task is not None, "it was just found"
-    return responses.build_ok_response(build_task_view(found.project, found.regions, found.name, task))
+    return responses.build_ok_response(
+        _build_view_with_brief(request.app[NODE_APP_KEY], found.project, found.regions, found.name, task)
+    )
+
+
+def _build_view_with_brief(
+    node: Node, project_id: str, regions: ProjectRegions, name: str, task: AnyTask
+) -> dict[str, Any]:
+    """Describe a task. If councils plan from their briefs, the running plan's tasks quote the whole brief."""
+    view = build_task_view(project_id, regions, name, task)
+    if isinstance(task, Task) and node.machine.registry.setting("council_plan") == PLAN_FROM_BRIEF:
+        view["description"] = f"{task.title}\n\nThe project's brief:\n\n{regions.meta.brief}"
+    return view
 
 
 def build_task_view(project_id: str, regions: ProjectRegions, name: str, task: AnyTask) -> dict[str, Any]:

@@ -7,23 +7,26 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
 from aiohttp import web
 
 from cluster.http import responses, watch
 from cluster.http.request import NODE_APP_KEY
-from cluster.http.whoosh import adapter, agents, councils, reading
-from cluster.http.whoosh.adapter import TransitionIntent, WhooshRequest
+from cluster.http.whoosh import adapter, agents, councils, reading, results
+from cluster.http.whoosh.adapter import AlreadyDoneDecision, RequestDecision, TransitionIntent, WhooshRequest
 from cluster.node.node import Node
 from cluster.providers import lenient
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hashing import digest
 from swoosh.hlc import HLC, format_timestamp
+from swoosh.member_submissions import list_held_roles, list_waiting_submissions
 from swoosh.outcome import Code
 from swoosh.state import Project, ProjectRegions
 
+RECEIVED_TRANSITION = "EXECUTION_SUBMISSION_RECEIVED"
 PING_INTERVAL_SECONDS = 15.0
 """The node pings a reader's WebSocket at this interval, and the reader has half of the interval to answer."""
 
@@ -62,22 +65,21 @@ def _derive_team_phase(regions: ProjectRegions) -> str:
 
 
 async def post_team_submission(request: web.Request) -> web.Response:
-    """Handle a team's submission of results by proposing EXECUTION_SUBMITTED for the council's locked plan.
+    """Handle a member's submission of results, which the outbox finally passes on to the outside system SLURP.
 
-    The outbox then passes the submission on to the outside system SLURP.
+    In REVERB, propose EXECUTION_SUBMITTED. At any other time, propose EXECUTION_SUBMISSION_RECEIVED to keep it.
     """
     call = await adapter.read_agent_request(request)
     artifact_hashes = parse_artifact_hashes(call.document)
     project_id = lenient.derive_project_id(request.match_info["id"])
     if (failed := await agents.record_agent_activity(request, call)) is not None:
         return failed
-    return await adapter.propose_and_respond(
-        request,
-        call,
-        project_id,
-        lambda project: _decide_team_submission(call, project, artifact_hashes),
-        is_current=True,
-    )
+    decide = partial(_decide_team_submission, request.app[NODE_APP_KEY], call, artifact_hashes)
+    propose = partial(adapter.propose_and_respond, request, call, project_id)
+    response = await propose(partial(decide, may_submit=True), is_current=True)
+    if response.get(responses.REFUSAL_CODE_KEY) in (Code.WRONG_PHASE, Code.GUARD_REJECTED, Code.RECOVERING):
+        return await propose(partial(decide, may_submit=False))  # REVERB has just ended, or its window is closed
+    return response
 
 
 def parse_artifact_hashes(said: Mapping[str, Any]) -> list[str]:
@@ -103,21 +105,42 @@ def parse_artifact_hashes(said: Mapping[str, Any]) -> list[str]:
     return hashes
 
 
-def _decide_team_submission(call: WhooshRequest, project: Project, made: list[str]) -> TransitionIntent | web.Response:
+def _decide_team_submission(
+    node: Node, call: WhooshRequest, made: list[str], project: Project, *, may_submit: bool
+) -> RequestDecision:
     regions = project.regions
     if not isinstance(regions, ProjectRegions) or regions.meta.phase == "ABSENT":
         return responses.build_refusal_response(Code.NOT_FOUND, f"there is no team {project.id}")
-    if call.principal not in {member.principal for member in regions.council.members}:
+    if not list_held_roles(regions.council, call.principal):
         return responses.build_conflict_response(
             f"agent {call.agent_id} is not in team {project.id}; submit the results for its own team"
         )
-    plan = regions.execution.plan
+    execution, plan = regions.execution, regions.execution.plan
     plan_hash = digest("legacy-plan", "none") if plan is None else plan.plan_hash
     says = {"team_id": project.id, "status": "submitted", "artifacts": made}
-    generation, asked = (plan_hash, regions.execution.active_window_id), {"artifacts": made}
-    return TransitionIntent(
+    generation, asked = (plan_hash, execution.active_window_id), {"artifacts": made}
+    submit = TransitionIntent(
         "EXECUTION_SUBMITTED", {"plan_hash": plan_hash, **asked}, generation, says=says, asked=asked
     )
+    if RECEIVED_TRANSITION not in node.chart.project.transitions:
+        return submit
+    same, earlier = (
+        (call.principal, tuple(made)),
+        [(each,) for each in adapter.list_recent_epochs(project, "Execution")],
+    )
+    for each in execution.submissions:
+        if (each.submitter, each.artifacts) == same and (
+            plan is None or (each.plan_hash, each.window_id) == generation
+        ):
+            return AlreadyDoneDecision(says, [(each.plan_hash, each.window_id), *earlier], asked)
+    result = results.parse_task_result(call.document | {"status": "completed"}, node.secret_check.scanner)
+    kept = {**says, "status": "accepted", **adapter.build_warnings_field(result.warnings)}
+    if any((each.submitter, each.artifacts) == same for each in list_waiting_submissions(execution)):
+        return AlreadyDoneDecision(kept, earlier, asked)
+    if may_submit and execution.phase == "REVERB":
+        return submit
+    inputs = {**asked, "evidence": result.evidence, "result": result.text}
+    return TransitionIntent(RECEIVED_TRANSITION, inputs, (regions.epoch.get("Execution", 0),), says=kept, asked=asked)
 
 
 # --- activity ---------------------------------------------------------------------------------------------------------

@@ -15,6 +15,7 @@ from swoosh.regions.retired import (  # noqa: F401
     council_until_6,
     environment_until_3,
     execution_until_6,
+    execution_until_7,
     ingestion_until_2,
     lifecycle_until_5,
     policy_until_3,

@@ -1,0 +1,55 @@
+"""Makes the plans of a council that come from no file: from its project's brief, or from its members' own results.
+
+The functions are pure, so that all helpers of a project arrive at the same plan.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from msgspec import UNSET
+
+from cluster.agents.plans.brief import InvalidBriefPlan, Plan, build_plan_from_checkboxes, is_task_checkbox
+from cluster.agents.plans.markdown import MarkdownDocument
+from swoosh.hashing import digest
+from swoosh.member_submissions import SUBMISSION_TASK_PREFIX, derive_role_task_id, format_submission_title
+from swoosh.state import MemberSubmission
+
+_BRIEF_TASKS_MAX = 900
+"""A plan is locked with one proposal, whose number of fields is limited."""
+
+
+class ExplainedPlan(NamedTuple):
+    """Holds a plan, and tells the user what it was made from."""
+
+    plan: Plan
+    origin: str
+
+
+def plan_project_brief(brief: str, roles: Iterable[str]) -> ExplainedPlan:
+    """Plan a task for each one that the brief lists, or else a task for each role.
+
+    Nobody can correct a project's brief, so an invalid list gives tasks for the roles too. Their agents still read it.
+    """
+    try:
+        plan = build_plan_from_checkboxes(filter(is_task_checkbox, MarkdownDocument(brief, "the brief").checkboxes))
+        if len(plan.tasks) <= _BRIEF_TASKS_MAX:
+            return ExplainedPlan(plan, "the tasks that the project's brief lists")
+        reason = f"the brief has more than {_BRIEF_TASKS_MAX} open items"
+    except InvalidBriefPlan as error:
+        reason = str(error)
+    tasks = {derive_role_task_id(role): f"Do the part of the role {role} in the project's brief" for role in roles}
+    return ExplainedPlan(Plan(tasks, digest("plan", tasks)), f"one task for each role, because {reason}")
+
+
+def plan_member_submissions(submissions: Iterable[MemberSubmission]) -> ExplainedPlan | None:
+    """Plan a cycle that only reviews and submits the members' results that wait for a plan, if there are any."""
+    tasks = {each.task: format_submission_title(each.submitter) for each in submissions if each.releases is UNSET}
+    return ExplainedPlan(Plan(tasks, digest("plan", tasks)), "results that members have sent") if tasks else None
+
+
+def is_plan_for_submissions(task_ids: Iterable[str]) -> bool:
+    """Return whether a plan with these tasks holds nothing but members' own results."""
+    return all(re.fullmatch(rf"{SUBMISSION_TASK_PREFIX}\d+", each) for each in task_ids)

@@ -1,0 +1,29 @@
+# The helper, which gives councils their content and tasks, as a second stack beside stack.yaml.
+# docs/deploy.md#containers-for-chorus has the steps.
+
+version: "3.9"
+
+services:
+  helper:
+    image: ${SWOOSH_IMAGE:?name the image of the nodes in a registry}
+    command: [helper, --key, /app/data/helper.pem]
+    environment:
+      SWOOSH_ENDPOINTS: http://swoosh:8080
+      HOME: /app/data # for git's credentials, and the clones
+      TMPDIR: /app/data
+    networks: [clients]
+    volumes:
+      - {type: bind, source: /var/lib/swoosh/helper, target: /app/data}
+    healthcheck: {disable: true} # the image's check is for a node
+    init: true
+    read_only: true
+    cap_drop: [ALL]
+    deploy:
+      restart_policy: {condition: any, delay: 5s}
+      placement:
+        constraints: [node.labels.swoosh-helper == true]
+
+networks:
+  clients:
+    external: true
+    name: ${SWOOSH_NETWORK:?name the overlay network of your clients}

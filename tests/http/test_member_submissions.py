@@ -1,0 +1,76 @@
+"""A member's result is kept whenever it comes, and is submitted only if it passes the review."""
+
+import pytest
+
+from cluster.providers.lenient import derive_artifact_hash
+from swoosh import limits
+from tests.helpers.council_desk import CouncilDesk
+
+
+@pytest.fixture
+def desk():
+    return CouncilDesk.seated(council_review="optional", council_plan="brief")
+
+
+async def submit(ask, address="ucxl://map", agent="ada"):
+    return await ask.post("/api/v1/teams/atlas/submissions", {"agent_id": agent, "ucxl_address": address})
+
+
+def accept(desk):
+    desk.clock.move_to("work")
+    desk.step("EXECUTION_APPROVED")
+
+
+def forward_and_end_cycle(desk):
+    desk.step("EXECUTION_SUBMISSION_FORWARDED", by="node")
+    desk.step("EXECUTION_NEXT_WINDOW")
+    return [(each.submitter, *each.artifacts) for each in desk.regions.execution.submissions]
+
+
+@pytest.mark.parametrize("first", range(3), ids=["PLAN", "WORK", "REVIEW"])
+async def test_a_result_is_submitted_once_however_often_it_is_repeated(desk, ask, first):
+    duplicates = []
+    for phase, go_on in enumerate(
+        (lambda: desk.lock("index"), lambda: (desk.work(), desk.open_review()), lambda: accept(desk))
+    ):
+        if phase >= first:
+            duplicates.append((await submit(ask)).body["duplicate"])
+        go_on()
+    assert duplicates == [False, True, True][: 3 - first] and (await submit(ask)).body["status"] == "accepted"
+    assert forward_and_end_cycle(desk) == [("whoosh:ada", derive_artifact_hash("ucxl://map"))]
+    assert (await submit(ask)).body["status"] == "submitted" and not desk.regions.execution.member_submissions
+
+
+@pytest.mark.parametrize("second", ["ucxl://map", "ucxl://better-map"])
+async def test_a_result_completes_its_roles_task_and_a_rejected_one_is_replaced(desk, ask, second):
+    desk.lock("role-architect")
+    assert (await ask.get("/api/v1/tasks/atlas.role-architect")).body["description"].endswith("\n\na brief")
+    await submit(ask)
+    desk.open_review()
+    desk.step(
+        "EXECUTION_APPROVAL_RECORDED", {"verdict": "reject", "tasks": ["role-architect"], "reason": "no"}, agent="bo"
+    )
+    desk.step("EXECUTION_REVIEW_REJECTED")
+    assert (await submit(ask, second)).body["duplicate"] is False
+    desk.open_review()
+    accept(desk)
+    assert forward_and_end_cycle(desk) == [("whoosh:ada", derive_artifact_hash(second))]
+
+
+async def test_in_reverb_a_result_is_submitted_at_once_or_kept_if_the_window_is_closed(desk, ask):
+    desk.lock("index")
+    desk.work()
+    desk.open_review()
+    accept(desk)
+    assert (await submit(ask)).body["status"] == "submitted"
+    desk.clock.move_to("review")
+    assert (await submit(ask, "ucxl://late")).body["status"] == "accepted"
+    desk.step("EXECUTION_NEXT_WINDOW")
+    desk.lock("role-architect")
+    assert desk.regions.execution.tasks["role-architect"].evidence == "ucxl://late"
+
+
+async def test_strangers_and_too_many_results_are_refused(ask, monkeypatch):
+    monkeypatch.setattr(limits, "MEMBER_SUBMISSIONS_MAX", 1)
+    assert [(await submit(ask, agent=agent)).status for agent in ("eve", "ada")] == [409, 200]
+    assert "no room" in (await submit(ask, agent="bo")).text
