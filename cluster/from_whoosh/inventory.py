@@ -58,6 +58,11 @@ class MigrationProjectData(NamedTuple):
         return self.regions.meta.repository
 
     @property
+    def is_forming(self) -> bool:
+        """Return whether the project's council is still looking for members."""
+        return self.council.get("status") in ("planned", "forming")
+
+    @property
     def is_for_repository(self) -> bool:
         """Return whether the project only holds a repository's tasks."""
         return legacy.is_repository_project(self.council)

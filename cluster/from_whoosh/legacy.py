@@ -144,8 +144,9 @@ def format_council_path(project: Mapping[str, Any]) -> str:
 
 async def read_council_artifacts(read: DocumentReader, project: Mapping[str, Any]) -> list[dict[str, Any]]:
     """Read the artifacts of the council that belongs to a row of the list of projects."""
-    document = await read(f"{format_council_path(project)}/artifacts")
-    return lenient.get_object_list_field(document or {}, "artifacts", "items")
+    document = await read(f"{format_council_path(project)}/artifacts") or {}
+    lists = (name for name, value in document.items() if isinstance(value, list))
+    return lenient.get_object_list_field(document, "artifacts", *lists)
 
 
 def build_repository_project_row(repository: str) -> dict[str, Any]:

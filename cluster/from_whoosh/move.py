@@ -78,7 +78,9 @@ class MigrationStep(NamedTuple):
     @property
     def label(self) -> str:
         """Name the item for a reader who does not see its project."""
-        return f"project {self.project}" if self.kind is RowKind.PROJECTS else self.what
+        if self.kind is RowKind.PROJECTS:
+            return f"project {self.project}"
+        return self.what if self.kind else f"{self.what} of {self.project}"
 
 
 StepResults = dict[MigrationStep, str]
@@ -96,7 +98,7 @@ def set_formation_deadlines(whoosh: MigrationSystemData, now_ms: int) -> Migrati
         meta, past_ms = project.regions.meta, now_ms - _PAST_DEADLINE_MS
         assert meta.formation is not None
         until_ms = meta.formation.until_ms
-        if project.council.get("status") in ("planned", "forming") and not 0 < until_ms <= now_ms:
+        if project.is_forming and not 0 < until_ms <= now_ms:
             return project
         formation = replace(meta.formation, until_ms=min(until_ms or past_ms, past_ms))
         return project._replace(regions=replace(project.regions, meta=replace(meta, formation=formation)))

@@ -15,7 +15,7 @@ from cluster.from_whoosh import accounting, inventory, mesh, move, parts
 from cluster.from_whoosh.inventory import MigrationSystemData, RowKind
 from cluster.from_whoosh.legacy import DocumentReader, WhooshReadError
 from cluster.from_whoosh.record import WhooshComparisonResults
-from cluster.from_whoosh.traffic import CallCount, NodeTraffic, sum_tables
+from cluster.from_whoosh.traffic import OTHER_CALLS, CallCount, NodeTraffic, sum_tables
 from cluster.http.request import NODE_APP_KEY
 from cluster.http.whoosh import agents, build_whoosh_routes, reading, tasks
 from cluster.http.whoosh.unserved import UNSERVED_ROUTES
@@ -74,6 +74,8 @@ def find_traffic_risks(traffic: Sequence[NodeTraffic], members: Collection[str])
 
 
 def _advise_on_route(route: str) -> str:
+    if route == OTHER_CALLS:
+        return "look for their paths in the load balancer's log"
     method, _, path = route.partition(" ")
     if unserved := UNSERVED_ROUTES.get((method, path)):
         return f"change its caller to use {unserved[1]}"
@@ -117,10 +119,10 @@ def find_configuration_risks(node: Node) -> Iterator[RetirementRisk]:
     if not whoosh.discover and not (whoosh.agents and len(present) > len(unreachable)):
         advice = "set whoosh.discover, or whoosh.agents if they register with an endpoint"
         yield RetirementRisk("setting", "The nodes know no agent to which they can offer a council", advice)
-    if unreachable:
+    if unchecked := set(unreachable) - {move.UNKNOWN_AGENT}:
         yield RetirementRisk(
             "setting",
-            f"The health of {_format_names(unreachable)} cannot be checked, "
+            f"The health of {_format_names(unchecked)} cannot be checked, "
             f"so {whoosh.agent_seconds:,} s without a POST end their claims",
             "let them name their `endpoint`, or make sure that whoosh.agent_seconds exceeds their longest task",
         )
@@ -233,6 +235,7 @@ def _find_repositories_without_webhook(
     addresses |= {project.repository for project in theirs.projects.values()}
     hooked = {name for each in traffic for address in each.webhooks for name in (address, address.partition("/")[2])}
     if silent := set(map(normalize_repository_address, addresses - {""})) - hooked:
+        silent -= {each.partition("/")[2] for each in silent}  # the same repositories without their host
         yield RetirementRisk(
             "webhook",
             f"No webhook has arrived for {_format_names(silent)}, and nodes do not poll for issues",

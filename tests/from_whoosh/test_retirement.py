@@ -136,6 +136,7 @@ async def test_a_brief_stays_one_project_and_a_formed_council_does_not_begin_aga
     }
     output = await site.run("whoosh", "import", site.url)
     assert "projects: WHOOSH lists 3; 2 copied, 1 already there" in output and "artifacts: 1 left" in output
+    assert "members: none found at WHOOSH's GET /api/v1/councils/c1" in output
     assert [was_council_formed_by_whoosh(site.desk.machine.project(name).regions.meta) for name in "13"] == [
         True,
         False,

@@ -158,15 +158,23 @@ async def _copy_missing_data(
 
 
 async def _read_whoosh(whoosh: DocumentReader, cluster: DocumentReader) -> MigrationSystemData:
-    """Read the data to import, and warn of the councils' artifacts, which a cluster cannot store."""
+    """Read the data to import, and warn of the councils' members and artifacts that will be missing."""
     from cluster.from_whoosh import inventory, legacy, move
 
     data = await inventory.read_data_for_migration(whoosh)
     for project in data.projects.values():
-        artifacts = [] if project.is_for_repository else await legacy.read_council_artifacts(whoosh, project.council)
+        if project.is_for_repository:
+            continue
+        path = legacy.format_council_path(project.council)
+        if not project.regions.council.claims and not project.is_forming:
+            print_message(
+                f"members: none found at WHOOSH's GET {path}; if it has any, they must claim their roles again"
+            )
+        artifacts = await legacy.read_council_artifacts(whoosh, project.council)
         if count := sum(each.get("kind") != "task" for each in artifacts):
-            path = f"{legacy.format_council_path(project.council)}/artifacts"
-            print_message(f"artifacts: {count:,} left, because they are not imported; save WHOOSH's GET {path}")
+            print_message(
+                f"artifacts: {count:,} left, because they are not imported; save WHOOSH's GET {path}/artifacts"
+            )
     rollout = await cluster("/rollout") if data.listed.get(inventory.RowKind.TASKS) else None
     data = data.select_tasks_to_copy((rollout or {}).get("task_statuses", {}))
     return move.set_formation_deadlines(data, SystemClock().wall_us() // 1000)
