@@ -15,7 +15,6 @@ import io
 import sys
 from importlib import import_module
 from importlib.util import find_spec, resolve_name
-from types import ModuleType
 
 import click
 from click.shell_completion import CompletionItem
@@ -167,7 +166,7 @@ class _LazyCommandGroup(click.Group):
         return found
 
 
-def _import_command(module: str) -> ModuleType:
+def _import_command(module: str) -> object:
     """Import a command's module, and keep the garbage collector from scanning all that it loads again and again."""
     if module in sys.modules:
         return import_module(module)
