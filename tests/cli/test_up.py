@@ -94,8 +94,11 @@ async def test_another_base_gets_no_commits_that_were_made_for_the_old_one(tmp_p
     atlas.git("branch", DEFAULT_TARGET_BRANCH)
     with pytest.raises(
         ValueError, match=f"has 1 commits that release lacks.*: git branch -m {DEFAULT_TARGET_BRANCH} OLD-NAME"
-    ):
+    ) as refusal:
         await raise_if_target_ahead_of_new_base(home, rules, "release")
+    atlas.git("switch", "-c", "advised", "release")
+    atlas.git(*str(refusal.value).split("`")[1].split()[1:])
+    await raise_if_target_ahead_of_new_base(home, rules, "advised")
     atlas.git("branch", "--move", "main", "trunk")
     await raise_if_target_ahead_of_new_base(home, rules, "trunk")
     atlas.git("branch", "--move", DEFAULT_TARGET_BRANCH, "old")

@@ -106,7 +106,8 @@ async def project(suite, folder, monkeypatch):
 async def test_a_skipped_test_and_a_failing_one_are_named(suite, tmp_path, monkeypatch):
     examine = await project(suite, tmp_path, monkeypatch)
     skipped = await examine(*suite.skip)
-    assert (skipped.findings[0].kind, skipped.findings[0].subjects) == ("tests_lost", (suite.name,)), skipped
+    assert ("tests_lost", (suite.name,)) in [(each.kind, each.subjects) for each in skipped.findings], skipped
+    assert bool(skipped.holds) == ("ctest" in suite.check), "only CTest's test is disabled in a file of settings"
     assert get_passing_test_counts(skipped.runs) == (2, 1)
     assert f"({suite.name})" in (await examine("(2)", "(3)")).reason
 

@@ -276,6 +276,20 @@ async def test_agents_move_to_another_branch_once_their_work_is_taken(story):
     assert (story.files(), await story.needs()) == ({"spec"}, {})
 
 
+@extended
+async def test_a_shared_target_moves_to_another_branch_with_its_work_on_request(story):
+    story.atlas.git("branch", "next")
+    story.atlas.commit({"half": "a thought"})
+    await story.merged(one={"one": "1"})
+    await story.board().configure(TaskRules("next"))
+    merger = await story.merger(story.clone("first"))
+    await merger.process_pending_work()
+    assert "`swoosh target rebuild`" in (await story.needs())["base_rewritten"]
+    await story.answer(None)
+    await merger.process_pending_work()
+    assert (story.files(), await story.needs()) == ({"one"}, {})
+
+
 # --- purging ----------------------------------------------------------------------------------------------------------
 
 
