@@ -689,7 +689,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, operator]
-      guards: [task_kept, task_unbegun]
+      guards: [task_kept, task_unbegun, accepted_brief_unedited]
       inputs: EditedTask
       entry: entries.task
       unseen: true
@@ -701,7 +701,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, operator]
-      guards: [task_kept, revisions_fit, acceptance_from_operator]
+      guards: [task_kept, revisions_fit, accepted_brief_unedited, acceptance_from_operator]
       inputs: RevisionsWithCommands
       unseen: true
       logged: [tasks.id]
@@ -1201,6 +1201,53 @@ project:
       logged: [task, action, by]
       effect: steer_task
       why: A person with rights at the forge answers a question, sends a message, or retries or drops the task.
+    BRIEF_ADDED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [brief_fits]
+      inputs: NewBrief
+      unseen: true
+      logged: [task]
+      effect: add_brief
+      why: Gives a council a design brief, as a goal on the board.
+    BRIEF_REVISED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [brief_revisable]
+      inputs: BriefText
+      entry: entries.task
+      unseen: true
+      logged: [task]
+      effect: revise_brief
+      why: The brief was edited. Its tasks that have not begun wait until a plan for the new revision is accepted.
+    BRIEF_PLANNED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [agent, operator]
+      guards: [task_held, attempt_current, messages_read, brief_plan_fits]
+      inputs: BriefPlan
+      entry: entries.task
+      unseen: true
+      logged: [task, revision]
+      effect: plan_brief
+      why: The planner proposes criteria and tasks for a brief. A person accepts them with TASK_JUDGED.
+    BRIEF_VERIFIED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [agent, operator]
+      guards: [task_held, attempt_current, messages_read, verification_current, verification_complete]
+      inputs: BriefVerification
+      entry: entries.task
+      unseen: true
+      logged: [task, revision, commit]
+      effect: record_verification
+      why: A member reports which criteria of the brief the merged commit meets. What is unmet is planned again.
     TASKS_REMOVED:
       region: tasks
       from: [OPEN]

@@ -7,6 +7,7 @@ The package ``regions`` does not do that itself, because clients import single c
 
 import swoosh.regions.board.adding
 import swoosh.regions.board.attempts
+import swoosh.regions.board.briefs
 import swoosh.regions.board.checks
 import swoosh.regions.board.claims
 import swoosh.regions.board.councils

@@ -185,9 +185,9 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
     def list_required_roles(self, task: BoardTask) -> tuple[str, ...]:
         """Return the council roles that a member needs in order to claim ``task``.
 
-        A goal requires the role that owns the Design Brief.
+        A goal requires the role that owns the Design Brief, but any member may verify that.
         """
-        return (self.brief_owner,) if task.goal else list_task_roles(task)
+        return (self.brief_owner,) if task.goal and not task.is_verification else list_task_roles(task)
 
     def list_members_eligible_to_claim(self, task: BoardTask) -> list[CouncilSeat]:
         """Return the council members whose role lets them claim ``task``."""

@@ -148,7 +148,9 @@ class CouncilWaitReasonFinder:
             yield self._describe_wait_for_helper(
                 f"the plan of cycle {council.cycle}", "CYCLE_PLAN_LOCKED", council.openings["plan"]
             )
-        elif goals:
+        elif any(task.is_verification and not task.waits_for(self._tasks) for task in goals):
+            yield WaitReason("a member to verify the result", ResponsibleParty.MEMBERS, "BRIEF_VERIFIED")
+        elif not all(task.is_verification for task in goals):
             yield WaitReason(
                 f"the member in the role {council.brief_owner} to plan the brief", ResponsibleParty.MEMBERS, "TASK_DONE"
             )

@@ -495,6 +495,7 @@ class AgentJob:
         attachments: the content of each file that the prompt refers to, by name. The files are put into the workspace's
             folder before the run.
         plan_file: the file into which the agent writes the tasks that it proposes for a goal.
+        verification_file: the file into which the agent writes its verdicts on the criteria of a brief.
         is_untrusted: whether the task, or the task that it follows up, comes from an untrusted author.
         acceptance: the task's acceptance command.
     """
@@ -511,6 +512,7 @@ class AgentJob:
     plan_file: Path | None = None
     is_untrusted: bool = False
     acceptance: str | None = None
+    verification_file: Path | None = None
 
 
 class AgentExecution(Protocol):
@@ -573,6 +575,11 @@ class Launcher(Protocol):
     @property
     def name(self) -> str:
         """Return the name of this kind of agent, such as ``claude``."""
+        ...
+
+    @property
+    def can_verify(self) -> bool:
+        """Return whether the agent is known to follow any prompt, so that it can verify a council's brief."""
         ...
 
     def resolve_shell_access(self, check: str, *, is_untrusted: bool) -> ShellAccess:

@@ -13,7 +13,6 @@ from cluster.cli.options import EXISTING_FILE, CommandFunction, read_user_file
 
 if TYPE_CHECKING:
     from cluster.agents.councils.roles import CouncilRoleSet
-    from cluster.agents.policy.plans.goals import NewGoal
 
 DEFAULT_BRIEF_FILE_NAME = "BRIEF.md"
 
@@ -23,6 +22,12 @@ def _parse_role_agents(_context: click.Context, _option: click.Parameter, values
     if wrong := [role for role, equals, _ in pairs if not (role and equals)]:
         raise click.BadParameter(f"expected ROLE=AGENT, such as tester=codex, and not {wrong[0] or '='}")
     return {role: agent for role, _, agent in pairs}
+
+
+def _take_only_brief(_context: click.Context, _option: click.Parameter, paths: tuple[Path, ...]) -> Path | None:
+    if len(set(paths)) > 1:
+        raise click.BadParameter("a council follows one file; join them, or add one with `swoosh plan --from FILE`")
+    return paths[0] if paths else None
 
 
 def add_council_options(command: CommandFunction) -> CommandFunction:
@@ -37,7 +42,9 @@ def add_council_options(command: CommandFunction) -> CommandFunction:
     brief = click.option(
         "--brief",
         type=EXISTING_FILE,
-        help="The design brief for the council, in plain words or as a checklist. Implies --council.",
+        multiple=True,
+        callback=_take_only_brief,
+        help="The design brief for the council, in plain words or as a checklist. Edits are followed. Implies --council.",
     )
     roles = click.option(
         "--roles",
@@ -57,22 +64,12 @@ def add_council_options(command: CommandFunction) -> CommandFunction:
     return council(brief(roles(role_agents(command))))
 
 
-def read_brief_file(path: Path, *, auto_accept: bool) -> NewGoal | Path:
-    """Read the design brief at ``path``, and return the goal that it states.
-
-    If the brief has a checklist, return ``path`` instead, so that the file is followed as a plan.
-
-    Raises:
-        ValueError: The brief is empty or invalid, or contains a secret.
-    """
+def does_brief_list_tasks(path: Path) -> bool:
+    """Return whether the design brief at ``path`` is a list of tasks. Raise ValueError if it is empty or invalid."""
     from cluster.agents.councils.briefs import parse_design_brief
-    from cluster.agents.policy.plans.goals import NewGoal
-    from cluster.cli import acting
+    from cluster.agents.policy.plans.model import Plan
 
-    text = read_user_file(path)
-    if isinstance(parse_design_brief(text, str(path)), NewGoal):
-        return acting.build_redacted_goal(text, auto_accept=auto_accept)
-    return path
+    return isinstance(parse_design_brief(read_user_file(path), str(path)), Plan)
 
 
 def read_role_file(path: Path) -> CouncilRoleSet:

@@ -34,6 +34,7 @@ _SAMPLE_FINISHED_MESSAGE = """
 The sample is finished: {merged} merged. The page stays up until Ctrl-C. To see the result, type in another terminal:
 
   cd {top}
+  swoosh report
   git log --first-parent {target}
   swoosh audit {target}
   swoosh log
@@ -85,7 +86,9 @@ class DevSampleProject:
         """
         async for event in board.client.watch("*", after=RESYNC_EVENT_ID):  # the project may not exist yet
             with suppress(Unavailable, Rejected):
-                if event.transition in ("", "CYCLE_ENDED") and _is_sample_finished(seen := await board.read()):
+                if event.transition in ("", "CYCLE_ENDED", "BRIEF_VERIFIED", "TASK_DROPPED") and _is_sample_finished(
+                    seen := await board.read()
+                ):
                     merged = format_count_with_noun(seen.count_in(TaskState.MERGED), "task")
                     self.say(
                         _SAMPLE_FINISHED_MESSAGE.format(

@@ -242,23 +242,24 @@ class _GoalPlanningWatcher:
         session, name = self.session, self.name
         if goals.is_goal_with_accepted_plan(task):
             self._print_added_tasks(task)
-        elif get_pending_proposal(task) and self.yes:
+        elif goals.may_accept_plan_unseen(task) and self.yes:
             perform_board_action_or_exit(
                 session.connection, session.project, session.key, AcceptPlan(name, task.evidence)
             )
             return True
-        elif get_pending_proposal(task) and self._can_prompt_user:
+        elif goals.has_pending_plan(task) and self._can_prompt_user:
             if session.review_plan(name, task, PromptChoice.LATER):
                 return not _find_goal_or_exit(session, name).is_finished
             print_message(f"Come back to it: {goals.format_plan_review_command(name)}")
-        elif get_pending_proposal(task):
+        elif goals.has_pending_plan(task):
             self._print_proposed_plan(
                 task, get_pending_proposal(task), format_plan_awaiting_review(task, runs_commands=False)
             )
             approve = f"swoosh task approve {name} --commit {task.evidence}"
-            print_message(
-                f"Accept it: {f'{goals.format_plan_review_command(name)} --yes' if self.is_alone else approve}"
-            )
+            if self.is_alone:
+                how = " --yes" if goals.may_accept_plan_unseen(task) else ", in a terminal"
+                approve = goals.format_plan_review_command(name) + how
+            print_message(f"Accept it: {approve}")
             if any(each.acceptance for each in get_pending_proposal(task)):
                 print_message(
                     "That leaves out the acceptance commands. To accept them too, run "

@@ -21,9 +21,10 @@ from cluster.agents.plans.proposal_notation import (
     format_proposal_checklist,
     parse_proposal_checklist,
 )
-from cluster.agents.policy.plans.goals import get_pending_proposal, normalize_board_text
+from cluster.agents.policy.plans.goals import get_pending_proposal, has_pending_plan, normalize_board_text
 from cluster.agents.policy.plans.proposal_text import format_proposed_tasks
 from cluster.agents.policy.plans.proposals import ParsedProposal, find_proposal_errors, get_proposed_task_fields
+from cluster.agents.policy.status.briefs import format_proposed_brief_plan
 from cluster.agents.policy.text import to_one_line
 from cluster.agents.policy.views.goal import ProposedTaskDraft
 from cluster.cli.choices import PromptChoice, prompt_for_choice
@@ -41,9 +42,9 @@ def format_plan_awaiting_review(task: BoardTask, *, runs_commands: bool) -> str:
     Put the agent's summary first.
     """
     summary = f"\n{replace_unprintable(task.note)}" if task.note else ""
-    return (
-        f"{to_one_line(task.agent)} proposes this plan.{summary}\n\n"
-        f"{format_proposed_tasks(get_pending_proposal(task), runs_commands=runs_commands)}\n"
+    tasks = format_proposed_tasks(get_pending_proposal(task), runs_commands=runs_commands)
+    return "\n\n".join(
+        (f"{to_one_line(task.agent)} proposes this plan.{summary}", *format_proposed_brief_plan(task), f"{tasks}\n")
     )
 
 
@@ -74,7 +75,7 @@ class PlanReview:
                     return True
                 case PromptChoice.ACCEPT | PromptChoice.REJECT:
                     now = self.read().tasks[self.name]
-                    if not get_pending_proposal(now) or now.evidence != self.task.evidence:
+                    if not has_pending_plan(now) or now.evidence != self.task.evidence:
                         self._print_edits_location()
                         return False
                 case PromptChoice.EDIT:
@@ -103,9 +104,11 @@ class PlanReview:
             )
             if not proposal.faults:
                 edited = format_proposed_tasks(proposal.tasks, runs_commands=True)
-                print_paged(f"The plan with your edits:\n\n{edited}\n\n")
+                print_paged(
+                    "\n\n".join(("The plan with your edits:", *format_proposed_brief_plan(self.task), edited, ""))
+                )
         else:
-            proposal = ParsedProposal(tasks, find_proposal_errors(tasks, board))
+            proposal = ParsedProposal(tasks, find_proposal_errors(tasks, board) if tasks else [])
             print_paged(f"{format_plan_awaiting_review(self.task, runs_commands=True)}\n")
         for note in notes:
             print_message(note)

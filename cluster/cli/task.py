@@ -14,6 +14,7 @@ from cluster.agents.home import RepositoryHome
 from cluster.agents.policy.plans import goals
 from cluster.agents.policy.scheduling.routing import PresentWorkerPools
 from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.briefs import format_proposed_brief_plan
 from cluster.agents.policy.status.queue_status import format_task_check_history, get_running_check
 from cluster.agents.policy.tasks.revert import build_first_revert_id
 from cluster.agents.policy.text import to_one_line
@@ -100,8 +101,8 @@ def show(connection: CommandConnection, project: str, task: str) -> None:
         details.insert(0, f"Cause: {standstill}")
     names = run_with_cluster_client(connection, lambda client: Board(client, project).names()) if found.added_by else {}
     about = [prompts.describe_task_with_history(found), *goals.describe_task_origin(found, names)]
-    if proposal := goals.get_pending_proposal(found):
-        about.append(format_proposed_tasks(proposal))
+    if goals.has_pending_plan(found):
+        about += [*format_proposed_brief_plan(found), format_proposed_tasks(goals.get_pending_proposal(found))]
     click.echo(to_plain_text("\n".join([*about, *[""] * (len(about) > 1), *past, *[""] * bool(past), state, *details])))
 
 

@@ -26,7 +26,12 @@ from cluster.agents.policy.rules import (
 from cluster.cli.agent import check_timeout_option, evidence_option, label_option
 from cluster.cli.agent_options import allow_commands_option, memory_option, run_budget_option
 from cluster.cli.connection import parse_endpoint
-from cluster.cli.council_options import DEFAULT_BRIEF_FILE_NAME, add_council_options, read_brief_file, read_role_file
+from cluster.cli.council_options import (
+    DEFAULT_BRIEF_FILE_NAME,
+    add_council_options,
+    does_brief_list_tasks,
+    read_role_file,
+)
 from cluster.cli.errors import run_async_command
 from cluster.cli.forge_options import create_forge_options_decorator
 from cluster.cli.messages import exit_with_error, to_plain_text
@@ -107,6 +112,7 @@ def _parse_ip_address(_context: click.Context, _option: click.Parameter, value: 
 )
 @add_council_options
 @click.option("--yes", is_flag=True, help="Accept the plan for --goal or for the brief without asking.")
+@click.option("--milestones", is_flag=True, hidden=True, help="For the sample: write routine steps only to the log.")
 @click.option("--plan-only", hidden=True, help="For `swoosh plan`: the id of a goal. Nothing runs but its planning.")
 @click.option(
     "--dry-run",
@@ -261,6 +267,7 @@ def up(
     role_file: Path | None,
     role_agents: dict[str, str],
     yes: bool,
+    milestones: bool,
     plan_only: str | None,
     dry_run: bool,
     follow_ups: int | UnsetType | None,
@@ -374,15 +381,14 @@ def up(
             )
         )
         new_goal = None if goal is None else acting.build_redacted_goal(goal, auto_accept=yes)
-        if brief:
-            work = read_brief_file(brief, auto_accept=yes)
-            lists, new_goal = ((*lists, work), None) if isinstance(work, Path) else (lists, work)
+        if brief and does_brief_list_tasks(brief):
+            lists = (*lists, brief)
         for_council = CouncilOptions(council, read_role_file(role_file) if role_file else None)
     except (Invalid, ValueError) as error:
         exit_with_error(str(error))
     at_forge = ForgeOptions(forge, forge_token_file, forge_api, stack)
     if dry_run:
-        _print_dry_run_preview(repository, lists, tag, base, at_forge)
+        _print_dry_run_preview(repository, lists, tag, base, at_forge, brief)
         return
     rules = BoardRuleOptions(
         base, check, approvals, tries, setup, protect or None, cache or None, task_budget, day_budget, follow_ups
@@ -392,12 +398,18 @@ def up(
         repository, lists, rules, cluster, agents, mode, detach, page_port, tag=tag,
         on_terminal=sys.stderr.isatty(), notify=notify, goal=new_goal, plan_only=plan_only, forge=at_forge,
         check_seconds=check_timeout, confirm=ask_yes_or_no if is_user_present() else None, council=for_council,
+        brief=brief, auto_accept=yes, only_milestones=milestones,
     )  # fmt: skip
     _run_up_with_options(request)
 
 
 def _print_dry_run_preview(
-    repository: Path, plans: tuple[Path, ...], tag: str | None, base: str | None, forge: ForgeOptions
+    repository: Path,
+    plans: tuple[Path, ...],
+    tag: str | None,
+    base: str | None,
+    forge: ForgeOptions,
+    brief: Path | None,
 ) -> None:
     from cluster.agents.local.dry_run import preview_forge_changes, preview_plan_changes
     from cluster.agents.local.up import EXPECTED_ERRORS
@@ -414,7 +426,9 @@ def _print_dry_run_preview(
         if plans:
             click.echo(
                 to_plain_text(
-                    "\n".join(run_async_command(preview_plan_changes(repository, plans, base, SystemClock(), tag)))
+                    "\n".join(
+                        run_async_command(preview_plan_changes(repository, plans, base, SystemClock(), tag, brief))
+                    )
                 )
             )
     except EXPECTED_ERRORS as error:
@@ -443,6 +457,7 @@ def _run_up_with_options(request: UpOptions) -> None:
         exit_with_error(report.error)
     else:
         terminal.say("Stopped. `swoosh up` goes on from here.")
-    is_unfinished = request.agents and request.agents.until_done and not (report and report.finished)
+    is_done = report and report.finished and not any(each.is_unmet for each in report.briefs)
+    is_unfinished = request.agents and request.agents.until_done and not is_done
     if is_unfinished or (report and report.error):
         raise click.exceptions.Exit(1)

@@ -40,6 +40,8 @@ from swoosh.state import (
     Budget,
     Choice,
     ConflictSource,
+    Criterion,
+    CriterionResult,
     Delivery,
     EvidenceRun,
     Finding,
@@ -878,6 +880,73 @@ class Board:
         return await self._propose_step(
             transition, None, version=queue.following.version if queue.following else 0, **inputs
         )
+
+    # --- a council's brief; these steps need statechart 8 -------------------------------------------------------------
+
+    async def add_brief(
+        self,
+        task: str,
+        title: str,
+        text: str = "",
+        *,
+        file: str | None = None,
+        checklist: bool = False,
+        outside: bool = False,
+        auto_accept: bool = False,
+        idem_key: str | None = None,
+    ) -> Outcome:
+        """Add a design brief as the goal ``task``. A ``checklist`` is only read by the agents, and not planned."""
+        more = _omit_empty_inputs(file=file, checklist=checklist, outside=outside, auto_accept=auto_accept)
+        return await self._propose_step("BRIEF_ADDED", idem_key, task=task, title=title, text=text, **more)
+
+    async def revise_brief(
+        self,
+        task: str,
+        title: str,
+        text: str = "",
+        *,
+        outside: bool = False,
+        auto_accept: bool = False,
+        idem_key: str | None = None,
+    ) -> Outcome:
+        """Replace the text of a brief that has not ended, which is then planned again."""
+        more = _omit_empty_inputs(outside=outside, auto_accept=auto_accept)
+        return await self._propose_step("BRIEF_REVISED", idem_key, task=task, title=title, text=text, **more)
+
+    async def plan_brief(
+        self,
+        task: str,
+        revision: int,
+        *,
+        criteria: Sequence[Criterion] = (),
+        proposal: Sequence[ProposedTask] = (),
+        drop: Sequence[str] = (),
+        holds: Sequence[str] = (),
+        note: str = "",
+        report: Report | None = None,
+        idem_key: str | None = None,
+    ) -> Outcome:
+        """Submit the plan for a claimed brief: all its ``criteria``, the new tasks, and earlier ones to ``drop``."""
+        more = _omit_empty_inputs(criteria=_structs_to_inputs(criteria), proposal=_structs_to_inputs(proposal))
+        more |= _omit_empty_inputs(drop=list(drop), holds=list(holds), note=note, attempt=report and report.inputs())
+        return await self._propose_step("BRIEF_PLANNED", idem_key, task=task, revision=revision, **more)
+
+    async def verify_brief(
+        self,
+        task: str,
+        revision: int,
+        commit: str,
+        results: Sequence[CriterionResult],
+        *,
+        missed: Sequence[Criterion] = (),
+        note: str = "",
+        report: Report | None = None,
+        idem_key: str | None = None,
+    ) -> Outcome:
+        """Submit a claimed verification: a result for each criterion, and any that the plan has ``missed``."""
+        more = _omit_empty_inputs(missed=_structs_to_inputs(missed), note=note, attempt=report and report.inputs())
+        more["results"] = _structs_to_inputs(results)
+        return await self._propose_step("BRIEF_VERIFIED", idem_key, task=task, revision=revision, commit=commit, **more)
 
     # --- forges; these steps need statechart 5 ------------------------------------------------------------------------
     #

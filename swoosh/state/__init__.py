@@ -28,6 +28,14 @@ from swoosh.state.board.attempts import (
     Wait,
     WaitCause,
 )
+from swoosh.state.board.briefs import (
+    Brief,
+    Criterion,
+    CriterionResult,
+    CriterionVerdict,
+    ProposedCriteria,
+    Verification,
+)
 from swoosh.state.board.evidence import EvidenceRun, Finding, FindingKind, RunKind, RunOutcome
 from swoosh.state.board.following import Following, RebuildAnswer, RebuildChoice, TakenWork
 from swoosh.state.board.merge_queue import Check, CheckOutcome, CheckPurpose, MergeQueue, MergeWarning, RunningCheck
@@ -155,6 +163,7 @@ __all__ = [
     "BoardRule",
     "BoardTask",
     "BootRegion",
+    "Brief",
     "Budget",
     "Certificate",
     "CertifiedVote",
@@ -171,6 +180,9 @@ __all__ = [
     "Council",
     "CouncilResultsRegion",
     "CouncilRoleDescription",
+    "Criterion",
+    "CriterionResult",
+    "CriterionVerdict",
     "CycleOutcome",
     "CycleResult",
     "DeliveredWork",
@@ -218,6 +230,7 @@ __all__ = [
     "ProjectOutline",
     "ProjectRegions",
     "ProjectUsage",
+    "ProposedCriteria",
     "ProposedTask",
     "PullContent",
     "PullRequest",
@@ -254,6 +267,7 @@ __all__ = [
     "Usage",
     "UsageTotal",
     "Verdict",
+    "Verification",
     "Wait",
     "WaitCause",
     "apply_region_changes",

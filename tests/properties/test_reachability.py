@@ -117,6 +117,15 @@ def edges_of_a_council_on_the_board() -> set[Edge]:
     story.advance()
     story.merge("api")
     story.advance()
+    story.does("op", "BRIEF_ADDED", task="brief", title="Be fast")
+    story.does("op", "BRIEF_REVISED", task="brief", title="Be quick", auto_accept=True)
+    story.claim("alice", "brief")
+    story.does(
+        "alice", "BRIEF_PLANNED", task="brief", revision=2, criteria=[{"id": "a", "text": "A", "quote": "quick"}]
+    )
+    story.claim("bob", "verify-brief")
+    results = [{"id": "a", "verdict": "met", "evidence": "Ran it."}]
+    story.does("bob", "BRIEF_VERIFIED", task="verify-brief", revision=2, commit="1" * 40, results=results)
     rows, edges = the_chart().project.transitions, set()
     replay = Solo(the_chart(), settings=story.solo.genesis.settings)
     for entry in story.solo.log:

@@ -1,6 +1,7 @@
 """Makes the stored sample of a node whose council is in its second cycle, with one task done and one claimed.
 From format 5 on, a second project has a council on the board, with one cycle ended and an approved task in the next.
-From format 6 on, the first project also has a member's result that waits for REVERB.
+From format 6 on, the first project also has a member's result that waits for REVERB, and the second a brief that was
+verified and then revised.
 
     .venv/bin/python -m tests.released.council_maker tests/released FORMAT
 
@@ -101,6 +102,20 @@ async def fill_board(cluster):
     await submit("parser", "3" * 40, "operator")
 
 
+async def add_brief(cluster):
+    sign, claim = partial(step, cluster, project=ON_BOARD), {"agent": "agent-1", "lease_ms": 60_000}
+    await sign("operator", "BRIEF_ADDED", {"task": "brief", "title": "Be quick.", "auto_accept": True})
+    await sign("agent-1", "TASK_CLAIMED", {"task": "brief", **claim})
+    criteria = [{"id": "quick", "text": "It takes a second", "quote": "Be quick."}]
+    await sign("agent-1", "BRIEF_PLANNED", {"task": "brief", "revision": 1, "criteria": criteria})
+    await sign("agent-1", "TASK_CLAIMED", {"task": "verify-brief", **claim})
+    results = [{"id": "quick", "verdict": "unmet", "evidence": "It took a minute."}]
+    await sign(
+        "agent-1", "BRIEF_VERIFIED", {"task": "verify-brief", "revision": 1, "commit": "2" * 40, "results": results}
+    )
+    await sign("operator", "BRIEF_REVISED", {"task": "brief", "title": "Be quick.", "text": "A minute will do."})
+
+
 async def fill(cluster, stored_format):
     await prepare(cluster, PROJECT)
     now = await regions(cluster)
@@ -136,6 +151,7 @@ async def fill(cluster, stored_format):
         for name, value in settings.items():
             await step(cluster, "admin", "SETTING_SET", {"name": name, "value": value}, project=CLUSTER)
     if stored_format >= 6:
+        await add_brief(cluster)
         result = {"artifacts": [digest("sample", "notes")], "evidence": "ucxl://notes", "result": "Notes."}
         await step(cluster, "agent-1", "EXECUTION_SUBMISSION_RECEIVED", result)
         await step(cluster, "admin", "SETTING_SET", {"name": "council_plan", "value": "brief"}, project=CLUSTER)

@@ -159,7 +159,7 @@ def test_the_sample_turns_its_brief_into_merged_work_and_leaves_nothing(user):
     user.type("swoosh dev --kill-leader")
     dev.wait_for_log_pattern("(?s)The sample is finished: 6 tasks merged.*swoosh log\n", 400)
     said = dev.read_log()
-    assert "Watch it:" in said and "rejects validate-urls" in said and "Traceback" not in said
+    assert "Watch it:" in said and "validate-urls is open again" in said and "Traceback" not in said
     assert "6 merges verified" in user.type("unset SWOOSH_ENDPOINTS\n" + said.partition("another terminal:\n\n")[2])
     processes = descendants(dev)
     assert dev.interrupt() == 0 and all(map(has_ended, processes)) and not user.files()

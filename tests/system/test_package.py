@@ -121,6 +121,7 @@ def test_the_sample_finishes_whatever_python3_is(installed: Path, start: Start, 
     command = (installed / "swoosh", "dev", "--sample", "--port", find_free_base_port(3) + 1)
     sample = start(BackgroundProgram(tmp_path / "log", *command, cwd=tmp_path, variables=variables))
     sample.wait_for_log_pattern("The sample is finished: 6 tasks merged", 500)
+    sample.wait_for_log_pattern("(?s)3 of 4 criteria met.*4 of 4 criteria met")
     assert sample.interrupt() == 0 and "Traceback" not in sample.read_log()
 
 

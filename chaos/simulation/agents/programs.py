@@ -90,6 +90,7 @@ class ScriptedLauncher:
     crash: Callable[[], None]
     approve_later: Callable[[AgentJob], None]
     name: str = "script"
+    can_verify: bool = True
 
     def resolve_shell_access(self, check: str, *, is_untrusted: bool) -> ShellAccess:
         return ShellAccess.ANY if self.life.has_adapter else ShellAccess.UNKNOWN

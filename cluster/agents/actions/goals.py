@@ -12,9 +12,10 @@ from cluster.agents.actions.base import (
     require_step_accepted,
 )
 from cluster.agents.policy.plans import proposals
-from cluster.agents.policy.plans.goals import NewGoal, get_pending_proposal
+from cluster.agents.policy.plans.goals import NewGoal, get_pending_proposal, may_accept_plan_unseen
+from cluster.agents.policy.refusals import is_refused_by_old_statechart
 from cluster.agents.policy.views.goal import ProposedTaskDraft
-from swoosh.client import Board
+from swoosh.client import Board, Outcome
 from swoosh.regions.board.verdicts import APPROVE
 from swoosh.state import BoardTask
 
@@ -68,11 +69,34 @@ async def add_goal_if_missing(board: Board, goal: NewGoal) -> BoardTask:
         require_step_accepted((await _propose_new_goal(sender, goal)).outcome)
     elif not known.goal:
         raise ActionError(f"the board has a task {goal.id} that is not a goal; reword the goal")
-    elif goal.auto_accept and get_pending_proposal(known):
-        await AcceptPlan(goal.id, known.evidence).redact_and_perform(sender)
+    elif goal.auto_accept:
+        await accept_plan_unseen(board, goal.id, known)
     return (await board.excerpt(goal.id)).board.tasks[goal.id]
 
 
+async def accept_plan_unseen(board: Board, name: str, goal: BoardTask) -> None:
+    """Accept the goal's pending plan, as ``--yes`` does, unless a person must see it."""
+    if may_accept_plan_unseen(goal):
+        await AcceptPlan(name, goal.evidence).redact_and_perform(ActionSender(board))
+
+
 async def _propose_new_goal(sender: ActionSender, goal: NewGoal) -> ActionResult:
-    outcome = await sender.board.add([goal.to_task_inputs()], idem_key=sender.idem_key)
+    outcome = await propose_goal(sender.board, goal, idem_key=sender.idem_key)
     return ActionResult(outcome, "The goal is added. An agent plans it.", goal.id)
+
+
+async def propose_goal(board: Board, goal: NewGoal, *, outside: bool = False, idem_key: str | None = None) -> Outcome:
+    """Add a goal to the board. For a council it is a brief, if the cluster's statechart knows those."""
+    if (await board.excerpt()).board.council:
+        outcome = await board.add_brief(
+            goal.id,
+            goal.title,
+            goal.text,
+            file=goal.file,
+            outside=outside,
+            auto_accept=goal.auto_accept,
+            idem_key=idem_key,
+        )
+        if not is_refused_by_old_statechart(outcome):
+            return outcome
+    return await board.add([goal.to_task_inputs() | ({"outside": True} if outside else {})], idem_key=idem_key)

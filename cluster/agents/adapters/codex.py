@@ -247,7 +247,7 @@ def _list_no_network_prompt_notes(job: AgentJob) -> Iterator[str]:
         return
     if job.check:
         yield _NO_NETWORK_NOTE
-    if job.role is AttemptRole.WORK:
+    if job.role is AttemptRole.WORK and not job.verification_file:
         yield _NO_DOWNLOADS_NOTE
 
 

@@ -1,6 +1,4 @@
-"""Turns a design brief into work for a council. A checklist becomes tasks at once, and any other text becomes a
-goal.
-"""
+"""Turns a design brief into work for a council. A list of tasks is followed, and any other text is planned."""
 
 from __future__ import annotations
 
@@ -9,13 +7,19 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from cluster.agents.actions.goals import propose_goal
+from cluster.agents.plans.applying import apply_sync_steps
+from cluster.agents.plans.brief import list_task_checkboxes
 from cluster.agents.plans.markdown import MarkdownDocument
 from cluster.agents.plans.reading import parse_plan
 from cluster.agents.policy.plans.goals import NewGoal
 from cluster.agents.policy.plans.model import Plan
 from cluster.agents.policy.plans.sync import decide_add_only_sync
-from cluster.agents.policy.plans.sync_steps import PlanSyncStep, SyncStepKind
+from cluster.agents.policy.plans.sync_steps import PlanSyncStep
+from cluster.agents.policy.refusals import is_refused_by_old_statechart
 from cluster.agents.policy.text import format_as_quotation
+from swoosh.client import Accepted, Board, Refused, Unknown
+from swoosh.state import BoardTask
 from swoosh.task_ids import qualify_task_id_by_project
 
 _QUOTED_BRIEF_CHARS_MAX = 4_000
@@ -23,7 +27,7 @@ _EMPTY_BRIEF_ADVICE = "Describe what you want in plain words, or write a line li
 
 
 def parse_design_brief(text: str, name: str, *, auto_accept: bool = False) -> NewGoal | Plan:
-    """Parse the design brief called ``name``. Return its checklist as a plan, or a goal if it has no checklist.
+    """Parse the design brief called ``name``. Return its tasks as a plan, or a goal if no checkbox is a task.
 
     A checklist is valid even if all its items are ticked.
 
@@ -32,24 +36,71 @@ def parse_design_brief(text: str, name: str, *, auto_accept: bool = False) -> Ne
     """
     if not text.strip():
         raise ValueError(f"{name} is empty. {_EMPTY_BRIEF_ADVICE}")
-    if MarkdownDocument(text, name).checkboxes:
-        return parse_plan(text, name)
-    return NewGoal.from_text(text, auto_accept=auto_accept)
+    if list_task_checkboxes(MarkdownDocument(text, name)):
+        return parse_plan(text, name, is_brief=True)
+    try:
+        return NewGoal.from_text(text, auto_accept=auto_accept)
+    except ValueError as error:
+        raise ValueError(f"{name}: {error}") from None
 
 
-def build_steps_from_design_brief(text: str, project: str) -> list[PlanSyncStep]:
-    """Build the steps that add a design brief's tasks or goal to the empty board of ``project``.
+def describe_reading(text: str, name: str) -> str:
+    """Say how the brief ``name`` is read, and how to choose the other way."""
+    document = MarkdownDocument(text, name)
+    tasks = len(list_task_checkboxes(document))
+    others = len(document.checkboxes) - tasks
+    if tasks:
+        rest = " Those under headings for criteria, constraints or questions are no tasks." * bool(others)
+        return (
+            f"The checkboxes of {name} are read as tasks, so it is not planned or verified.{rest} "
+            'To have it planned, put them under a heading "Acceptance criteria".'
+        )
+    if others:
+        return (
+            f"{name} is planned, since its checkboxes are criteria, constraints or questions. "
+            "To run one as a task instead, end it with a name in braces, such as {#export}."
+        )
+    return f"{name} is planned. To list its tasks yourself, write lines like `- [ ] Do this`."
 
-    The brief comes from a webhook or a request. The log does not say who wrote it, so its tasks count as written by an
-    outsider. Tasks from a checklist quote the brief, because it is not in the repository. Their ids are qualified by
-    the project, because other briefs for the repository may use the same ones.
+
+def has_more_than_tasks(text: str) -> bool:
+    """Return whether a list of tasks has any text besides its tasks and headings."""
+    document = MarkdownDocument(text, "the brief")
+    document.checkboxes = list_task_checkboxes(document)
+    return bool(document.code_blocks) or any(
+        not document.lines[number - 1].startswith("#") for number, _ in document.iter_prose_lines()
+    )
+
+
+async def add_project_brief(board: Board, text: str, tasks: Mapping[str, BoardTask]) -> Refused | Unknown | None:
+    """Add a project's brief, or what an interrupted call has left out of it. Return the step that has failed, if any.
+
+    The brief comes from a webhook or a request. The log does not say who wrote it, so it counts as an outsider's. Add
+    nothing if the board's ``tasks`` have begun with other work.
 
     Raises:
         ValueError: ``parse_design_brief`` refuses the brief, or the checklist has no open item.
     """
     work = parse_design_brief(text, "the brief")
     if isinstance(work, NewGoal):
-        return [PlanSyncStep(SyncStepKind.ADD, [{**work.to_task_inputs(), "outside": True}])]
+        outcome = None if tasks else await propose_goal(board, work, outside=True)
+        return None if isinstance(outcome, Accepted) else outcome
+    steps, whole = build_checklist_steps(work, text, board.project), NewGoal.from_text(text)
+    if not tasks:
+        outcome = await board.add_brief(whole.id, whole.title, whole.text, checklist=True, outside=True)
+        if not (isinstance(outcome, Accepted) or is_refused_by_old_statechart(outcome)):
+            return outcome
+    elif whole.id not in tasks and steps[0].tasks[0]["id"] not in tasks:
+        return None
+    return await apply_sync_steps(board, (step for step in steps if step.tasks[0]["id"] not in tasks))
+
+
+def build_checklist_steps(work: Plan, text: str, project: str) -> list[PlanSyncStep]:
+    """Build the steps that add the tasks of the brief ``text`` to the board of ``project``.
+
+    The tasks quote the start of the brief, which is all that workers of earlier releases get. Their ids are qualified
+    by the project, because other briefs for the repository may use the same ones.
+    """
     about = (
         "This is one item of the following brief. "
         f"Other tasks do the other items.\n{format_as_quotation(text, _QUOTED_BRIEF_CHARS_MAX)}"

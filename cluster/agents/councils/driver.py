@@ -14,7 +14,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from cluster.agents.councils import ingestion
-from cluster.agents.councils.briefs import build_steps_from_design_brief
+from cluster.agents.councils.briefs import add_project_brief
 from cluster.agents.councils.interfaces import CouncilRepository
 from cluster.agents.councils.policy.cycle import (
     Propose,
@@ -24,7 +24,6 @@ from cluster.agents.councils.policy.cycle import (
     decide_cycle_step,
 )
 from cluster.agents.interfaces import RepositoryError, SetupFailed
-from cluster.agents.plans.applying import apply_sync_steps
 from cluster.agents.policy.merging.problems import MergerProblem, format_full_warning
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.refusals import explain_unaccepted_step
@@ -142,22 +141,19 @@ class CouncilDriver:
 
         Return how many seconds to wait afterwards.
 
-        Do so only if a webhook or a request has created the project, and its board is still empty.
+        Do so only if a webhook or a request has created the project.
         """
         state = await self._board.client.state(self._board.project, projection=["Meta"])
         meta = state.projection["Meta"] if state else {}
-        if meta.get("Formation") and not snapshot.board.tasks:
+        if meta.get("Formation"):
             try:
-                steps = build_steps_from_design_brief(meta["Brief"], self._board.project)
-                if failure := await apply_sync_steps(self._board, steps):
+                if failure := await add_project_brief(self._board, meta["Brief"], snapshot.board.tasks):
                     return self._report_refusal_and_choose_wait(failure)
             except ValueError as error:
                 advice = f"Add one: swoosh task add --project {self._board.project} 'TITLE'"
-                await self._print_and_record_warning(
-                    MergeWarning(
-                        MergerProblem.BRIEF_UNUSABLE, sanitize_text(f"the brief has no usable task: {error}"), advice
-                    )
-                )
+                text = sanitize_text(f"the brief has no usable task: {error}")
+                if not snapshot.board.tasks:
+                    await self._print_and_record_warning(MergeWarning(MergerProblem.BRIEF_UNUSABLE, text, advice))
         self._has_read_brief = True
         return 0.0
 

@@ -26,6 +26,7 @@ _NODE_HOOK = "node_reports.cjs"
 _ReportParser = Callable[[str], RunnerReport | NoReportReason]
 _FILE_READERS: Mapping[str, _ReportParser] = {".xml": reports.parse_junit_report, ".json": reports.parse_jest_report}
 _OUTPUT_READERS: Mapping[KnownTestRunner, _ReportParser] = {
+    KnownTestRunner.UNITTEST: reports.parse_unittest_output,
     KnownTestRunner.NODE: reports.parse_node_test_output,
     KnownTestRunner.CARGO: reports.parse_cargo_test_output,
     KnownTestRunner.GO: reports.parse_go_test_output,

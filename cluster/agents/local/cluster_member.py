@@ -25,7 +25,7 @@ from swoosh.client.client import RESYNC_EVENT_ID
 
 LOOK_SECONDS, RETRY_SECONDS = 60.0, 2.0
 """How often the councils without a seat for this key are read again, and how soon after the cluster was away."""
-_MEMBER_NEEDED_TRANSITION_PREFIXES = ("COUNCIL_", "TASKS_ADDED", "TASK_REOPENED")
+_MEMBER_NEEDED_TRANSITION_PREFIXES = ("BRIEF_", "COUNCIL_", "TASKS_ADDED", "TASK_REOPENED")
 """Lists the prefixes of the transitions after which a project may newly need a council member."""
 
 

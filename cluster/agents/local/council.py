@@ -74,6 +74,10 @@ async def apply_council_options(
 
 async def _dissolve_council(board: Board, council: BoardCouncil) -> None:
     reason = {"reason": "the board works without a council"}
+    seen = await board.read()
+    for name in seen.unfinished:
+        if seen.tasks[name].is_verification:
+            raise_unless_options_stored("--no-council", await board.drop(name, reason["reason"]))
     if council.plan:
         await _propose_council_step_or_raise(board, "--no-council", "EXECUTION_PLAN_CHANGED", reason)
     if council.has_election_begun:

@@ -20,7 +20,12 @@ from cluster.runtime.paths import exists
 
 
 async def preview_plan_changes(
-    repository: Path, paths: Sequence[Path], base: str | None, clock: Clock, tag: str | None = None
+    repository: Path,
+    paths: Sequence[Path],
+    base: str | None,
+    clock: Clock,
+    tag: str | None = None,
+    brief: Path | None = None,
 ) -> list[str]:
     """Return lines that describe how the plans would change the board.
 
@@ -29,7 +34,7 @@ async def preview_plan_changes(
         RepositoryError: there is no repository.
     """
     home = await find_repository_home(repository)
-    plans = await PlanSync.read(await GitPlanFiles.from_home(home, tag), paths, base, clock)
+    plans = await PlanSync.read(await GitPlanFiles.from_home(home, tag, brief), paths, base, clock)
     lines = plans.describe_parsing(all_notes=True)
     if not exists(home.cluster_file):
         return [*lines, *plans.preview_board_changes({})]

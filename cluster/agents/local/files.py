@@ -52,6 +52,11 @@ def get_synced_plans_path(home: RepositoryHome) -> Path:
     return home.folder / "plans.json"
 
 
+def get_synced_brief_path(home: RepositoryHome) -> Path:
+    """Return the path of the file that names the council's brief, and has its text as of the last sync."""
+    return home.folder / "brief.json"
+
+
 def get_forge_settings_path(home: RepositoryHome) -> Path:
     """Return the path of the file that names this clone's forge and token file.
 

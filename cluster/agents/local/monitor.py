@@ -52,7 +52,10 @@ class RunDisplay(Protocol):
 class RunLog:
     """Writes messages both to the display and to the log file."""
 
-    def __init__(self, home: RepositoryHome, display: RunDisplay, clock: Clock) -> None:
+    def __init__(
+        self, home: RepositoryHome, display: RunDisplay, clock: Clock, *, only_milestones: bool = False
+    ) -> None:
+        self.only_milestones = only_milestones
         self.path, self._display, self._clock = get_up_log_path(home), display, clock
         if exists(self.path) and self.path.stat().st_size > LOG_BYTES_MAX:
             self.path.replace(self.path.with_suffix(".log.1"))
@@ -64,6 +67,10 @@ class RunLog:
         """
         self.write_to_file(text)
         self._display.say(shown or text)
+
+    def say_routine(self, text: str) -> None:
+        """Log a routine step, and display it unless only milestones are wanted."""
+        (self.write_to_file if self.only_milestones else self.say)(text)
 
     def write_to_file(self, text: str) -> None:
         """Append a message to the log file without displaying it."""
@@ -153,7 +160,8 @@ class RunMonitor:
 
     async def _update_from_board(self) -> None:
         snapshot = await self._board.snapshot()
-        for line in describe_board_changes(self._record.board, snapshot.board, self._agents):
+        before, only_milestones = self._record.board, self._log.only_milestones
+        for line in describe_board_changes(before, snapshot.board, self._agents, only_milestones=only_milestones):
             self._log.say(line)
         self._record = records.apply_board_snapshot(self._record, snapshot, self._now_ms)
         if snapshot.pools.keys() - self._record.names.keys():

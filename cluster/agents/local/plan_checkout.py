@@ -22,7 +22,7 @@ from cluster.agents.copies import read_folder_identity
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import RepositoryHome
 from cluster.agents.local.files import get_synced_plans_path
-from cluster.agents.plans.reading import list_plan_files, read_plan
+from cluster.agents.plans.reading import derive_plan_name, list_plan_files, read_brief_as_plan, read_plan
 from cluster.agents.policy.plans.model import Plan, PlanError
 from cluster.agents.policy.plans.sync_matching import compute_short_hash
 from cluster.runtime.durable import replace_file_atomically
@@ -117,11 +117,19 @@ class GitPlanFiles:
     git_folder: Path
     tag: str | None = None
     """Names the Task Master tag whose tasks are synced."""
+    brief: str | None = None
+    """Names the plan that is a council's brief, in which not every checkbox is a task."""
 
     @classmethod
-    async def from_home(cls, home: RepositoryHome, tag: str | None = None) -> GitPlanFiles:
+    async def from_home(cls, home: RepositoryHome, tag: str | None = None, brief: Path | None = None) -> GitPlanFiles:
         git = Git(home.top, variables={"GIT_OPTIONAL_LOCKS": "0", "GIT_LITERAL_PATHSPECS": "1"})
-        return cls(home, git, Path(await git("rev-parse", "--absolute-git-dir")), tag)
+        return cls(
+            home,
+            git,
+            Path(await git("rev-parse", "--absolute-git-dir")),
+            tag,
+            derive_plan_name(brief, home.top) if brief else None,
+        )
 
     @property
     def has_board(self) -> bool:
@@ -140,6 +148,8 @@ class GitPlanFiles:
             draft.write_bytes(data)
 
     def read(self, path: Path) -> Plan:
+        if derive_plan_name(path, self.home.top) == self.brief:
+            return read_brief_as_plan(path, self.home.top)
         return read_plan(path, self.home.top, self.tag)
 
     def fingerprint_plan_files(self, plans: Iterable[Path]) -> list[object]:

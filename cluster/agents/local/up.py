@@ -24,6 +24,7 @@ from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import project
 from cluster.agents.local.awake import keep_machine_awake
 from cluster.agents.local.background import hold_swoosh_up_lock, raise_if_called_by_agent
+from cluster.agents.local.brief_sync import BriefSync
 from cluster.agents.local.council import CouncilOptions, apply_council_options
 from cluster.agents.local.delivery import AcceptedWorkDeliverer, apply_delivery_options, format_missing_forge_warning
 from cluster.agents.local.files import get_check_disabled_marker_path
@@ -68,6 +69,7 @@ from cluster.agents.policy.reports.notifications import prepend_run_ended_event,
 from cluster.agents.policy.reports.report import RunRecord, RunReport, RunState
 from cluster.agents.policy.rules import CHECK_SECONDS, NOTIFY_URLS_VARIABLE, BoardRuleOptions, apply_rule_options
 from cluster.agents.policy.startup.start import StartupBoardOptions, StartupDecision, decide_startup
+from cluster.agents.policy.status.briefs import BriefStatus, list_brief_statuses
 from cluster.agents.policy.status.usage import format_money_only_budget_warning
 from cluster.agents.runner.pool import PoolOptions, SingleGoalRestriction
 from cluster.agents.runner.pusher import SubmissionPusher
@@ -98,7 +100,8 @@ class UpOptions:
     output goes to a terminal. The page's token is printed only then, because any other destination may store the
     output. ``notify`` are the URLs for notifications, which contain secrets. If ``plan_only`` is the id of a goal, one
     agent plans that goal, and no other work is done or merged. ``confirm`` asks the user a question, if a user is
-    present.
+    present. ``brief`` is the council's, which is also among the ``plans`` if it lists tasks. With ``auto_accept``, its
+    plans need no approval.
     """
 
     repository: Path
@@ -118,6 +121,9 @@ class UpOptions:
     check_seconds: float = CHECK_SECONDS
     confirm: ConfirmCallback | None = None
     council: CouncilOptions = field(default_factory=CouncilOptions)
+    brief: Path | None = None
+    auto_accept: bool = False
+    only_milestones: bool = False
 
 
 async def run_swoosh_up(
@@ -138,7 +144,7 @@ async def run_swoosh_up(
         await check_notification_urls(request.notify, clock)
     on_sandbox = list[str]()
     plans = await PlanSync.read(
-        await GitPlanFiles.from_home(home, request.tag), request.plans, request.rules.base, clock
+        await GitPlanFiles.from_home(home, request.tag, request.brief), request.plans, request.rules.base, clock
     )
     base = await project.choose_default_base(home, request.rules.base)
     agents = request.agents
@@ -148,7 +154,7 @@ async def run_swoosh_up(
     sandbox = await choose_sandbox_mode(request.sandbox, default, on_sandbox.append)
     on_agents = await agents.check_readiness(home, sandbox, clock) if agents else []
     with hold_swoosh_up_lock(home):
-        log, own = _StartupLog(home, display, clock), request.cluster
+        log, own = _StartupLog(home, display, clock, only_milestones=request.only_milestones), request.cluster
         for text in (*plans.describe_parsing(), *on_agents):
             log.say(text)
         for text in on_sandbox:
@@ -187,7 +193,7 @@ async def run_swoosh_up(
                 if preparing.cancelled():
                     return None
                 record = await run.run_components(preparing.result(), stopped, running)
-                await run.send_run_ended_notification(record.error, stopped)
+                await run.send_run_ended_notification(record.error, stopped, list_brief_statuses(record.board))
         finally:
             await cancel_and_wait(running)
     return await build_report_from_record(forge.home, record, record.as_of_ms, cluster_answers=nodes is None)
@@ -224,6 +230,7 @@ class _SwooshUpRun:
     start: StartupDecision = field(init=False)
     council: BoardCouncil | None = field(init=False)
     """Holds the project's council as it was when the run started."""
+    brief: BriefSync | None = None
     unseen: UncommittedFileFinder = field(init=False)
     remote_is_usable: asyncio.Event = field(default_factory=asyncio.Event)
 
@@ -270,6 +277,7 @@ class _SwooshUpRun:
             get_check_disabled_marker_path(home).touch()
         if start.rights.may_merge:  # before the merger starts, so that they share a batch
             await project.accept_approved_submissions(self.client, board, say)
+        await self._start_following_brief()
         await self.plans.start(board, say, can_wait=not (agents and agents.until_done))
         if goal := start.options.goal:
             say(describe_goal_status(goal.id, await add_goal_if_missing(board, goal)))
@@ -293,7 +301,10 @@ class _SwooshUpRun:
             runs_nodes=bool(self.nodes),
         )
         for line in () if self.request.plan_only else lines:
-            say(line, shown=line.replace(url, with_token))
+            if url in line:
+                say(line, shown=line.replace(url, with_token))
+            else:
+                self.log.say_routine(line)
         last_run = load_run_record(home) if self.request.plan_only else None
         return RunRecord(
             project=board.project,
@@ -306,6 +317,14 @@ class _SwooshUpRun:
             warnings=(*self.log.warnings, *tried.warnings),
             check_suggestion=tried.check_suggestion,
         )
+
+    async def _start_following_brief(self) -> None:
+        request, board = self.request, self.board
+        if self.start.merges and (await board.excerpt()).board.council:
+            checkout = await GitPlanFiles.from_home(self.home, request.tag)
+            self.brief = BriefSync.load(checkout, request.brief, self.clock, auto_accept=request.auto_accept)
+        if self.brief:
+            self.plans = await self.brief.start(board, self.plans, request.rules.base, self.log.say_routine)
 
     async def _decide_startup_actions(self) -> StartupDecision:
         """Decide what this run of `swoosh up` does.
@@ -382,6 +401,8 @@ class _SwooshUpRun:
                 self._run_work_delivery(deliverer, record.rules),
                 self.server.serve_council(board, workspaces, self.request.check_seconds, self.log.say),
             ]
+        if self.brief:
+            parts.insert(0, self.brief.run(board, self.log.say))
         if not self.remote_is_usable.is_set():
             parts.append(self._wait_for_remote())
         if agents:
@@ -403,6 +424,7 @@ class _SwooshUpRun:
             *own,
             *deliverer.list_user_notices(),
             *self.plans.notices,
+            *(self.brief.notices if self.brief else ()),
             *self.notifier.list_failure_notices(),
             *self.unseen.list_uncommitted_file_notices(),
         ]
@@ -411,7 +433,9 @@ class _SwooshUpRun:
         self.notices[kind] = UserNotice(kind, text)
         self.log.say(text)
 
-    async def send_run_ended_notification(self, error: str | None, stopped: asyncio.Future[object]) -> None:
+    async def send_run_ended_notification(
+        self, error: str | None, stopped: asyncio.Future[object], briefs: Sequence[BriefStatus] = ()
+    ) -> None:
         """Send the notification that the run has ended.
 
         Skip it if the user has stopped the run, and abandon it if the user stops the run meanwhile.
@@ -420,7 +444,7 @@ class _SwooshUpRun:
         ending = (
             partial(prepend_run_failed_event, error=error, day=format_utc_day(now_ms))
             if error
-            else partial(prepend_run_ended_event, now_ms=now_ms)
+            else partial(prepend_run_ended_event, now_ms=now_ms, briefs=briefs)
         )
         try:
             if not stopped.done():
@@ -485,7 +509,7 @@ class _SwooshUpRun:
             monitor.record_agent_status(status)
             self.page.record_agent_status(status)
 
-        await run_agents(self.home, teams, options, self.sandbox, self.log.say, observe)
+        await run_agents(self.home, teams, options, self.sandbox, self.log.say_routine, observe)
         if not agents.until_done:
             raise OSError("all agents have stopped")
         await deliverer.publish_final_state_to_forge()
@@ -498,7 +522,7 @@ class _SwooshUpRun:
         """Keep the machine awake for the agents, and tell the display when they are running. End only when
         cancelled.
         """
-        awake = [asyncio.ensure_future(keep_machine_awake(self.log.say))] if self.request.agents else []
+        awake = [asyncio.ensure_future(keep_machine_awake(self.log.say_routine))] if self.request.agents else []
         try:
             if awake and self.remote_is_usable.is_set():
                 await monitor.agents_started.wait()

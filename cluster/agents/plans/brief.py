@@ -79,3 +79,13 @@ def build_plan_from_checkboxes(boxes: Iterable[Checkbox]) -> Plan:
     if len(tasks) > limits.TASKS_MAX:
         raise InvalidBriefPlan(f"the brief has {len(tasks)} open items; a plan has at most {limits.TASKS_MAX}")
     return Plan(tasks, digest("plan", tasks))
+
+
+def list_task_checkboxes(document: MarkdownDocument) -> list[Checkbox]:
+    """List the checkboxes of a brief that are tasks. Nested ones stay together, since they depend on each other."""
+
+    def find_outermost(box: Checkbox) -> Checkbox:
+        return find_outermost(box.parent) if box.parent else box
+
+    with_task = {find_outermost(box) for box in document.checkboxes if is_task_checkbox(box)}
+    return [box for box in document.checkboxes if find_outermost(box) in with_task]

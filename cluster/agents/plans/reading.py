@@ -10,6 +10,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from cluster.agents.plans import beads, kiro, spec_kit, task_files, task_master
+from cluster.agents.plans.brief import list_task_checkboxes
 from cluster.agents.plans.markdown import MarkdownDocument, normalize_plan_text
 from cluster.agents.plans.notation import read_checklist
 from cluster.agents.plans.records import PlanRecord, parse_json_records, split_error_line_number
@@ -49,6 +50,12 @@ def read_plan(path: Path, root: Path, tag: str | None = None) -> Plan:
     )
 
 
+def read_brief_as_plan(path: Path, root: Path) -> Plan:
+    """Read the tasks that a council's brief lists. Raise ``PlanError`` as `read_plan` does."""
+    name = derive_plan_name(path, root)
+    return parse_plan(_read_plan_text(path, name), name, is_brief=True)
+
+
 def _read_plan_file_or_folder(path: Path, root: Path, tag: str | None) -> Plan:
     name = derive_plan_name(path, root)
     with _reraise_os_errors_as_plan_errors(name):
@@ -85,8 +92,10 @@ def list_plan_files(path: Path) -> list[Path]:
     ]
 
 
-def parse_plan(text: str, name: str, tag: str | None = None) -> Plan:
+def parse_plan(text: str, name: str, tag: str | None = None, *, is_brief: bool = False) -> Plan:
     """Parse the text of the file ``name`` as a plan. The format is detected from the text, and not from the name.
+
+    In a council's brief, the checkboxes of criteria, constraints and questions are no tasks.
 
     Raises:
         PlanError: The text is too large, has no known format, or breaks the rules of its format.
@@ -99,6 +108,8 @@ def parse_plan(text: str, name: str, tag: str | None = None) -> Plan:
     if text.count("\n") > MARKDOWN_LINES_MAX:
         raise PlanError(name, MARKDOWN_LINES_MAX + 1, f"a list may have {MARKDOWN_LINES_MAX:,} lines; split it")
     document = MarkdownDocument(text, name)
+    if is_brief:
+        document.checkboxes = list_task_checkboxes(document)
     if sections := spec_kit.find_tasks_written_as_headings(document):
         return spec_kit.read_plan_from_headings(document, sections)
     if not document.checkboxes:

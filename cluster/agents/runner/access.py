@@ -64,7 +64,7 @@ def format_access_prompt_paragraphs(
         yield f"Plan no task that needs more than its agent can do. The agents that do the tasks {workers}"
     elif shell is ShellAccess.TOOLS:
         yield f"You {_describe_shell_access(shell, tools)}"
-    if replaced_settings and shell is not ShellAccess.UNKNOWN and not job.plan_file:
+    if replaced_settings and shell is not ShellAccess.UNKNOWN and not (job.plan_file or job.verification_file):
         advice = (
             "If your task is to change one, begin with what `git show HEAD:FILE` prints. Otherwise leave them alone."
             if job.role is AttemptRole.WORK

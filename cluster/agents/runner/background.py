@@ -1,8 +1,8 @@
 """Builds the parts of a prompt that come from outside its task.
 
-These are the task's goal, summaries of finished tasks, and answers for the whole project. Each part has a length limit,
-so together they add at most 20,000 characters of others' text. That text is quoted, and text from a task that a
-stranger wrote is left out.
+These are the task's goal, summaries of finished tasks, and answers for the whole project. That text is quoted.
+The goal is whole, and the other parts have a length limit. Text that a stranger wrote is left out, except a
+council's brief.
 """
 
 from __future__ import annotations
@@ -14,9 +14,12 @@ from itertools import islice
 from cluster.agents.policy.plans.goals import is_title_repeated_in_text
 from cluster.agents.policy.text import format_as_quotation, format_name_list, to_short_line
 from swoosh import limits
+from swoosh.briefs import get_accepted_text, get_brief
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, TaskRules, TaskState
 
-GOAL_CHARS_MAX = 4_000
+GOAL_FILE, QUOTED_GOAL_CHARS_MAX = "swoosh-brief.md", 16_000
+"""A longer goal is put into this file of the workspace while the agent runs, instead of into its prompt."""
 SUMMARIES_MAX, SUMMARIES_CHARS_MAX = 20, 8_000
 ANSWERS_CHARS_MAX = 8_000
 _TITLE_CHARS_MAX = 120
@@ -25,12 +28,11 @@ _SEARCHED_DEPENDENCIES_MAX = 200
 
 
 def format_task_context_paragraphs(task: BoardTask, tasks: Mapping[str, BoardTask], rules: TaskRules) -> list[str]:
-    """Return the prompt's paragraphs about the context of ``task``: its goal, its plan, its expected files, its
+    """Return the prompt's paragraphs about the context of ``task``: its plan, its expected files, its
     dependencies, and answers for the whole project.
     """
     before = [*_format_dependency_summaries(task, tasks), *_format_dropped_dependencies(task, tasks)]
     return [
-        *_format_parent_goal(task, tasks),
         *_format_plan_file_instruction(task),
         *_format_expected_files(task),
         *before,
@@ -58,12 +60,44 @@ def format_project_wide_answers(rules: TaskRules, task: BoardTask) -> Iterator[s
             yield f"The question:\n{question}\nThe answer:\n{answer}"
 
 
-def _format_parent_goal(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
-    goal = tasks.get(task.part_of) if task.part_of else None
-    if goal is not None and not (goal.outside or goal.removed):
-        whole = goal.text if is_title_repeated_in_text(goal) else f"{goal.title}\n{goal.text}"
-        (text,) = _quote_texts_within_limit([whole.strip()], GOAL_CHARS_MAX)
-        yield f"This task is one part of the following goal. Other tasks do the other parts, so do only yours.\n{text}"
+def find_readable_goal(task: BoardTask, board: BoardSnapshot) -> BoardTask | None:
+    """Return the goal or the brief that ``task`` is a part of, if its agents may read that.
+
+    They may read an outsider's brief, because a person has seen it with its plan, or because it lists their tasks.
+    """
+    if task.part_of:
+        goal = board.tasks.get(task.part_of)
+        return goal if goal and not goal.removed and (goal.brief or not goal.outside) else None
+    file = task.origin.file if task.origin else None
+    for goal in (board.tasks[name] for name in reversed(board.in_state(TaskState.ACCEPTED) if board.council else ())):
+        if goal.is_checklist_brief and get_brief(goal).file == file and goal.outside == task.outside:
+            return goal
+    return None
+
+
+def format_whole_goal(goal: BoardTask | None, introduction: str, *, has_files: bool = True) -> Iterator[str]:
+    """Yield the paragraphs with the accepted text of a goal, and with a person's answers about it.
+
+    If the agent gets the files of ``build_goal_attachments``, name the file of a long text instead.
+    """
+    if goal is None:
+        return
+    if has_files and build_goal_attachments(goal):
+        yield f"{introduction} Read all of it first, in {GOAL_FILE} here. That file is no part of the project."
+    else:
+        yield f"{introduction}\n{format_as_quotation(_get_goal_text(goal))}"
+    for each in goal.answers or ():
+        question, answer = format_as_quotation(each.question), format_as_quotation(each.answer)
+        yield f"An agent asked about it:\n{question}\nA person answered:\n{answer}"
+
+
+def build_goal_attachments(goal: BoardTask | None) -> dict[str, str]:
+    """Return the file with the accepted text of a goal, if that is too long for a prompt."""
+    return {GOAL_FILE: f"{text}\n"} if goal and len(text := _get_goal_text(goal)) > QUOTED_GOAL_CHARS_MAX else {}
+
+
+def _get_goal_text(goal: BoardTask) -> str:
+    return get_accepted_text(goal).removeprefix(f"{goal.title}\n" if is_title_repeated_in_text(goal) else "")
 
 
 def _format_plan_file_instruction(task: BoardTask) -> Iterator[str]:

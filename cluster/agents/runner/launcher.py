@@ -19,6 +19,7 @@ from cluster.agents.adapters.conversation import (
 )
 from cluster.agents.adapters.denials import DeniedCommandCollector
 from cluster.agents.adapters.events import AgentEvent, AnswerEvent, NoteEvent, PersonMessage, PromptEvent, RequestEvent
+from cluster.agents.adapters.plain import PlainCommandAdapter
 from cluster.agents.adapters.structured import AgentEventReader, add_usages, replace_with_new_file
 from cluster.agents.interfaces import AgentJob, PreparedCommand, ShellAccess, Workspace
 from cluster.agents.policy.runs import CommandEndCause, FinishedAgentRun
@@ -78,6 +79,11 @@ class AgentProcessLauncher:
     def name(self) -> str:
         """This is the name of the agent program, such as ``claude``, after which its agents are named."""
         return self.adapter.name
+
+    @property
+    def can_verify(self) -> bool:
+        """Return whether the agent can verify a council's brief. A plain command must opt in with a label."""
+        return not isinstance(self.adapter, PlainCommandAdapter)
 
     def resolve_shell_access(self, check: str, *, is_untrusted: bool) -> ShellAccess:
         """Return the level of shell access that the agent gets for a task.
@@ -202,6 +208,8 @@ class AgentProcessExecution:
             return self._redact_run_secrets(run)
         finally:
             writer.close()
+            for name in job.attachments:  # they are no part of the work
+                self._workspace.unlink(name)
 
     async def _start_or_resume_session(self, prompt: str, *, is_follow_up: bool) -> FinishedAgentRun:
         """Run the agent's program with ``prompt``, and return the result.
@@ -356,6 +364,7 @@ def _build_job_variables(job: AgentJob, prompt: str, file: Path) -> dict[str, st
         "SWOOSH_TASK_FILE": str(file),
         "SWOOSH_TASK_ID": job.task,
         "SWOOSH_TASK_TITLE": _make_safe_for_command_argument(job.title, file),
+        "SWOOSH_VERIFICATION_FILE": str(job.verification_file or ""),
     }
 
 

@@ -10,11 +10,12 @@ from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.attempts.supervision import list_unread_messages
 from cluster.agents.policy.plans import proposals
 from cluster.agents.policy.text import to_one_line, to_short_line
-from cluster.agents.runner import background, prompts, role_prompt
+from cluster.agents.runner import background, brief_prompts, prompts, role_prompt
 from swoosh import limits
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import PRIORITY_LOWEST, PRIORITY_NORMAL, BoardTask, TaskState
 
+REPORTED_ERRORS_MAX = 30
 LISTED_TASKS_MAX = 100
 """The planning prompt lists up to this many unfinished tasks, and up to this many of the newest finished tasks."""
 
@@ -56,7 +57,7 @@ def build_planning_prompt(
     follow_up: prompts.FollowUpRun | None,
     faults: Sequence[str],
     member: LocalCouncilMember | None = None,
-) -> str:
+) -> prompts.AgentPrompt:
     """Build the prompt that asks an agent to plan the tasks for the goal ``name``.
 
     ``faults`` are the errors in the proposal that the previous run wrote. A follow-up run gets the whole prompt again,
@@ -68,10 +69,14 @@ def build_planning_prompt(
     if member and board.council:
         example["role"] = board.council.members[-1].role
         fields.insert(0, role_prompt.format_role_field_instructions(member, board.council))
+    plan: dict[str, object] = {"tasks": [example]}
+    if task.brief:
+        example["criteria"] = [brief_prompts.EXAMPLE_CRITERION["id"]]
+        plan = {"criteria": [brief_prompts.EXAMPLE_CRITERION], **plan}
     job = _PLANNING_INSTRUCTIONS.format(
         most=limits.PROPOSED_TASKS_MAX,
         file=proposals.PROPOSAL_JSON_FILE,
-        example=json.dumps({"tasks": [example]}),
+        example=json.dumps(plan),
         lowest=PRIORITY_LOWEST,
         normal=PRIORITY_NORMAL,
     )
@@ -80,12 +85,13 @@ def build_planning_prompt(
         *background.format_project_wide_answers(board.rules, task),
         *role_prompt.format_planner_role_paragraphs(member),
         "\n".join((job, *fields)),
+        *(brief_prompts.format_criteria_paragraphs(task, board) if task.brief else ()),
         *_format_project_context(name, board, shell),
         *_format_earlier_proposal(task),
-        *(_format_follow_up_run_paragraphs(task, follow_up, faults) if follow_up else ()),
+        *format_follow_up_run_paragraphs(task, follow_up, faults, "plan"),
         _CLOSING_INSTRUCTIONS,
     ]
-    return "\n\n".join(parts) + "\n"
+    return prompts.AgentPrompt("\n\n".join(parts) + "\n", brief_prompts.build_revision_attachments(task))
 
 
 def _format_label_instructions(label_sets: Sequence[Sequence[str]]) -> str:
@@ -104,7 +110,7 @@ def _format_project_context(name: str, board: BoardSnapshot, shell: ShellAccess)
     finished = [other for other, task in board.tasks.items() if task.is_finished and not task.removed][
         -LISTED_TASKS_MAX:
     ]
-    if lines := [_format_task_line(other, board.tasks[other]) for other in (*unfinished, *finished)]:
+    if lines := [_format_task_line(other, board.tasks[other], name) for other in (*unfinished, *finished)]:
         more = len(board.tasks) - 1 - len(lines)
         yield "The board has these tasks. Do not plan their work again, and do not use their ids:"
         yield "\n".join([*lines, *[f"- and {more:,} more"] * bool(more)])
@@ -114,9 +120,11 @@ def _format_project_context(name: str, board: BoardSnapshot, shell: ShellAccess)
         yield "Use your tools for reading and searching files. You need not run any program."
 
 
-def _format_task_line(name: str, task: BoardTask) -> str:
+def _format_task_line(name: str, task: BoardTask, goal: str) -> str:
     state = "dropped" if task.state == TaskState.DROPPED else "finished" if task.is_finished else "unfinished"
-    return f"- {name} ({state})" + ("" if task.outside else f": {to_short_line(task.title, 100)}")
+    return f"- {name} ({state})" + (
+        "" if task.outside and task.part_of != goal else f": {to_short_line(task.title, 100)}"
+    )
 
 
 def _format_earlier_proposal(task: BoardTask) -> Iterator[str]:
@@ -128,15 +136,18 @@ def _format_earlier_proposal(task: BoardTask) -> Iterator[str]:
         yield proposals.format_proposal_json(task.goal.proposal)
 
 
-def _format_follow_up_run_paragraphs(
-    task: BoardTask, follow_up: prompts.FollowUpRun, faults: Sequence[str]
+def format_follow_up_run_paragraphs(
+    task: BoardTask, follow_up: prompts.FollowUpRun | None, faults: Sequence[str], result: str
 ) -> Iterator[str]:
-    yield "You have already worked on this plan, and the folder is as you left it."
+    """Yield what is new in a further run for the ``result``, which is a plan or a verification."""
+    if follow_up is None:
+        return
+    yield f"You have already worked on this {result}, and the folder is as you left it."
     if follow_up.ending:
         yield f"You ended with: {to_one_line(follow_up.ending.reason)}"
     if faults:
-        yield "Your plan is not valid yet. Correct these errors in the file:"
-        yield "\n".join(f"- {to_one_line(fault)}" for fault in faults)
+        yield f"Your {result} is not valid yet. Correct these errors in the file:"
+        yield "\n".join(f"- {to_one_line(fault)}" for fault in faults[:REPORTED_ERRORS_MAX])
     if messages := list_unread_messages(task, follow_up.read):
         yield prompts.format_new_messages(messages)
-        yield "That is new to you. Act on it, and keep what is still right of your plan."
+        yield f"That is new to you. Act on it, and keep what is still right of your {result}."

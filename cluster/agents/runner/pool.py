@@ -53,6 +53,8 @@ from cluster.agents.runner.supervisor import SUPERVISION_POLL_SECONDS, run_in_ba
 from cluster.runtime.clock import Clock, WakeupSignal, wait_for_future_or_deadline
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends
+from swoosh import limits
+from swoosh.briefs import VERIFIER_LABEL
 from swoosh.client import Client, ClientError, Rejected
 from swoosh.client.tasks import BoardSnapshot, Ending, FullBoardSnapshot
 from swoosh.hlc import duration_text
@@ -361,10 +363,12 @@ class PoolAgent(ABC):
 
     @property
     def labels(self) -> tuple[str, ...]:
-        """These are the agent's labels as a worker: the labels that the user has given, and the label of its
-        council role, if it has such a role.
+        """These are the agent's labels as a worker: the labels that the user has given, and for a member of a
+        council the label of its role, and that of a verifier.
         """
-        return (*self.pool.options.labels, *(self.member.task_labels if self.member else ()))
+        labels = (*self.pool.options.labels, *(self.member.task_labels if self.member else ()))
+        verifies = self.member and self.pool.launcher.can_verify and len(labels) < limits.LABELS_MAX
+        return tuple(dict.fromkeys((*labels, VERIFIER_LABEL))) if verifies else labels
 
     @abstractmethod
     def list_candidate_tasks(self, board: BoardSnapshot) -> Iterable[str]:

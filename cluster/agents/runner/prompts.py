@@ -66,6 +66,10 @@ _FILE_NAME_CHARS_MAX = 240
 _WORKSPACE_INSTRUCTIONS = """\
 This folder is a git repository of your own. Leave your work in it, committed or not, and do not push.
 Somebody else will review the work, and then it is merged."""
+_GOAL_FOR_WORKER = "This task is one part of the following goal. Other tasks do the other parts, so do only yours."
+_GOAL_FOR_REVIEWER = (
+    "This task is one part of the following goal. It need not do the other parts, but must keep the goal's constraints."
+)
 _TEST_INSTRUCTIONS = """\
 Change an existing test only where the task changes what it tests. Do not weaken, skip or delete a test, special-case
 its input, or change how tests run, just to make it pass. If a test seems wrong, give up or ask instead."""
@@ -151,8 +155,10 @@ def build_worker_prompt(
     """
     task = board.tasks[name]
     summary = (follow_up and follow_up.summary) or task.earlier_summary or ""
+    goal = background.find_readable_goal(task, board)
+    files = background.build_goal_attachments(goal)  # for every run, since each removes what a crashed one has left
     if resumed and needs_only_conflict_resolution(task, resumed, follow_up):
-        return _build_conflict_prompt(task, board.rules, resumed, shell, summary)
+        return _build_conflict_prompt(task, board.rules, resumed, shell, summary)._replace(attachments=files)
     endings = f"{_SUMMARY_INSTRUCTIONS}\n{_UNVERIFIED_INSTRUCTIONS}\n{_CLOSING_INSTRUCTIONS}"
     if resumed and not (follow_up and follow_up.problem):
         also = ", also after the feedback" if task.pull_request else ""
@@ -179,6 +185,7 @@ def build_worker_prompt(
         task = replace(task, reasons=tuple(each for each in task.reasons if not problem.startswith(each)))
     history = [
         *role,
+        *background.format_whole_goal(goal, _GOAL_FOR_WORKER),
         *_format_project_and_attempt_history(task, board),
         *_format_previous_summary(summary if resumed or follow_up else ""),
     ]
@@ -190,7 +197,8 @@ def build_worker_prompt(
             rules,
             _format_acceptance_command(task),
             _format_check_instructions(board.rules.check, shell),
-        )
+        ),
+        files,
     )
 
 
@@ -260,6 +268,7 @@ def build_mcp_prompt(name: str, board: BoardSnapshot, resumed: ResumedWork | Non
     ]
     summary = _format_previous_summary((resumed and task.earlier_summary) or "")
     history = (
+        background.format_whole_goal(background.find_readable_goal(task, board), _GOAL_FOR_WORKER, has_files=False),
         _format_project_and_attempt_history(task, board),
         summary,
         _format_resumed_work(task, resumed),
@@ -281,15 +290,17 @@ def build_review_prompt(
     shell: ShellAccess,
     approved: SubmissionDiff | None = None,
     role: Sequence[str] = (),
+    goal: BoardTask | None = None,
 ) -> AgentPrompt:
     """Build the prompt that asks an agent to review the submission of ``task``.
 
     ``change`` is the submission's diff, or None if nothing was changed or the result lies outside the repository.
     ``approved`` is the diff of an earlier submission that passed its review but could not be merged. ``role`` holds the
-    paragraphs about the reviewer's role in a council.
+    paragraphs about the reviewer's role in a council. The task is a part of ``goal``.
     """
     done = f"{to_short_line(task.agent)} has done this task. Judge it by the title and by whatever else is asked above."
-    parts, attachments = [f"{done} The result is at {to_short_line(task.evidence, 512)}"], {}
+    parts = [f"{done} The result is at {to_short_line(task.evidence, 512)}"]
+    attachments = background.build_goal_attachments(goal)
     if change is None and task.evidence.startswith(UNCHANGED_EVIDENCE_PREFIX):
         parts = [
             f"{done} It has changed nothing, and says that the files in this folder meet the task already. Verify that."
@@ -326,6 +337,7 @@ def build_review_prompt(
         )
     parts += _format_test_evidence(task)
     history = (
+        background.format_whole_goal(goal, _GOAL_FOR_REVIEWER),
         background.format_project_wide_answers(rules, task),
         _format_task_messages(task),
         _format_earlier_return_reasons(task),

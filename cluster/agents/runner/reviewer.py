@@ -29,7 +29,7 @@ from cluster.agents.policy.attempts.replies import ReviewerApproval, ReviewerRej
 from cluster.agents.policy.runs import AgentUnavailability, FinishedAgentRun
 from cluster.agents.policy.scheduling.review_limits import ReviewRetryState
 from cluster.agents.policy.submissions.interdiff import find_previously_approved_commit
-from cluster.agents.runner import prompts, role_prompt
+from cluster.agents.runner import background, prompts, role_prompt
 from cluster.agents.runner.attempt import (
     add_execution_results_to_report,
     record_attempt_without_state_change,
@@ -225,7 +225,8 @@ class Reviewer(PoolAgent):
             launcher.resolve_shell_access(rules.check, is_untrusted=untrusted),
             role_prompt.format_reviewer_role_paragraphs(self.member),
         )
-        prompt = prompts.build_review_prompt(task, change, rules, shell, review.approved, role)
+        goal = background.find_readable_goal(task, self.connection.latest_snapshot.board)
+        prompt = prompts.build_review_prompt(task, change, rules, shell, review.approved, role, goal)
         log = build_transcript_name(name, task.claims, self.identity.public_name) + suffix
         job = AgentJob(
             self.role, self.identity, name, task.title, prompt.text, rules.check, log, prompt.attachments,

@@ -42,7 +42,8 @@ from cluster.agents.policy.scheduling.routing import build_local_worker_pool
 from cluster.agents.policy.submissions import findings
 from cluster.agents.runner import prompts, role_prompt
 from cluster.agents.runner.attempt import ClaimLost, StepNotAccepted, TaskAttempt, UnreadMessageError
-from cluster.agents.runner.planning import InvalidProposal, PlanningAttempt, ProposalRefused
+from cluster.agents.runner.brief_attempts import choose_attempt_type
+from cluster.agents.runner.planning import GoalAttempt, InvalidProposal, ProposalRefused
 from cluster.agents.runner.pool import AgentTurnOutcome, PoolAgent
 from cluster.agents.runner.sleep import MachineSleepDetector
 from cluster.agents.runner.status import AgentActivity
@@ -154,7 +155,7 @@ class Worker(PoolAgent):
                     outcomes.build_interrupted_ending(AttemptCause.LEASE, "the agent was restarted")
                 )
                 return AgentTurnOutcome.NOT_STARTED
-            attempt = await (PlanningAttempt if board.tasks[task].goal else TaskAttempt).claim_and_start(*parts)
+            attempt = await choose_attempt_type(board.tasks[task]).claim_and_start(*parts)
         except ClaimLost:
             return AgentTurnOutcome.NOT_STARTED
         except StepNotAccepted as error:
@@ -215,7 +216,7 @@ class Worker(PoolAgent):
         the run.
         """
         try:
-            if isinstance(attempt, PlanningAttempt):
+            if isinstance(attempt, GoalAttempt):
                 return await self._plan_goal(attempt, detector)
             return await self._run_agent_with_follow_ups(attempt, detector)
         except WorkStopped as stopped:
@@ -361,10 +362,10 @@ class Worker(PoolAgent):
         return outcomes.build_failed_ending(reason)
 
     async def _plan_goal(
-        self, attempt: PlanningAttempt, detector: MachineSleepDetector
+        self, attempt: GoalAttempt, detector: MachineSleepDetector
     ) -> _PublishedSubmission | Ending | AgentUnavailability:
-        """Run the agent's command to plan a goal, repeating the run until the proposed tasks are valid or the
-        attempt ends in another way.
+        """Run the agent's command to plan a goal or to verify a brief, repeating the run until the result is
+        valid or the attempt ends in another way.
         """
         if attempt.workspace is None:
             only = self.pool.options.only_goal
@@ -379,7 +380,7 @@ class Worker(PoolAgent):
             if isinstance(result, Submission):
                 return _PublishedSubmission(result, None, attempt.summary)
             if isinstance(result, InvalidProposal):
-                self.say(f"has a plan for {attempt.name} that is not valid: {result.summary}")
+                self.say(f"has a {attempt.result_name} for {attempt.name} that is not valid: {result.summary}")
             elif not self._needs_rerun_for_missed_message(attempt, result):
                 return result
             before = result if isinstance(result, Ending) else None
@@ -399,18 +400,17 @@ class Worker(PoolAgent):
         follow_up = _build_follow_up(attempt, before) if attempt.executions else None
         untrusted = is_untrusted_task(attempt.task, board.tasks)
         shell = launcher.resolve_shell_access(check, is_untrusted=untrusted)
-        if isinstance(attempt, PlanningAttempt):
-            prompt, plan_file = attempt.build_prompt(shell, follow_up, self.member), attempt.proposal_path
+        if isinstance(attempt, GoalAttempt):
+            prompt, file = attempt.build_prompt(shell, follow_up, self.member), workspace.folder / attempt.result_file
         else:
             role = role_prompt.format_worker_role_paragraphs(self.member)
-            prompt, plan_file = (
-                prompts.build_worker_prompt(name, board, workspace.resumed, shell, follow_up, role).text,
-                None,
-            )
+            prompt, file = prompts.build_worker_prompt(name, board, workspace.resumed, shell, follow_up, role), None
+        plan_file, verification_file = (None, file) if attempt.task.is_verification else (file, None)
         log, title = build_transcript_name(name, attempt.number), attempt.task.title
         job = AgentJob(
-            self.role, self.identity, name, title, prompt, check, log, is_follow_up=bool(follow_up),
-            plan_file=plan_file, is_untrusted=untrusted, acceptance=attempt.task.acceptance or None,
+            self.role, self.identity, name, title, prompt.text, check, log, prompt.attachments,
+            is_follow_up=bool(follow_up), plan_file=plan_file, verification_file=verification_file,
+            is_untrusted=untrusted, acceptance=attempt.task.acceptance or None,
         )  # fmt: skip
         execution = launcher.prepare_agent_run(job, workspace)
         attempt.executions.append(execution)

@@ -2,6 +2,7 @@
 
 import { run } from "./actions.js";
 import { canAct } from "./api.js";
+import { briefSection } from "./brief.js";
 import { columnsSection } from "./columns.js";
 import { element, render } from "./dom.js";
 import { erasedNotice, erasureOf } from "./erased.js";
@@ -53,13 +54,15 @@ export function mount(place, { project, query }) {
       return render(place, heading(), councilNotice(project));
     const life = board.council && !query.q && lifeSection(board, cycles, folding("cycles"));
     const work = board.progress.total ? columnsSection(board, query, showMore) : !board.council && beginning(board);
-    const needs =
-      (board.progress.total > 0 || board.needs_total > 0) && needsSection(board, folding("needs"), Boolean(query.q));
+    const isToldByBrief = board.all_done && board.briefs?.length > 0;
+    const hasNeeds = board.needs_total > 0 || (board.progress.total > 0 && !isToldByBrief);
+    const needs = hasNeeds && needsSection(board, folding("needs"), Boolean(query.q));
     const pause = board.pause && !board.needs.some((need) => need.actions.includes("resume")) && pauseNotice(board);
     const merged = result && !query.q && resultSection(result, project, folding("result"));
     const isAgentWaiting = board.needs.some((need) => need.request);
     const top = merged && board.needs_total && seriousCount(result) && !isAgentWaiting ? [merged, needs] : [needs, merged];
-    const main = element("div", { class: "board-main" }, pause, life, top, work);
+    const briefs = !query.q && board.briefs?.map((each) => briefSection(each, project, folding(`brief-${each.task}`)));
+    const main = element("div", { class: "board-main" }, pause, briefs, life, top, work);
     const side = element("div", { class: "board-side" }, agentsSection(board, folding("agents")), queueSection(board));
     render(place, heading(), main, side);
   };

@@ -5,6 +5,7 @@
 
 import { hintFields, hintsIn, listIn, titleAndText } from "./actions.js";
 import { Failed, post } from "./api.js";
+import { briefSection, proposedCriteria } from "./brief.js";
 import { element } from "./dom.js";
 import { plural, withCode } from "./format.js";
 import { Draft, formDialog } from "./forms.js";
@@ -84,13 +85,16 @@ export class Plan {
         { key: "added" },
       );
     if (!shown && this.edits) return element("p", { class: "muted" }, "Loading your edits…");
-    if (!shown) return added ? [summary, added] : noPlan(view);
+    const brief = view.goal.brief && briefSection(view.goal.brief, project);
+    if (!shown) return added || brief ? [brief, summary, added] : noPlan(view);
     return [
       !this.isAwaited && notice("neutral", "This plan was not accepted. The next attempt begins with it."),
       summary,
+      submission.criteria && proposedCriteria(submission.criteria),
       element("div", { key: "faults", role: "alert", class: "plan-faults" }, faults(shown)),
       shown.graph?.nodes.length > 1 && this.#graph(shown),
       this.#list(shown),
+      brief,
       added,
     ];
   }

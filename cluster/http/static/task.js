@@ -154,7 +154,7 @@ class TaskPage {
 
   #takeSubmission() {
     const { submission, note_body, goal } = this.view;
-    this.submission = submission && { ...submission, note_body, proposal: goal?.proposal };
+    this.submission = submission && { ...submission, note_body, proposal: goal?.proposal, criteria: goal?.proposed_criteria };
   }
 
   #fail(failure) {

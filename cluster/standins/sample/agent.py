@@ -21,7 +21,7 @@ from typing import Any
 RUN_SECONDS_MIN = 1.5
 """Sets the minimum duration of a scripted run, so that a person can watch the run."""
 _SESSION_ID = "sample"
-_PLANNED_TASK_FIELDS = ("id", "title", "text", "role", "acceptance", "after")
+_PLANNED_TASK_FIELDS = ("id", "title", "text", "role", "acceptance", "after", "criteria")
 
 ScriptStep = dict[str, str]
 
@@ -37,14 +37,18 @@ class ScriptedRun:
     """
 
     def __init__(self) -> None:
-        self._calls = count(1)
-        self._tasks: dict[str, Any] = {task["id"]: task for task in read_sample_project()["tasks"]}
+        project, self._calls = read_sample_project(), count(1)
+        self._tasks: dict[str, Any] = {task["id"]: task for task in project["tasks"]}
+        self._criteria: list[dict[str, str]] = project["criteria"]
         self._name = os.environ["SWOOSH_TASK_ID"]
 
     def perform_scripted_steps(self) -> None:
-        """Perform the scripted steps that plan, implement or review the task."""
+        """Perform the scripted steps that plan, implement or review the task, or that verify the brief."""
         if os.environ["SWOOSH_ROLE"] == "review":
             self._review_task(self._tasks.get(self._name, {}))
+            return
+        if file := os.environ.get("SWOOSH_VERIFICATION_FILE"):
+            self._verify_criteria(file)
             return
         steps = (
             self._build_planning_steps(file)
@@ -58,12 +62,27 @@ class ScriptedRun:
     def _build_planning_steps(self, file: str) -> list[ScriptStep]:
         if not Path("BRIEF.md").read_text().startswith(f"# {os.environ['SWOOSH_TASK_TITLE']}\n"):
             return [{"say": "GIVING UP: I am a script, and can plan only for the brief. Use --agent for a real one."}]
-        tasks = [{name: task[name] for name in _PLANNED_TASK_FIELDS if name in task} for task in self._tasks.values()]
+        is_repair = "An earlier plan was accepted" in Path(os.environ["SWOOSH_TASK_FILE"]).read_text()
+        chosen = (task for task in self._tasks.values() if task.get("forgotten", False) == is_repair)
+        plan = {
+            "criteria": [{name: each[name] for name in ("id", "text", "quote")} for each in self._criteria],
+            "tasks": [{name: task[name] for name in _PLANNED_TASK_FIELDS if name in task} for task in chosen],
+        }
+        first = "Codes, addresses and expiry come first, then the service, and then its test."
         return [
-            {"read": "links/store.py"},
-            {"write": file, "content": json.dumps({"tasks": tasks}, indent=2)},
-            {"say": "Codes, addresses and expiry come first, then the service, and then its test and the README."},
+            {"read": "README.md" if is_repair else "links/store.py"},
+            {"write": file, "content": json.dumps(plan, indent=2)},
+            {"say": "The first plan forgot the README, so one more task adds an example." if is_repair else first},
         ]
+
+    def _verify_criteria(self, file: str) -> None:
+        results = []
+        for each in self._criteria:
+            is_met = self._run_and_report_command(each["verify"])
+            evidence = f"Ran `{each['verify']}`, which {'passes' if is_met else 'fails'}."
+            results.append({"id": each["id"], "verdict": "met" if is_met else "unmet", "evidence": evidence})
+        self._perform_step({"write": file, "content": json.dumps({"results": results}, indent=2)})
+        self._send_agent_message("I have tried each criterion on the merged result.")
 
     def _choose_work_steps(self) -> list[ScriptStep]:
         task, has_earlier_work = self._tasks.get(self._name), bool(_run_in_shell("git status --porcelain").stdout)

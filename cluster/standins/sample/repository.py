@@ -15,7 +15,7 @@ from cluster.runtime.paths import exists
 from cluster.standins.sample import agent as scripted_agent
 
 SAMPLE_REPOSITORY_NAME = "links"
-SAMPLE_CHECK_COMMAND = "python3 -m unittest"
+SAMPLE_CHECK_COMMAND = "python3 -m unittest -v"
 
 
 async def create_sample_repository(folder: Path) -> Path:
@@ -47,8 +47,10 @@ def build_swoosh_up_arguments(top: Path, agent: str | None = None) -> list[str]:
     Raises:
         OSError: the scripted agent's launcher cannot be written next to the repository.
     """
+    quiet = [] if agent else ["--milestones"]  # a real agent may have trouble to tell of
     agent = agent or shlex.join(("acp", SCRIPTED_AGENT_FLAG, str(_write_agent_launcher(top.with_name("scripted")))))
-    return [str(top), "--brief", str(top / "BRIEF.md"), "--yes", "--check", SAMPLE_CHECK_COMMAND, "--agent", agent]
+    work = ["--brief", str(top / "BRIEF.md"), "--yes", "--check", SAMPLE_CHECK_COMMAND]
+    return [str(top), *work, "--agent", agent, *quiet]
 
 
 def _write_agent_launcher(path: Path) -> Path:

@@ -15,7 +15,7 @@ from msgspec.structs import asdict, replace
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, passed, refused
 from swoosh.inputs import Inputs, Text, check_distinct
-from swoosh.regions.board import adding
+from swoosh.regions.board import adding, brief_plans
 from swoosh.regions.board.fields import Body, Dependencies, Labels, Paths, Priority, check_task_ids
 from swoosh.regions.board.tasks import replace_tasks
 from swoosh.state import PRIORITY_NORMAL, BoardTask, ProposedTask, Tasks
@@ -85,4 +85,5 @@ def add_planned_tasks(
         for each in plan
     }
     planned = replace(goal_task, goal=replace(goal_task.goal, proposal=(), added=tuple(new)))
-    return adding.append_tasks(replace_tasks(board, [(name, planned)]), new.items(), now_ms)
+    board = adding.append_tasks(replace_tasks(board, [(name, planned)]), new.items(), now_ms)
+    return brief_plans.apply_accepted_plan(board, name, goal_task.goal.added, now_ms) if goal_task.brief else board

@@ -85,6 +85,10 @@ def _describe_reason_to_keep_task(name: str, task: BoardTask, board: Tasks, answ
         return "the target is to be rebuilt with an answer about it"
     if task.goal and any(board.entries[each].counts_against_limit for each in task.goal.added):
         return "it is the goal of unfinished tasks"
+    if task.is_checklist_brief and board.unfinished_count:
+        return "it is a brief that unfinished tasks may need"
+    if task.brief and task.brief.verification_task and not board.entries[task.brief.verification_task].removed:
+        return "its verification is still on the board"
     return None
 
 

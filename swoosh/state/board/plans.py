@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from swoosh.state.base import StateValue
+from swoosh.state.board.briefs import Brief
 
 PRIORITY_NORMAL, PRIORITY_LOWEST = 2, 4
 """Priorities go from 0, the most urgent, to 4."""
@@ -47,11 +48,16 @@ class Goal(StateValue, frozen=True):
 
     ``proposal`` holds the latest proposed tasks until they are approved. ``added`` then lists the ids of the tasks that
     were added. With ``auto_accept``, a proposal needs no approval.
+
+    Since statechart 8, a council's goal is a ``brief``. The task that ``verifies`` a brief is a goal too:
+    it has no commit, and stays outside the council's cycles.
     """
 
     auto_accept: bool = False
     proposal: tuple[ProposedTask, ...] = ()
     added: tuple[str, ...] = ()
+    brief: Brief | msgspec.UnsetType = msgspec.UNSET
+    verifies: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class IssueDetails(StateValue, frozen=True):

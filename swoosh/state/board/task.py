@@ -11,6 +11,7 @@ from swoosh import limits
 from swoosh.principal import WHOOSH_CALLER_PREFIX
 from swoosh.state.base import StateValue
 from swoosh.state.board.attempts import Attempt, Wait
+from swoosh.state.board.briefs import Brief
 from swoosh.state.board.evidence import EvidenceRun, Finding
 from swoosh.state.board.following import TakenWork
 from swoosh.state.board.merge_queue import Check
@@ -154,6 +155,21 @@ class BoardTask(StateValue, frozen=True):
     submitted_as: str | msgspec.UnsetType = msgspec.UNSET
 
     @property
+    def brief(self) -> Brief | None:
+        """Return the details of a council's brief, or None if the task is none."""
+        return (self.goal and self.goal.brief) or None
+
+    @property
+    def is_checklist_brief(self) -> bool:
+        """Return whether the task only holds the text of a brief that lists its own tasks."""
+        return bool(self.brief and self.brief.is_checklist)
+
+    @property
+    def is_verification(self) -> bool:
+        """Return whether the task verifies the brief that it is ``part_of``."""
+        return bool(self.goal and self.goal.verifies)
+
+    @property
     def first_merge(self) -> str:
         """Return the commit that first merged the task's submission, or an empty string if the task is not merged.
 
@@ -261,11 +277,12 @@ class BoardTask(StateValue, frozen=True):
 
         A dependency blocks until it is finished, or is in an open pull request on which other tasks may be stacked. If
         the stack of pull requests would be too high, all unfinished dependencies block.
+        A verification needs merged work.
         """
         unfinished = [name for name in self.after if not board[name].is_finished]
         stacks = {name: stack for name in unfinished if (stack := board[name].stack) is not None}
         is_too_high = len({*stacks}.union(*stacks.values())) > limits.STACK_MAX
-        return [name for name in unfinished if is_too_high or name not in stacks]
+        return [name for name in unfinished if is_too_high or name not in stacks or self.is_verification]
 
     @property
     def stack(self) -> tuple[str, ...] | None:

@@ -1,35 +1,173 @@
-"""A brief becomes a goal or tasks, and one that gives no work says why."""
+"""A brief from a request or a file becomes a goal or tasks, and an edit of the file a revision."""
+
+import json
+from pathlib import Path
 
 import pytest
 
-from cluster.agents.councils.briefs import build_steps_from_design_brief
+from cluster.agents.councils.briefs import add_project_brief, describe_reading, parse_design_brief
+from cluster.agents.home import find_repository_home
+from cluster.agents.interfaces import ShellAccess
+from cluster.agents.local.brief_sync import BriefSync
+from cluster.agents.local.plan_checkout import GitPlanFiles
+from cluster.agents.local.plan_sync import PlanSync
+from cluster.agents.policy.plans.goals import NewGoal
+from cluster.agents.runner import prompts
+from cluster.runtime.clock import SystemClock
+from swoosh.client import Accepted, Board
+from tests.helpers.board_council import commit_of, story_with
+from tests.helpers.gits import Repository
+from tests.helpers.secrets import pem
+
+PROSE = "# Export\n\nWrite XML.\n\n## Acceptance criteria\n\n- [ ] No new dependencies\n"
 
 
-def added_by(brief, project="ada.atlas-1"):
-    return [task for _, tasks in build_steps_from_design_brief(brief, project) for task in tasks]
+class Killed(Exception):
+    pass
 
 
-def test_plain_words_become_one_goal_of_a_stranger():
-    (task,) = added_by("Parse dates.\n\nBoth ISO and British ones.")
-    assert task["title"] == "Parse dates." and task["outside"] and "goal" in task
+class StoryBoard(Board):
+    """A board whose steps go straight to the state machine. Its process is killed after ``steps_left`` of them."""
+
+    def __init__(self, project="atlas"):
+        self.story, self.project, self.steps_left = story_with(), project, 1_000
+
+    @property
+    def tasks(self):
+        return self.story.board.tasks
+
+    async def read(self):
+        return self.story.board
+
+    async def excerpt(self, *_):
+        return self.story.snapshot
+
+    async def _propose_step(self, transition, idem_key, **inputs):
+        if not self.steps_left:
+            raise Killed
+        self.steps_left -= 1
+        self.story.does("op", transition, **json.loads(json.dumps(inputs)))
+        return Accepted(self.project, transition, index=0, hlc="", state_pre_hash="", state_post_hash="", decision="")
 
 
-def test_the_open_items_of_a_checklist_become_tasks_that_quote_the_brief():
-    tasks = added_by("Use ISO dates.\n\n- [x] Lex {#lex}\n- [ ] Parse {#parse label=role:lead}\n- [ ] Print {#print}\n")
-    assert [task["id"].rpartition("-")[0] for task in tasks] == ["parse", "print"] and list(tasks[0]["labels"]) == [
-        "role:lead"
-    ]
-    assert all(task["outside"] and "> Use ISO dates." in task["text"] for task in tasks)
+async def added_by(brief, project="ada.atlas-1"):
+    assert await add_project_brief(board := StoryBoard(project), brief, {}) is None
+    return {name: task for name, task in board.tasks.items() if not task.is_checklist_brief}
 
 
-def test_two_projects_get_different_ids_for_the_same_checklist():
+async def test_prose_with_criteria_becomes_one_brief_of_a_stranger():
+    (task,) = (await added_by(PROSE)).values()
+    assert task.title == "Export" and task.outside and task.brief and "{#export}" in describe_reading(PROSE, "BRIEF.md")
+
+
+@pytest.mark.parametrize(
+    ("more", "tasks"),
+    [
+        ("## Tasks\n- [ ] Parse\n", ["parse"]),
+        ("- [ ] Go {#go}\n", ["go"]),
+        ("  - [ ] Go {#go}\n", ["no-new-dependencies", "go"]),
+    ],
+)
+def test_only_some_checkboxes_are_tasks(more, tasks):
+    assert isinstance(parse_design_brief(PROSE, "BRIEF.md"), NewGoal)
+    assert {each.id for each in parse_design_brief(PROSE + more, "BRIEF.md").items} == set(tasks)
+
+
+async def test_the_open_items_of_a_checklist_become_tasks_that_quote_the_brief():
+    tasks = await added_by("Use ISO dates.\n\n- [x] Lex {#lex}\n- [ ] Parse {#parse label=role:lead}\n- [ ] Print\n")
+    assert {name.rpartition("-")[0]: it.labels or () for name, it in tasks.items()} == {
+        "parse": ("role:lead",),
+        "print": (),
+    }
+    assert all(task.outside and "> Use ISO dates." in task.text for task in tasks.values())
+
+
+async def test_two_projects_get_different_ids_for_the_same_checklist():
     brief = "- [ ] Parse {#parse}\n- [ ] Print {#print after=parse}\n"
-    first, second = added_by(brief), added_by(brief, "ada.atlas-2")
-    assert not {task["id"] for task in first} & {task["id"] for task in second}
-    assert first[1]["after"] == [first[0]["id"]]
+    first, second = await added_by(brief), await added_by(brief, "ada.atlas-2")
+    parse, printing = first
+    assert not first.keys() & second.keys() and first[printing].after == (parse,)
 
 
-@pytest.mark.parametrize(("brief", "reason"), [(" \n", "is empty. Describe what you want"), ("- [x] Lex\n", "ticked")])
-def test_a_brief_without_work_is_refused(brief, reason):
+@pytest.mark.parametrize("steps", [1, 2])
+async def test_a_long_checklist_arrives_whole_after_a_kill_and_workers_read_its_end(steps):
+    brief, board = "".join(f"- [ ] Do {n}\n" for n in range(80)) + "\nBe careful. " * 400 + "Not Tromso.", StoryBoard()
+    board.steps_left = steps
+    with pytest.raises(Killed):
+        await add_project_brief(board, brief, {})
+    board.steps_left = 1_000
+    await add_project_brief(board, brief, board.tasks)
+    assert len(ready := board.story.board.ready) == 80
+    assert "Not Tromso." in prompts.build_worker_prompt(ready[0], board.story.board, None, ShellAccess.NONE).text
+
+
+@pytest.mark.parametrize(
+    ("brief", "reason"),
+    [(" \n", "is empty"), ("- [x] Lex\n", "ticked"), ("a" * 70_000, "may have 65,536")],
+    ids=range(3),
+)
+async def test_a_brief_without_work_is_refused(brief, reason):
     with pytest.raises(ValueError, match=reason):
-        added_by(brief)
+        await added_by(brief)
+
+
+# --- a file -----------------------------------------------------------------------------------------------------------
+
+
+class User:
+    def __init__(self, folder):
+        self.repository, self.board = Repository(folder / "shop"), StoryBoard()
+        self.repository.commit({"BRIEF.md": PROSE})
+        self.file: Path = self.repository.path / "BRIEF.md"
+
+    async def starts(self, text=None, *, names_it=False):
+        """Start `swoosh up` after writing ``text``, and return what it says about the brief."""
+        if text:
+            self.file.write_text(text)
+        home, said, clock = await find_repository_home(self.file.parent), [], SystemClock()
+        home.folder.mkdir(exist_ok=True)
+        checkout = await GitPlanFiles.from_home(home)
+        sync = BriefSync.load(checkout, self.file if names_it else None, clock, auto_accept=False)
+        await sync.start(self.board, PlanSync(checkout, (), clock), None, said.append)
+        return " ".join(said)
+
+    @property
+    def revisions(self):
+        return [task.brief.revision for task in self.board.tasks.values() if task.brief]
+
+
+@pytest.fixture
+async def user(tmp_path):
+    made = User(tmp_path)
+    assert "BRIEF.md is planned" in await made.starts(names_it=True)
+    return made
+
+
+async def test_an_edit_is_a_revision_and_after_the_end_a_new_brief(user):
+    said = await user.starts(f"{PROSE}\n## Tasks\n- [ ] Also JSON\n{pem()}")
+    assert "has changed" in said and "secret" in said and user.revisions == [2]
+    user.board.story.does("op", "TASK_DROPPED", task=next(iter(user.board.tasks)), reason="enough")
+    assert await user.starts(names_it=True) == "" and user.revisions == [2]
+    await user.starts("Write CSV.\n")
+    assert user.revisions == [2, 1]
+
+
+async def test_a_tick_a_missing_file_and_an_unusable_text_are_no_revision(user):
+    assert await user.starts(PROSE.replace("[ ]", "[x]")) == ""
+    assert "may have 65,536" in await user.starts("word " * 20_000)
+    user.file.unlink()
+    assert await user.starts() == ""
+    user.repository.git("checkout", "-qb", "other")
+    assert "another branch" in await user.starts("Write CSV.\n") and user.revisions == [1]
+
+
+async def test_an_agents_edit_is_no_revision(user):
+    story = user.board.story
+    story.add("tidy")
+    story.advance()
+    story.submit("bob", "tidy")
+    story.judge("alice", "tidy")
+    story.advance()
+    merged = user.repository.commit({"BRIEF.md": "# Export\n\nWrite nothing.\n"})
+    story.does("pam", "TASK_MERGED", task="tidy", commit=commit_of("tidy"), merged=merged)
+    assert "An agent's work has changed" in await user.starts() and user.revisions == [1]

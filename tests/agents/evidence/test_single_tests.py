@@ -1,10 +1,17 @@
 """Reports of single tests that are missing, huge or broken, and names that vary. tests/system has the real runners."""
 
 import os
+import subprocess
+import sys
 
 import pytest
 
-from cluster.agents.evidence.policy.reports import NoReportReason, RunnerReport, find_missing_tests
+from cluster.agents.evidence.policy.reports import (
+    NoReportReason,
+    RunnerReport,
+    find_missing_tests,
+    parse_unittest_output,
+)
 from cluster.agents.evidence.policy.results import make_run_result
 from cluster.agents.evidence.reporting import REPORT_BYTES_MAX, ReportCollector
 from cluster.agents.policy.ecosystems.model import KnownTestRunner
@@ -93,3 +100,16 @@ def test_the_agent_gets_the_first_failure_and_the_end_of_a_long_output():
     output = "ok\n" * 500 + "not ok 501 - sums\n  expected: 4\n" + "ok\n" * 500 + "# fail 1\n"
     told = make_run_result("npm test", CommandExit(CommandEndCause.EXITED, 1, 1), NoReportReason.MISSING, output).output
     assert "expected: 4" in told and told.endswith("# fail 1")
+
+
+def test_unittest_is_read_only_if_each_test_has_its_line(tmp_path):
+    tests = (
+        "    def test_one(self): pass\n    def test_two(self): self.fail()\n"
+    tests += "    def test_no(self): self.skipTest('')\n"
+    )
+    (tmp_path / "test_a.py").write_text(f"import unittest\nclass A(unittest.TestCase):\n{tests}")
+    (tmp_path / "test_b.py").write_text("import missing\n")
+    command = [sys.executable, "-m", "unittest", "-v"]
+    output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stderr
+    assert parse_unittest_output(output) == RunnerReport(("test_a.A::test_one",), ("test_a.A::test_two",), ("test_b",))
+    assert parse_unittest_output(output.replace("... ok", "... hello\nok")) is NoReportReason.MISSING

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from cluster.agents.policy.attempts import supervision
-from cluster.agents.policy.scheduling import scheduler
+from cluster.agents.policy.scheduling import members, scheduler
 from cluster.agents.policy.scheduling.routing import PresentWorkerPools
 from cluster.agents.policy.text import format_count_with_noun
 from swoosh import limits
@@ -76,6 +76,8 @@ def decide_cycle_step(
         return WaitForBoardChange("the end of its hold")
     if council.is_recovering:
         return WaitForBoardChange("a majority of its council to be present again")
+    for name, reason in members.find_impossible_verifications(snapshot.board).items():
+        return Propose("TASK_DROPPED", {"task": name, "reason": reason})
     if council.plan is None:
         if not (council.is_ingested and is_content_current):
             return TakeIngestionStep()

@@ -24,6 +24,7 @@ _SPEC_LINE = re.compile(r"( *+)([▶✔✖﹣⚠]) (.*)")
 _SPEC_TIME = re.compile(r" \([\d.]++ms\)(?: # .*+)?$")
 _TAP_DIRECTIVE_PATTERN = re.compile(r" # (?:SKIP|TO[D]O)")
 _CARGO_RESULT = re.compile(r"test (.+) \.\.\. (ok|FAILED)")
+_UNITTEST_RESULT = re.compile(r"(\w+) \(([\w.]+?)(?:\.\1)?\) \.\.\. (ok|FAIL|ERROR|skipped .*|expected failure)")
 _GO_RESULT = re.compile(r" *+--- (PASS|FAIL): (\S+) \(.*")
 _GO_PACKAGE = re.compile(r"(?:ok  |FAIL)\t(\S+).*")
 _CTEST_RESULT = re.compile(r" *+\d+/\d+ Test ++#\d+: (.+?) \.*+(?: ++|\*\*\*)(Passed|Failed|Timeout|Exception)\b.*")
@@ -232,6 +233,20 @@ def _parse_node_spec_output(lines: Iterable[str]) -> _TestResults:
             del groups[depth:]
         elif took and mark in "✔✖" and "#" not in took[0]:
             yield from _classify_node_result(groups, match[3][: took.start()], passed=mark == "✔")
+
+
+def parse_unittest_output(output: str) -> RunnerReport | NoReportReason:
+    """Read the test results from the output of `python -m unittest -v`, if each test has a plain line of its own."""
+    lines = list(filter(None, map(_UNITTEST_RESULT.fullmatch, _split_lines_dropping_long(output))))
+    if not lines or sum(map(int, re.findall(r"(?m)^Ran (\d{1,9}) tests? in ", output))) != len(lines):
+        return NoReportReason.MISSING
+    return _build_report(
+        (name, _TestStatus.BROKEN)
+        if case.endswith("._FailedTest")
+        else (f"{case}::{name}", _to_test_status(passed=result == "ok"))
+        for name, case, result in (each.groups() for each in lines)
+        if result in ("ok", "FAIL", "ERROR")
+    )
 
 
 def parse_cargo_test_output(output: str) -> RunnerReport | NoReportReason:

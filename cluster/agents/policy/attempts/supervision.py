@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from cluster.agents.policy.text import to_short_line
 from swoosh import budgets
+from swoosh.briefs import is_verification_outdated
 from swoosh.client.tasks import Ending, FullBoardSnapshot
 from swoosh.state import (
     Attempt,
@@ -151,6 +152,8 @@ def decide_attempt_action(
     task = snapshot.board.tasks[running.task]
     if lost := detect_lost_claim(task, running.number):
         return lost
+    if is_verification_outdated(task, snapshot.board.tasks):
+        return StopRunOrder(AttemptCause.STOPPED, "the brief or its work has changed, and is verified later")
     if stop := _decide_pause_or_budget_stop(
         snapshot, task, budgets.growth(task.so_far or Usage(), running.usage), now_ms
     ):

@@ -63,6 +63,7 @@ class KnownTestRunner(StrEnum):
     """Names a test runner that can report the results of individual tests."""
 
     PYTEST = "pytest"
+    UNITTEST = "unittest"
     NODE = "node"
     JEST = "jest"
     VITEST = "vitest"

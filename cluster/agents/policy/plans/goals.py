@@ -13,6 +13,8 @@ from typing import Any
 
 from cluster.agents.policy.text import format_count_with_noun, format_name_list, get_secret_scanner, to_one_line
 from swoosh import limits
+from swoosh.briefs import get_proposed_criteria
+from swoosh.client.task_index import get_task_index
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.hashing import compute_hex_digest
 from swoosh.state import PRIORITY_NORMAL, BoardTask, ProposedTask, TaskState
@@ -29,11 +31,13 @@ class NewGoal:
     """Holds a goal that a person has written, which an agent will break down into tasks.
 
     With ``auto_accept``, those tasks are added without a person's approval.
+    ``file`` is the brief that it was read from.
     """
 
     title: str
     text: str = ""
     auto_accept: bool = False
+    file: str | None = None
 
     @classmethod
     def from_text(cls, written: str, *, auto_accept: bool = False) -> NewGoal:
@@ -99,9 +103,26 @@ def get_pending_proposal(task: BoardTask) -> tuple[ProposedTask, ...]:
     return task.goal.proposal if task.goal and task.state == TaskState.DONE else ()
 
 
+def has_pending_plan(task: BoardTask) -> bool:
+    """Return whether the task is a goal whose plan awaits a person's verdict. The plan for a brief may have no task."""
+    return task.state == TaskState.DONE and bool(get_pending_proposal(task) or get_proposed_criteria(task))
+
+
+def may_accept_plan_unseen(task: BoardTask) -> bool:
+    """Return whether ``--yes`` accepts the task's pending plan. It does not if a brief's plan has a further hold."""
+    return has_pending_plan(task) and not (task.brief and len(task.holds or ()) > 1)
+
+
+def list_uncounted_tasks(tasks: Mapping[str, BoardTask]) -> list[BoardTask]:
+    """List the finished tasks that only hold or verify a brief. They are no work, so counts leave them out."""
+    names = get_task_index(tasks).list_tasks_in_states((TaskState.ACCEPTED, TaskState.DROPPED))
+    return [task for task in map(tasks.__getitem__, names) if task.is_verification or task.is_checklist_brief]
+
+
 def is_goal_with_accepted_plan(task: BoardTask) -> bool:
     """Return whether the task is a goal whose plan was accepted."""
-    return bool(task.goal and task.goal.added) and task.state == TaskState.ACCEPTED
+    is_planned = task.brief.is_accepted if task.brief else bool(task.goal and task.goal.added)
+    return is_planned and task.state == TaskState.ACCEPTED
 
 
 def map_goals_to_added_tasks(board: BoardSnapshot) -> dict[str, tuple[str, ...]]:
@@ -123,6 +144,8 @@ def describe_goal_status(name: str, task: BoardTask) -> str:
     assert task.goal
     if task.removed:
         return f"The goal {name} has ended, and was removed after the retention period; reword it to plan it again."
+    if is_goal_with_accepted_plan(task) and task.brief and (task.brief.revision > 1 or task.brief.verification):
+        return f"The next plan for {name} is accepted."
     if is_goal_with_accepted_plan(task):
         return f"The plan for {name} is accepted, and has added {format_count_with_noun(len(task.goal.added), 'task')}."
     if task.is_finished:

@@ -21,6 +21,8 @@ def format_proposed_tasks(tasks: Sequence[ProposedTask], *, runs_commands: bool 
 
     ``runs_commands`` says that the approval which the user is offered, or has given, includes the acceptance commands.
     """
+    if not tasks:
+        return "The plan has no task."
     listed = (
         "\n".join(_format_task_entry(number, task, runs_commands=runs_commands)) for number, task in enumerate(tasks, 1)
     )

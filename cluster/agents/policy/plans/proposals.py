@@ -21,6 +21,7 @@ from cluster.agents.policy.scheduling.routing import PresentWorkerPools
 from cluster.agents.policy.text import format_name_list, to_one_line, to_short_line
 from swoosh import limits, text
 from swoosh.board_council import ROLE_LABEL_PREFIX, BoardCouncil, build_role_label
+from swoosh.briefs import VERIFIER_LABEL
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.merkle import MerkleMap
 from swoosh.regions.board.adding import describe_new_task_problems
@@ -48,6 +49,10 @@ _PROPOSAL_BYTES_MAX = limits.BODY_BYTES_MAX * 3 // 4
 
 They are sent in one request, which also needs room for its envelope and the report of the attempt.
 """
+
+
+class InvalidAgentFile(Exception):
+    """Reports the errors in a plan or a verification that an agent has written. Each argument is one error."""
 
 
 class ParsedProposal(NamedTuple):
@@ -84,9 +89,16 @@ def parse_agent_proposal(
     If other projects may work on the same repository, the tasks' ids are qualified by ``project``.
     """
     try:
-        items = _parse_task_list(data)
+        items = parse_plan_object(data)["tasks"]
     except ValueError as error:
         return ParsedProposal((), [str(error)])
+    return parse_proposed_tasks(items, board, label_sets, project)
+
+
+def parse_proposed_tasks(
+    items: Sequence[object], board: BoardSnapshot, label_sets: Sequence[Collection[str]], project: str
+) -> ParsedProposal:
+    """Convert and validate the JSON ``items`` of a plan's list of tasks."""
     written, misshapen = [], []
     for number, item in enumerate(items, 1):
         try:
@@ -107,20 +119,27 @@ def parse_agent_proposal(
     return ParsedProposal(tasks, [*find_proposal_errors(tasks, board), *own_faults])
 
 
-def _parse_task_list(data: bytes | None) -> list[Any]:
+def parse_json_file(data: bytes | None, name: str, what: str) -> Any:
+    """Parse the file ``name``, into which an agent was to write ``what``. Raise ValueError if that is impossible."""
     if data is None:
         raise ValueError(
-            f"there is no file {PROPOSAL_JSON_FILE}; write the plan into it, since a plan in your answer is not read"
+            f"there is no file {name}; write the {what} into it, since a {what} in your answer is not read"
         )
     if len(data) > PROPOSAL_FILE_BYTES_MAX:
-        raise ValueError(f"{PROPOSAL_JSON_FILE} has more than {PROPOSAL_FILE_BYTES_MAX:,} bytes; shorten the texts")
+        raise ValueError(f"{name} has more than {PROPOSAL_FILE_BYTES_MAX:,} bytes; shorten the texts")
     try:
-        found = text.parse_json(text.decode_text_file(data))
+        return text.parse_json(text.decode_text_file(data))
     except ValueError as error:
-        raise ValueError(f"{PROPOSAL_JSON_FILE} cannot be read: {error}") from None
-    match found:
-        case {"tasks": list(items)} | list(items):
-            return items
+        raise ValueError(f"{name} cannot be read: {error}") from None
+
+
+def parse_plan_object(data: bytes | None) -> dict[str, Any]:
+    """Parse an agent's plan file into an object that has a list of ``tasks``. Raise ValueError if it has none."""
+    match parse_json_file(data, PROPOSAL_JSON_FILE, "plan"):
+        case list(items):
+            return {"tasks": items}
+        case {"tasks": list()} as plan:
+            return dict(plan)
         case _:
             raise ValueError(f'{PROPOSAL_JSON_FILE} must have one object with a list of tasks: {{"tasks": [...]}}')
 
@@ -188,11 +207,15 @@ def format_proposal_json(tasks: Iterable[ProposedTask]) -> str:
 def list_pool_label_sets(snapshot: FullBoardSnapshot, now_ms: int) -> list[tuple[str, ...]]:
     """List the labels of each worker pool that is currently present.
 
-    Leave out labels that name council roles, and pools without labels.
+    Leave out labels that name council roles or verifiers, and pools without labels.
     """
     pools = PresentWorkerPools.from_announced_pools(snapshot.pools, now_ms).pools
     return sorted(
-        {tuple(each for each in pool.labels if not each.startswith(ROLE_LABEL_PREFIX)) for pool in pools} - {()}
+        {
+            tuple(each for each in pool.labels if not each.startswith((ROLE_LABEL_PREFIX, VERIFIER_LABEL)))
+            for pool in pools
+        }
+        - {()}
     )
 
 
@@ -230,7 +253,7 @@ def find_proposal_errors(tasks: Sequence[ProposedTask], board: BoardSnapshot) ->
     found += describe_new_task_problems(
         Tasks(entries=MerkleMap[BoardTask]().update(named.items())), list(after.items())
     )
-    return [to_short_line(fault, 400) for fault in (*found, *_find_size_errors(tasks))]
+    return [to_short_line(fault, 400) for fault in (*found, *find_size_errors(tasks))]
 
 
 def _find_task_errors(task: ProposedTask) -> Iterator[str]:
@@ -248,17 +271,18 @@ def _find_task_errors(task: ProposedTask) -> Iterator[str]:
         yield "it seems to contain a secret, and the log would keep it for good; say where to find it instead"
 
 
-def _find_size_errors(tasks: Sequence[ProposedTask]) -> Iterator[str]:
-    """Yield an error for each request size limit that the proposed ``tasks`` exceed.
+def find_size_errors(tasks: Sequence[ProposedTask], more_values: int = 0, more_bytes: int = 0) -> Iterator[str]:
+    """Yield an error for each request size limit that the proposed ``tasks`` exceed, with what else is sent.
 
     Count JSON values as a node does. Each task, each field and each list item counts, but an empty list does not.
     """
     lists = [each for task in tasks for each in (task.after, task.labels, task.files) if each]
     commands = sum(bool(task.acceptance) for task in tasks)
-    if (more := 5 * len(tasks) + commands + len(lists) + sum(map(len, lists)) - _PROPOSAL_JSON_VALUES_MAX) > 0:
+    values = 5 * len(tasks) + commands + len(lists) + sum(map(len, lists)) + more_values
+    if (more := values - _PROPOSAL_JSON_VALUES_MAX) > 0:
         yield (
             f"the plan is too large by {more:,} files or dependencies; name folders instead of their files, and leave "
             "out dependencies that follow from others"
         )
-    if (size := len(msgspec.json.encode(tasks))) > _PROPOSAL_BYTES_MAX:
+    if (size := len(msgspec.json.encode(tasks)) + more_bytes) > _PROPOSAL_BYTES_MAX:
         yield f"the plan has {size:,} bytes, and may have {_PROPOSAL_BYTES_MAX:,}; shorten the texts"

@@ -20,6 +20,10 @@ _TASK_ID_IN_REASON_PATTERN = re.compile(r"^task ([a-z0-9-]+) (?:is|was|awaits) |
 _LISTED_TASKS_MAX = 5
 _VERB_BY_TRANSITION = {
     "TASKS_ADDED": "added",
+    "BRIEF_ADDED": "added the brief",
+    "BRIEF_REVISED": "revised the brief",
+    "BRIEF_PLANNED": "proposed a plan for",
+    "BRIEF_VERIFIED": "gave its verdicts in",
     "TASK_EDITED": "edited",
     "TASKS_REVISED": "revised",
     "TASK_CLAIMED": "claimed",

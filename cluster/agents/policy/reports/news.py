@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from cluster.agents.policy.plans.goals import describe_goal_status
+from cluster.agents.policy.status.briefs import derive_brief_status
 from cluster.agents.policy.status.task_status import (
     AgentAwaitingAnswer,
     AgentWorking,
@@ -35,13 +36,16 @@ from cluster.agents.policy.status.task_wording import (
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_count_with_noun, to_one_line, to_short_line
 from swoosh.client.task_index import find_changed_tasks
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.state import TaskState
+from swoosh.state import CriterionVerdict, TaskState
 
 
-def describe_board_changes(before: BoardSnapshot, after: BoardSnapshot, agents: Collection[str] = ()) -> Iterator[str]:
+def describe_board_changes(
+    before: BoardSnapshot, after: BoardSnapshot, agents: Collection[str] = (), *, only_milestones: bool = False
+) -> Iterator[str]:
     """Yield one sentence for each task that is new, has changed its state, asks a question, or has a problem in review.
 
-    Leave out the events that the named ``agents`` print themselves: claiming, submitting or giving back a task.
+    Leave out the events that the named ``agents`` print themselves: claiming, submitting or giving back a task. With
+    ``only_milestones``, also leave out new tasks and the steps from an approval to the merge.
     """
     changed = {name: task for name, task in find_changed_tasks(before.tasks, after.tasks).items() if not task.removed}
     new = sum(name not in before.tasks for name in changed)
@@ -49,10 +53,32 @@ def describe_board_changes(before: BoardSnapshot, after: BoardSnapshot, agents: 
         yield f"{new} new tasks"
     for name, task in changed.items():
         is_new = name not in before.tasks
+        if task.brief or task.is_verification:
+            yield from _describe_new_verification(name, before, after)
+            if (
+                task.state == TaskState.OPEN
+                or task.is_checklist_brief
+                or (task.is_verification and task.state == TaskState.ACCEPTED)
+            ):
+                continue
+        if only_milestones and (
+            is_new or isinstance(derive_task_status(name, after), ApprovedByCouncil | QueuedForMerge)
+        ):
+            continue
         if is_new and new <= LISTED_NEW_TASKS_MAX:
             yield f"new task {name}: {to_one_line(task.title)}"
         if task.state != TaskState.OPEN if is_new else _is_change_worth_reporting(name, before, after, agents):
             yield describe_task_progress(name, after)
+
+
+def _describe_new_verification(name: str, before: BoardSnapshot, after: BoardSnapshot) -> Iterator[str]:
+    task, old = after.tasks[name], before.tasks.get(name)
+    if task.is_verification and task.part_of and task.state == TaskState.ACCEPTED and old and not old.is_finished:
+        status = derive_brief_status(task.part_of, after)
+        yield f"{status.headline}, says {to_one_line(task.agent)}."
+        for each in status.criteria:
+            if each.verdict is CriterionVerdict.UNMET:
+                yield to_one_line(f"Unmet: {each.text.rstrip('.')}. {each.evidence}")
 
 
 def _is_change_worth_reporting(name: str, before: BoardSnapshot, after: BoardSnapshot, agents: Collection[str]) -> bool:

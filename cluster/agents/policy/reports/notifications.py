@@ -13,6 +13,7 @@ from itertools import chain
 from typing import NamedTuple
 from urllib.parse import quote
 
+from cluster.agents.policy.status.briefs import BriefStatus
 from cluster.agents.policy.text import to_one_line, to_short_line
 from cluster.agents.policy.views.needs import build_all_done_notice, collect_needs_with_pauses
 from cluster.agents.policy.views.slices import Sliced
@@ -80,7 +81,9 @@ def collect_notification_events(source: BoardViewInputs) -> Sliced[list[Notifica
     return events
 
 
-def prepend_run_ended_event(events: Sequence[NotificationEvent], now_ms: int) -> Sequence[NotificationEvent]:
+def prepend_run_ended_event(
+    events: Sequence[NotificationEvent], now_ms: int, briefs: Sequence[BriefStatus] = ()
+) -> Sequence[NotificationEvent]:
     """Prepend an event which says that ``--until-done`` has ended the run.
 
     Add nothing if an event already says that all work is done.
@@ -88,7 +91,7 @@ def prepend_run_ended_event(events: Sequence[NotificationEvent], now_ms: int) ->
     if any(each.tone is NotificationTone.SUCCESS for each in events):
         return events
     text = "The agents can do no more without you, so swoosh up has ended. Type swoosh report to see what is left."
-    return [NotificationEvent(f"ended:{now_ms}", "Ended", text), *events]
+    return [NotificationEvent(f"ended:{now_ms}", "Ended", f"{briefs[0].headline}. {text}" if briefs else text), *events]
 
 
 def prepend_run_failed_event(events: Sequence[NotificationEvent], error: str, day: str) -> Sequence[NotificationEvent]:

@@ -6,6 +6,7 @@ Both the live summary and `swoosh report` show it.
 from __future__ import annotations
 
 import shlex
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from enum import StrEnum
 from itertools import pairwise
@@ -15,8 +16,9 @@ import msgspec
 from cluster.agents.policy.attempts.permissions import format_denied_command_warnings
 from cluster.agents.policy.merging.problems import ONE_TIME_PROBLEMS, MergerProblem
 from cluster.agents.policy.notices import NoticeKind, UserNotice
-from cluster.agents.policy.plans.goals import map_goals_to_added_tasks
+from cluster.agents.policy.plans.goals import list_uncounted_tasks, map_goals_to_added_tasks
 from cluster.agents.policy.scheduling.routing import PresentWorkerPools, build_local_worker_pool
+from cluster.agents.policy.status.briefs import BriefStatus, format_criteria, list_brief_statuses
 from cluster.agents.policy.status.result import UntakenWorkSummary, WorkMissingFromUserBranch, summarize_untaken_work
 from cluster.agents.policy.status.task_status import (
     ApprovedByCouncil,
@@ -219,6 +221,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
         target_outdated: That command would bring back commits that the user has removed from their branch.
         start_first: This command lets the agents go on, if the cluster is not running.
         council: It describes the life of the project, if a council works on its board.
+        briefs: They say how far the council's newest brief is met, and any earlier one that has not ended.
         has_check: The project has a check.
         check_suggestion: These options of `swoosh up` choose a test command that the project's files name.
     """
@@ -248,6 +251,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     start_first: str | None
     log: str
     council: CouncilReport | None = None
+    briefs: tuple[BriefStatus, ...] = ()
     has_check: bool = True
     check_suggestion: str | None = None
 
@@ -307,6 +311,7 @@ def build_run_report(
         start_first=None if cluster_answers or not source.has_ended else record.restart_command,
         log=log,
         council=_build_council_report(source),
+        briefs=list_brief_statuses(record.board),
         has_check=bool(record.rules.check),
         check_suggestion=record.check_suggestion,
     )
@@ -362,7 +367,8 @@ def _summarize_merged_task(name: str, board: BoardSnapshot) -> MergedTaskSummary
 
 def count_tasks_by_state(tasks: Mapping[str, BoardTask]) -> dict[str, int]:
     """Count the tasks in each state. Leave out states without a task."""
-    counts = count_board_tasks(tasks).counts
+    counts = Counter(count_board_tasks(tasks).counts)
+    counts.subtract(each.state for each in list_uncounted_tasks(tasks))
     return {state.value: counts[state] for state in TaskState if counts.get(state)}
 
 
@@ -451,6 +457,8 @@ def format_run_report(report: RunReport, columns: int | None = None) -> Iterator
         format_read_first_section,
     )
 
+    for brief in report.briefs:
+        yield from (f"{brief.headline}: {brief.title}", " ".join(brief.notes), *format_criteria(brief.criteria), "")
     age = f" This is the board as it was {duration_text(report.age_ms)} ago." if report.age_ms >= 1_000 else ""
     untested = describe_untested_work(report.result, has_check=report.has_check)
     yield " ".join(filter(None, (f"{report.project}: {_describe_run_state(report)}", untested))) + age
@@ -562,6 +570,8 @@ def _describe_run_state(report: RunReport) -> str:
             return "`swoosh up` is running."
         case RunState.STOPPED:
             return "`swoosh up` was stopped."
+        case RunState.DONE if report.finished and any(each.is_unmet for each in report.briefs):
+            return "all tasks are finished, but the brief is not met."
         case RunState.DONE if report.finished and report.needs_you:
             return "all tasks are finished, but something needs you."
         case RunState.DONE:

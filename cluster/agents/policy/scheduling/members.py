@@ -6,15 +6,19 @@ getting more reviews than it needs. Each member can tell from the board whose tu
 
 from __future__ import annotations
 
+import re
+
 from cluster.agents.policy.scheduling.routing import PresentWorkerPools, build_local_worker_pool
 from swoosh.board_council import BoardCouncil, CouncilSeat, SeatAttendance, build_role_label
+from swoosh.briefs import VERIFIER_LABEL, find_verified_brief, get_brief
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.state import AttemptRole, BoardTask
+from swoosh.state import AttemptRole, BoardTask, TaskState
 
 REVIEW_TURN_TIMEOUT_MS = 30 * 60_000
 """After a submission has waited this many milliseconds, any council member may review it, regardless of whose turn
 it is.
 """
+_TESTER_PATTERN = re.compile(r"(?i)(?<![a-z])(?:test|qa|quality)")
 
 
 def add_council_members_to_workers(board: BoardSnapshot, workers: PresentWorkerPools) -> PresentWorkerPools:
@@ -60,7 +64,43 @@ def may_member_claim_task(board: BoardSnapshot, principal: str, name: str) -> bo
         council.phase != "IDLE" and council.is_ingested and council.has_passed_trial_run(board.rules)
     ):
         return False
+    if task.is_verification:
+        verifier = _choose_verifier(council)
+        return (
+            verifier is not None and verifier.principal == principal and not _explain_impossible(board, council, name)
+        )
     return any(seat.principal == principal for seat in council.list_preferred_workers(task))
+
+
+def _choose_verifier(council: BoardCouncil) -> CouncilSeat | None:
+    """Choose among the members that can verify now: the tester, else another member, else the planner."""
+    able = (
+        each
+        for each in council.members
+        if VERIFIER_LABEL in each.labels and each.attendance is SeatAttendance.AVAILABLE
+    )
+    return min(
+        able, key=lambda seat: (seat.role == council.brief_owner, not _TESTER_PATTERN.search(seat.role)), default=None
+    )
+
+
+def find_impossible_verifications(board: BoardSnapshot) -> dict[str, str]:
+    """Map each verification that is due, but that no member will do, to the reason. The council's driver drops it."""
+    if not (council := board.council):
+        return {}
+    due = (name for name in board.ready if board.tasks[name].is_verification)
+    return {name: reason for name in due if (reason := _explain_impossible(board, council, name))}
+
+
+def _explain_impossible(board: BoardSnapshot, council: BoardCouncil, name: str) -> str | None:
+    goal = find_verified_brief(name, board.tasks)
+    if goal is None or goal.state == TaskState.DROPPED or not get_brief(goal).criteria:
+        return "the brief was dropped, or has no criteria"
+    # A member that has announced nothing, not even the label of its role, may just be starting.
+    is_known = council.is_elected and all(seat.labels for seat in council.members if seat.is_required)
+    if is_known and not any(VERIFIER_LABEL in seat.labels for seat in council.members):
+        return f"no member can verify; a plain command opts in with --label {VERIFIER_LABEL}"
+    return None
 
 
 def is_members_turn_to_review(board: BoardSnapshot, principal: str, name: str) -> bool:

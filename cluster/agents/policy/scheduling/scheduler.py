@@ -260,6 +260,8 @@ def is_automatic_work_exhausted(board: BoardSnapshot, workers: PresentWorkerPool
             return council.is_quarantined or not board.in_state(TaskState.CLAIMED)
         if council.phase != "PLAN" or council.list_work_missing_from_cycle_submission(board.tasks):
             return False
+        if members.find_impossible_verifications(board):
+            return False
     return not _has_work_under_way(board) and not list_claimable_tasks(board, workers)
 
 

@@ -22,6 +22,7 @@ from cluster.agents.policy.tasks.unmerged_dependencies import (
 )
 from swoosh import budgets
 from swoosh.board_council import BoardCouncil, ClaimObstacle, CouncilSeat
+from swoosh.briefs import get_proposed_criteria
 from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
 from swoosh.council_waits import find_seat_required_by_task, requires_unfilled_role
 from swoosh.removed_tasks import describe_removed_task
@@ -301,7 +302,7 @@ def derive_task_status(
         case TaskState.OPEN:
             return _derive_open_status(name, board, workers)
         case TaskState.CLAIMED | TaskState.STUCK:
-            return derive_awaiting_input_status(task) or AgentWorking(bool(task.goal))
+            return derive_awaiting_input_status(task) or AgentWorking(bool(task.goal) and not task.is_verification)
         case TaskState.DONE:
             return _derive_submitted_status(task, board.rules, board.council)
         case TaskState.ACCEPTED:
@@ -392,7 +393,7 @@ def _derive_open_status(name: str, board: BoardSnapshot, workers: PresentWorkerP
 def _derive_submitted_status(
     task: BoardTask, rules: TaskRules, council: BoardCouncil | None
 ) -> PlanProposed | InReview | ApprovedByCouncil:
-    if task.goal and task.goal.proposal:
+    if task.goal and (task.goal.proposal or get_proposed_criteria(task)):
         return PlanProposed(task.goal.proposal)
     if council and council.is_submission_approved(task, rules):
         return ApprovedByCouncil()
@@ -423,7 +424,7 @@ def _derive_accepted_status(name: str, board: BoardSnapshot, running: RunningChe
     if both exist, the merger that started the check has ended.
     """
     task = board.tasks[name]
-    if task.goal and task.goal.added:
+    if task.goal and (task.goal.added or (task.brief and task.brief.is_accepted)):
         return GoalPlanned(task.goal.added)
     if task.pull_request and task.is_delivered:
         if not get_pull_request_dependencies(task):

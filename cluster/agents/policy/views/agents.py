@@ -20,6 +20,7 @@ from cluster.agents.policy.text import format_count_with_noun, to_short_line
 from cluster.agents.policy.views.cards import Badge, ColourTone, TaskLink, build_task_link
 from cluster.agents.policy.views.source import AgentActivity, BoardViewInputs, LocalAgent
 from cluster.agents.policy.views.wording import to_sentence_case
+from swoosh.board_council import BoardCouncil
 from swoosh.state import AttemptRole, BoardTask, TaskState, UsageTotal
 
 _BADGE_BY_ACTIVITY = {
@@ -56,7 +57,7 @@ class AgentListRow(msgspec.Struct, frozen=True, kw_only=True):
 def build_agent_rows(source: BoardViewInputs, limit: int) -> tuple[list[AgentListRow], int]:
     """Return the web page's rows for the first ``limit`` agents, sorted by name, and the total number of rows.
 
-    An agent that has claimed several tasks gets one row for each task.
+    An agent that has claimed several tasks gets one row for each task. A council has one row for each member.
     """
     claims, local = source.get_tasks_in_state(TaskState.CLAIMED), {agent.name: agent for agent in source.agents}
     claimants = {task.agent for task in claims.values()}
@@ -65,7 +66,30 @@ def build_agent_rows(source: BoardViewInputs, limit: int) -> tuple[list[AgentLis
     total = len(rows) + len(claims)
     first = sorted(claims.items(), key=lambda claim: _get_natural_sort_key(claim[1].agent))[:limit]
     rows[:0] = [_build_row_for_agent_with_claim(name, task, local.get(task.agent), source) for name, task in first]
+    if source.board.council:
+        rows = list(_join_rows_of_members(rows, source.board.council))
+        total = len(rows)
     return sorted(rows, key=lambda row: _get_natural_sort_key(row.name))[:limit], total
+
+
+def _join_rows_of_members(rows: Iterable[AgentListRow], council: BoardCouncil) -> Iterator[AgentListRow]:
+    """Yield one row for all workers and reviewers of a member. It shows the one that matters most to a person."""
+    members, groups = {seat.agent for seat in council.seats}, dict[str, list[AgentListRow]]()
+    for row in rows:
+        member = re.sub(r"(?:-review)?-\d+$", "", row.name)
+        groups.setdefault(member if member in members and row.name not in members else row.name, []).append(row)
+    for name, own in groups.items():
+        first, *others = sorted(
+            own,
+            key=lambda row: (
+                row.activity is not AgentActivity.WAITING,
+                not row.task,
+                row.activity is AgentActivity.IDLE,
+            ),
+        )
+        also = ", ".join(row.task.id for row in others if row.task)
+        detail = to_short_line("; ".join(filter(None, (also and f"also on {also}", first.detail)))) or None
+        yield msgspec.structs.replace(first, name=name, detail=detail)
 
 
 def _get_natural_sort_key(name: str) -> tuple[str, int, str]:

@@ -15,6 +15,7 @@ from itertools import islice
 import msgspec
 
 from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.briefs import BriefStatus, list_brief_statuses
 from cluster.agents.policy.status.usage import BudgetUse, UsageSummary
 from cluster.agents.policy.views.agents import AgentListRow, build_agent_rows
 from cluster.agents.policy.views.cards import PageActionName, TaskCard, build_task_card
@@ -106,6 +107,7 @@ class BoardPageView(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         council: It describes the life of the project, if a council works on its board.
+        briefs: They say how far the council's briefs are met.
         needs: It holds the first of the ``needs_total`` needs.
         all_done: It is set if there are tasks and all are finished.
         agents: It holds the first of the ``agents_total`` agents.
@@ -116,6 +118,7 @@ class BoardPageView(msgspec.Struct, frozen=True, kw_only=True):
     project: str
     now_ms: int
     council: CouncilView | None
+    briefs: tuple[BriefStatus, ...]
     needs: list[NeedForPerson]
     needs_total: int
     all_done: NeedForPerson | None
@@ -154,6 +157,7 @@ def build_board_view(source: BoardViewInputs, selection: BoardCardFilter) -> Sli
         project=source.project,
         now_ms=source.now_ms,
         council=build_council_view(source),
+        briefs=list_brief_statuses(board),
         needs=needs.list_most_urgent_needs(selection.more.get(NEEDS_LIMIT_KEY, selection.limit)),
         needs_total=len(needs),
         all_done=build_all_done_notice(source),

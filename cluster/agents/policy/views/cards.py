@@ -198,7 +198,7 @@ def _build_extra_badges(name: str, source: BoardViewInputs) -> Iterator[Badge]:
             ColourTone.DANGER if reasons[0].serious else ColourTone.NEUTRAL,
         )
     if task.goal:
-        yield Badge("Goal", ColourTone.ACTIVE)
+        yield Badge("Verification" if task.is_verification else "Brief" if task.brief else "Goal", ColourTone.ACTIVE)
     if task.added_by:
         yield Badge(to_short_line(f"Added by {source.get_principal_name(task.added_by)}", _BADGE_CHARS_MAX))
     if task.is_finished or isinstance(found, PlanProposed):

@@ -11,6 +11,13 @@ from graphlib import CycleError
 import msgspec
 
 from cluster.agents.policy.plans import proposals
+from cluster.agents.policy.plans.goals import has_pending_plan
+from cluster.agents.policy.status.briefs import (
+    BriefStatus,
+    ProposedBriefPlan,
+    derive_brief_status,
+    describe_proposed_brief_plan,
+)
 from cluster.agents.policy.views.cards import Badge, TaskLink, build_priority_badge, build_task_link
 from cluster.agents.policy.views.graph import DependencyEdge, compute_graph_positions
 from cluster.agents.policy.views.highlight import replace_hidden_characters
@@ -83,25 +90,31 @@ class GoalView(msgspec.Struct, frozen=True):
     """Describes a goal for the web page.
 
     ``proposal`` holds the latest proposed tasks until they are accepted. ``added`` lists the tasks that the goal has
-    added to the board.
+    added to the board. For a council's brief, ``proposed_criteria`` go with the proposal, and ``brief`` has the
+    accepted ones with their verdicts.
     """
 
     auto_accept: bool
     proposal: ProposalView | None
     added: list[TaskLink]
+    proposed_criteria: ProposedBriefPlan | None = None
+    brief: BriefStatus | None = None
 
 
 def build_goal_view(name: str, task: BoardTask, source: BoardViewInputs) -> Sliced[GoalView | None]:
-    """Build the view of a goal. Return None if the task is not a goal."""
-    if not task.goal:
+    """Build the view of a goal. Return None if the task has no plan."""
+    if not task.goal or task.is_verification or task.is_checklist_brief:
         return None
     proposal = None
     if task.goal.proposal:
         proposal = yield from build_proposal_view(
             task.goal.proposal, source.board if task.state == TaskState.DONE else None
         )
+    elif has_pending_plan(task):
+        proposal = ProposalView([], None, [])
+    brief = derive_brief_status(name, source.board) if task.brief and task.brief.accepted_revision else None
     added = [build_task_link(other, source) for other, each in source.board.tasks.items() if each.part_of == name]
-    return GoalView(task.goal.auto_accept, proposal, added)
+    return GoalView(task.goal.auto_accept, proposal, added, describe_proposed_brief_plan(task), brief)
 
 
 def build_proposal_view(tasks: Sequence[ProposedTask], board: BoardSnapshot | None) -> Sliced[ProposalView]:

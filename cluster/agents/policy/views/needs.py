@@ -22,11 +22,12 @@ from cluster.agents.policy import notices
 from cluster.agents.policy.merging import problems
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.notices import NOTICE_GRACE_PERIOD_MS
-from cluster.agents.policy.plans.goals import format_plan_review_command, map_goals_to_added_tasks
+from cluster.agents.policy.plans.goals import format_plan_review_command, list_uncounted_tasks, map_goals_to_added_tasks
 from cluster.agents.policy.scheduling import members
 from cluster.agents.policy.scheduling.outages import detect_lasting_outage
 from cluster.agents.policy.scheduling.routing import format_start_worker_command
 from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.briefs import list_brief_statuses
 from cluster.agents.policy.status.task_status import (
     AgentAwaitingAnswer,
     AwaitingForgeMerge,
@@ -208,9 +209,16 @@ def build_all_done_notice(source: BoardViewInputs) -> NeedForPerson | None:
     last_ms = max(task.since_ms for task in board.tasks.values())
     counts = {state: board.count_in(state) for state in (TaskState.MERGED, TaskState.ACCEPTED, TaskState.DROPPED)}
     counts[TaskState.ACCEPTED] -= len(map_goals_to_added_tasks(board))
+    for each in list_uncounted_tasks(board.tasks):
+        counts[TaskState(each.state)] -= 1
     numbers = (*counts.items(), ("removed after the retention period", board.totals.removed))
     summary = ", ".join(f"{count:,} {state.lower()}" for state, count in numbers if count)
     kind = NeedKind("all_done", "All done", "check-circle", ColourTone.SUCCESS)
+    for brief in list_brief_statuses(board):
+        if brief.is_unmet:
+            kind = NeedKind("all_done", "Not met", "alert", ColourTone.WARNING)
+        sentence = " ".join((*brief.notes, f"All tasks are finished: {summary or 'none was needed'}."))
+        return _build_need(kind, last_ms, brief.headline, sentence, since_ms=last_ms)
     return _build_need(kind, last_ms, "All tasks are finished", f"{summary}.", since_ms=last_ms)
 
 

@@ -96,9 +96,9 @@ def test_a_stored_report_knows_the_cycle():
     ]
 
 
-def test_a_member_of_this_process_is_listed_by_its_agents_only():
+def test_a_member_of_this_process_is_listed_once():
     story = story_with("api build")
     names = {principal: name for name, principal in story.solo.principals.items()}
     agents = [LocalAgent(name, AgentActivity.IDLE, 0) for name in ("bob-1", "bob-review-1")]
     rows, total = build_agent_rows(replace(story.source, agents=agents, names=names), 10)
-    assert ([row.name for row in rows], total) == (["alice", "bob-1", "bob-review-1", "carol"], 4)
+    assert ([row.name for row in rows], total) == (["alice", "bob", "carol"], 3)

@@ -1,0 +1,21 @@
+"""Decides which brief a file belongs to, and which edits of a brief are a revision."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+
+from swoosh.state import BoardTask
+
+_TICK_PATTERN = re.compile(r"(?m)^([> \t]*(?:[-+*]|\d+[.)])[ \t]+)\[[xX]\]")
+
+
+def find_brief_from_file(file: str, tasks: Mapping[str, BoardTask]) -> str | None:
+    """Return the id of the newest brief that was read from ``file``."""
+    names = (name for name, task in tasks.items() if task.brief and task.brief.file == file)
+    return max(names, key=lambda name: tasks[name].number, default=None)
+
+
+def has_same_words(before: str, now: str) -> bool:
+    """Return whether two texts of a brief differ only in ticked checkboxes and white space, which is no revision."""
+    return _TICK_PATTERN.sub(r"\1[ ]", before).split() == _TICK_PATTERN.sub(r"\1[ ]", now).split()

@@ -1,0 +1,221 @@
+"""Says how far each brief of a council is met. The report, the page and notifications all begin with this."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from enum import StrEnum
+
+import msgspec
+
+from cluster.agents.policy.text import format_as_quotation, format_count_with_noun, to_one_line, to_short_line
+from swoosh import briefs
+from swoosh.client.tasks import BoardSnapshot
+from swoosh.state import BoardTask, CriterionVerdict, TaskState
+
+_COMMIT_DIGITS = 7
+_MISSED = "The verifier proposes this criterion, which the plan has missed."
+
+
+class BriefStage(StrEnum):
+    """Says what a council does with a brief now."""
+
+    PLANNING = "planning"
+    NEEDS_PERSON = "needs_person"
+    WORKING = "working"
+    VERIFYING = "verifying"
+    ENDED = "ended"
+
+
+class CriterionStatus(msgspec.Struct, frozen=True):
+    """Describes a criterion with its tasks, and with its latest verdict and evidence if it was verified."""
+
+    id: str
+    text: str
+    quote: str
+    tasks: tuple[str, ...]
+    verdict: CriterionVerdict | None = None
+    evidence: str | None = None
+
+
+class BriefStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """Describes the brief that is the goal ``task``.
+
+    ``headline`` is the answer, such as "9 of 11 criteria met at 3f2a1c9", and ``notes`` are sentences that qualify it.
+    ``commit`` is the one that was verified last.
+    """
+
+    task: str
+    title: str
+    revision: int
+    stage: BriefStage
+    headline: str
+    notes: tuple[str, ...]
+    commit: str | None
+    is_unmet: bool
+    criteria: tuple[CriterionStatus, ...]
+
+    @property
+    def summary(self) -> str:
+        """This is the headline with its notes, as one paragraph."""
+        return " ".join((f"{self.headline}.", *self.notes))
+
+
+class ProposedBriefPlan(msgspec.Struct, frozen=True):
+    """Holds what a person accepts with the tasks of a brief's plan.
+
+    ``brief`` is the text of an outsider's brief, which nobody may have seen yet.
+    """
+
+    revision: int
+    brief: str | None
+    criteria: tuple[CriterionStatus, ...]
+    notes: tuple[str, ...]
+
+
+def list_brief_statuses(board: BoardSnapshot) -> tuple[BriefStatus, ...]:
+    """Describe the newest planned brief of a council, and the earlier ones that have not ended."""
+    names = board.in_state(*(each for each in TaskState if each != TaskState.MERGED)) if board.council else []
+    goals = {name: task for name in names if (task := board.tasks[name]).brief and not task.is_checklist_brief}
+    newest_first = sorted(goals, key=lambda name: -goals[name].number)
+    earlier = (name for name in newest_first[1:] if not briefs.has_brief_ended(goals[name], board.tasks))
+    return tuple(derive_brief_status(name, board) for name in (*newest_first[:1], *earlier))
+
+
+def derive_brief_status(name: str, board: BoardSnapshot) -> BriefStatus:
+    """Describe the planned brief ``name``. The ``board`` must be whole, and no excerpt."""
+    goal = board.tasks[name]
+    brief, stage = briefs.get_brief(goal), _derive_stage(goal, board)
+    verification, results, criteria = brief.verification, brief.results, []
+    for each in brief.criteria:
+        status = CriterionStatus(each.id, each.text, each.quote, tuple(filter(board.tasks.__contains__, each.tasks)))
+        if result := results.get(each.id):
+            status = msgspec.structs.replace(status, verdict=CriterionVerdict(result.verdict), evidence=result.evidence)
+        criteria.append(status)
+    headline, missed = (
+        "Not verified" + " yet" * (stage is not BriefStage.ENDED),
+        verification.missed if verification else (),
+    )
+    criteria += [
+        CriterionStatus(each.id, each.text, each.quote, (), CriterionVerdict.UNMET, _MISSED) for each in missed
+    ]
+    counts = Counter(each.verdict for each in criteria)
+    if verification and criteria:
+        total = f"{len(criteria)} {'criterion' if len(criteria) == 1 else 'criteria'}"
+        headline = f"{counts[CriterionVerdict.MET]} of {total} met at {verification.commit[:_COMMIT_DIGITS]}"
+    return BriefStatus(
+        task=name,
+        title=to_short_line(goal.title),
+        revision=brief.revision,
+        stage=stage,
+        headline=headline,
+        notes=(*_qualify_verification(goal, board, counts), *_describe_stage(stage, goal, board)),
+        commit=verification.commit if verification else None,
+        is_unmet=bool(counts[CriterionVerdict.UNMET]),
+        criteria=tuple(criteria),
+    )
+
+
+def _derive_stage(goal: BoardTask, board: BoardSnapshot) -> BriefStage:
+    if briefs.has_brief_ended(goal, board.tasks):
+        return BriefStage.ENDED
+    if not goal.is_finished:
+        return BriefStage.PLANNING if goal.state in (TaskState.OPEN, TaskState.CLAIMED) else BriefStage.NEEDS_PERSON
+    if not all(board.tasks[each].is_finished for each in briefs.list_added_tasks(goal)):
+        return BriefStage.WORKING
+    verifier = briefs.get_brief(goal).verification_task
+    return (
+        BriefStage.NEEDS_PERSON if verifier and board.tasks[verifier].state == TaskState.STUCK else BriefStage.VERIFYING
+    )
+
+
+def _qualify_verification(
+    goal: BoardTask, board: BoardSnapshot, counts: Counter[CriterionVerdict | None]
+) -> Iterator[str]:
+    brief = briefs.get_brief(goal)
+    if not (verification := brief.verification):
+        return
+    yield f"That is the judgement of the agent {to_short_line(verification.agent)}, and no proof."
+    if unknown := counts[CriterionVerdict.CANNOT_TELL]:
+        yield f"It could not tell for {unknown}, so look at {'that' if unknown == 1 else 'those'} yourself."
+    if verification.revision != brief.revision:
+        yield "The brief was edited since."
+    verifier = board.tasks.get(brief.verification_task or "")
+    submitted = [each for each in (verifier.attempts or () if verifier else ()) if each.outcome == "submitted"]
+    merged = (board.tasks[name] for name in board.in_state(TaskState.MERGED))
+    has_later_merge = submitted and any(each.since_ms > submitted[-1].started_ms for each in merged)
+    council = board.council
+    is_resting = council is not None and council.plan is None and council.is_ingested
+    if has_later_merge or (
+        council and is_resting and not any(each.endswith(verification.commit) for each in council.sources)
+    ):
+        yield "The branch has moved on since."
+
+
+def _describe_stage(stage: BriefStage, goal: BoardTask, board: BoardSnapshot) -> Iterator[str]:
+    brief, added = briefs.get_brief(goal), briefs.list_added_tasks(goal)
+    verifier = board.tasks.get(brief.verification_task or "")
+    match stage:
+        case BriefStage.PLANNING if brief.is_accepted:
+            yield "What is unmet is planned again."
+        case BriefStage.PLANNING:
+            yield f"Revision {brief.revision} is being planned." if brief.revision > 1 else "It is being planned."
+        case BriefStage.NEEDS_PERSON:
+            yield "Its plan waits for you to accept it." if goal.state == TaskState.DONE else "It waits for you."
+        case BriefStage.WORKING:
+            finished = sum(board.tasks[each].is_finished for each in added)
+            yield f"{finished} of {format_count_with_noun(len(added), 'task')} finished."
+        case BriefStage.VERIFYING:
+            yield "Its tasks are finished, and a member verifies the result next."
+        case BriefStage.ENDED if goal.state == TaskState.DROPPED:
+            yield f"The brief was dropped: {to_short_line(goal.note).rstrip('.')}."
+        case BriefStage.ENDED if not brief.criteria:
+            yield "Its plan names no criteria."
+        case BriefStage.ENDED if verifier and verifier.state == TaskState.DROPPED:
+            yield f"Its verification was dropped: {to_short_line(verifier.note).rstrip('.')}."
+        case BriefStage.ENDED:
+            pass
+
+
+def describe_proposed_brief_plan(goal: BoardTask) -> ProposedBriefPlan | None:
+    """Describe the plan of a brief that awaits its acceptance. Return None for any other task."""
+    if not goal.brief or goal.state != TaskState.DONE:
+        return None
+    proposed = briefs.get_proposed_criteria(goal)
+    criteria, drop = (proposed.criteria, proposed.drop) if proposed else (goal.brief.criteria, ())
+    kept = {each.id: each.wording for each in criteria}
+    notes = [f"It needs you because {each}." for each in (goal.holds or ())[1:]]  # the first is that it is a plan
+    for each in goal.brief.criteria:
+        if kept.get(each.id) != each.wording:
+            notes.append(f"It {'rewords' if each.id in kept else 'removes'} the criterion {each.id}: {each.text}")
+    if drop:
+        notes.append(f"It drops these tasks, which have not begun: {', '.join(drop)}.")
+    if not criteria:
+        notes.append("It names no criteria, so the result will not be verified.")
+    listed = tuple(CriterionStatus(each.id, each.text, each.quote, each.tasks) for each in criteria)
+    text = briefs.get_newest_text(goal) if goal.outside else None
+    return ProposedBriefPlan(goal.brief.revision, text, listed, tuple(map(to_one_line, notes)))
+
+
+# --- for a terminal ---------------------------------------------------------------------------------------------------
+
+
+def format_proposed_brief_plan(goal: BoardTask) -> Iterator[str]:
+    """Yield the paragraphs that come before the proposed tasks of ``goal``, if it is a brief."""
+    if (plan := describe_proposed_brief_plan(goal)) is None:
+        return
+    if plan.brief:
+        yield f"Revision {plan.revision} of the brief says:\n{format_as_quotation(plan.brief)}"
+    if plan.criteria:
+        heading = f"Criteria for revision {plan.revision} of the brief:"
+        yield "\n".join((heading, *format_criteria(plan.criteria)))
+    if plan.notes:
+        yield "\n".join(plan.notes)
+
+
+def format_criteria(criteria: Iterable[CriterionStatus]) -> Iterator[str]:
+    """Yield each criterion with its tasks, and its evidence or else its passage. Those that are met come last."""
+    for each in sorted(criteria, key=lambda each: each.verdict is CriterionVerdict.MET):
+        label = each.verdict.replace("_", " ") if each.verdict else each.id
+        yield f"  {label}: {to_one_line(each.text)}" + (f" ({', '.join(each.tasks)})" if each.tasks else "")
+        yield f"      {to_one_line(each.evidence or f'> {each.quote}')}"

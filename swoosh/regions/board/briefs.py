@@ -1,0 +1,301 @@
+"""Takes a council's design brief through its revisions, plans and verifications. ``swoosh.briefs`` has the overview."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Annotated, Any
+
+from msgspec import UNSET, Meta
+from msgspec.structs import asdict, replace
+
+from swoosh import briefs, limits
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.inputs import Count, Inputs, OptionalText, Text, check_member
+from swoosh.regions.board import adding, attempts, brief_plans, councils, dependencies, editing, goals
+from swoosh.regions.board.fields import Body, Dependencies, Path, check_commit_hashes, check_task_ids
+from swoosh.regions.board.submissions import PLAN_HOLD_REASON, SubmissionNotes
+from swoosh.regions.board.tasks import change_task_state, get_proposal_task, replace_tasks
+from swoosh.state import (
+    BoardTask,
+    Brief,
+    Criterion,
+    CriterionResult,
+    CriterionVerdict,
+    Goal,
+    ProposedCriteria,
+    Tasks,
+    Verification,
+    Wait,
+)
+
+CriterionText = Annotated[str, Meta(min_length=1, max_length=limits.CRITERION_CHARS_MAX)]
+
+# --- the text ---------------------------------------------------------------------------------------------------------
+
+
+@inputs
+class BriefText(Inputs, frozen=True):
+    """Gives the whole text of the brief ``task``.
+
+    ``outside`` says that a stranger may have written it. With ``auto_accept``, most of its plans need no approval.
+    """
+
+    task: str
+    title: Text
+    text: Body = ""
+    outside: bool = False
+    auto_accept: bool = False
+
+    def __post_init__(self) -> None:
+        check_task_ids("task", self.task)
+        if self.outside and self.auto_accept:
+            raise ValueError("auto_accept: leave it out for an outsider's brief, whose plans a person must see")
+
+
+@inputs
+class NewBrief(BriefText, frozen=True):
+    """Gives a new brief, and the ``file`` that it was read from. A ``checklist`` is only read, and not planned."""
+
+    file: Path | None = None
+    checklist: bool = False
+
+
+@guard
+def brief_fits(c: Context[NewBrief]) -> Verdict:
+    """Reads the council and the board; refuses without a council, if the id is taken, or if the board is full."""
+    if not c.regions.council.board:
+        return refused("no council works on this board; add the text as a goal, with TASKS_ADDED")
+    problems = adding.describe_new_task_problems(c.regions.tasks, [(c.inputs.task, ())])
+    problems += adding.describe_task_limit_overflow(c, 1)
+    return refused(*problems) if problems else passed(f"the brief {c.inputs.task} is new")
+
+
+@effect
+def add_brief(c: Context[NewBrief]) -> Mapping[str, Any]:
+    """Put the brief on the board as a goal. That of a checklist is finished at once, since it needs no plan."""
+    sent = c.inputs
+    goal = Goal(sent.auto_accept, brief=Brief(sent.file, sent.checklist))
+    state = "ACCEPTED" if sent.checklist else "OPEN"
+    task = BoardTask(sent.title, text=sent.text, outside=sent.outside, state=state, goal=goal)
+    return {"tasks": adding.append_tasks(c.regions.tasks, [(sent.task, task)], c.now_ms)}
+
+
+@guard
+def brief_revisable(c: Context[BriefText]) -> Verdict:
+    """Reads the brief and its tasks; refuses the text that it already has, and any text after it has ended."""
+    sent, tasks = c.inputs, c.regions.tasks.entries
+    if not (goal := tasks.get(sent.task)) or not goal.brief:
+        return refused(f"there is no brief {sent.task} on the board")
+    if (goal.title, goal.text) == (sent.title, sent.text):
+        return refused(f"revision {goal.brief.revision} of the brief already has this text")
+    if not goal.brief.is_checklist and briefs.has_brief_ended(goal, tasks):
+        return refused(f"the brief {sent.task} has ended; add the new text as a new brief")
+    return passed(f"this is revision {goal.brief.revision + 1}")
+
+
+@effect
+def revise_brief(c: Context[BriefText]) -> Mapping[str, Any]:
+    """Store the new revision, and open the brief for another plan. Its tasks that have not begun wait for that plan.
+
+    A planner that is running is stopped, and a plan that awaits its acceptance is withdrawn.
+    """
+    sent, before = c.inputs, get_proposal_task(c)
+    brief, outside = briefs.get_brief(before), before.outside or sent.outside
+    accepted_text = briefs.get_accepted_text(before) if brief.accepted_revision else None
+    brief = replace(brief, revision=brief.revision + 1, accepted_text=accepted_text)
+    marker = replace(before.goal or Goal(), auto_accept=sent.auto_accept and not outside, brief=brief)
+    goal = replace(before, title=sent.title, text=sent.text, outside=outside, goal=marker)
+    if not brief.is_checklist:
+        goal = brief_plans.open_for_next_round(goal, c.regions.tasks.rules, c.now_ms)
+    board = attempts.store_task_and_interrupt_attempt(c, goal, "the brief was edited")
+    waiting = [
+        (name, replace(task, after=tuple(dict.fromkeys((*task.after, sent.task)))))
+        for name in marker.added
+        if briefs.is_unbegun(task := board.entries[name])
+        and not dependencies.is_or_depends_on_task(board.entries, sent.task, name)
+    ]
+    return {"tasks": replace_tasks(board, waiting)}
+
+
+@guard
+def accepted_brief_unedited(c: Context[editing.EditedTask | editing.RevisionsWithCommands]) -> Verdict:
+    """Reads the tasks; refuses to reword a brief that has had an accepted plan, since that takes a new revision."""
+    if isinstance(c.inputs, editing.EditedTask):
+        names = [c.inputs.task]
+    else:
+        names = [each.id for each in c.inputs.tasks if (each.title, each.text) != (UNSET, UNSET)]
+    for name in names:
+        if (task := c.regions.tasks.entries.get(name)) and task.brief and task.brief.accepted_revision:
+            return refused(f"{name} is a brief with an accepted plan; edit its file or its issue, or add a new goal")
+    return passed("no accepted brief is reworded")
+
+
+# --- a plan -----------------------------------------------------------------------------------------------------------
+
+
+class CriterionInput(Inputs, frozen=True):
+    """Proposes a criterion. ``Criterion`` explains the fields, but ``tasks`` are only those of the same plan."""
+
+    id: str
+    text: CriterionText
+    quote: CriterionText
+    tasks: Annotated[tuple[str, ...], Meta(max_length=limits.PROPOSED_TASKS_MAX)] = ()
+
+    def __post_init__(self) -> None:
+        check_task_ids("id", self.id)
+        check_task_ids("tasks", *self.tasks)
+
+
+def _convert_criteria(sent: Sequence[CriterionInput]) -> tuple[Criterion, ...]:
+    return tuple(Criterion(**asdict(each)) for each in sent)
+
+
+@inputs
+class BriefPlan(Inputs, frozen=True):
+    """Proposes a plan for one ``revision`` of the brief ``task``: all its criteria, new tasks, and tasks to ``drop``.
+
+    Each of these lists may be empty. ``holds`` says why only a person may accept the plan.
+    """
+
+    task: str
+    revision: Count
+    criteria: tuple[CriterionInput, ...] = ()
+    proposal: goals.TaskDrafts = ()
+    drop: Dependencies = ()
+    holds: SubmissionNotes = ()
+    note: OptionalText = ""
+    attempt: attempts.AttemptReport | None = None
+
+
+@guard
+def brief_plan_fits(c: Context[BriefPlan]) -> Verdict:
+    """Reads the brief and the board; refuses a plan for an outdated revision, a criterion that does not quote the
+    brief, the drop of a task that has begun, and tasks that cannot be added."""
+    sent, tasks = c.inputs, c.regions.tasks.entries
+    if not (goal := tasks.get(sent.task)) or not goal.brief:
+        return refused(f"there is no brief {sent.task[:80]} on the board")
+    if sent.revision != goal.brief.revision:
+        return refused(f"the plan is for revision {sent.revision}; plan for revision {goal.brief.revision}")
+    new = [each.id for each in sent.proposal]
+    problems = [
+        *briefs.find_criteria_errors(goal, _convert_criteria(sent.criteria)),
+        *briefs.find_drop_errors(goal, sent.drop, tasks),
+        *(f"criterion {each.id} names a task that this plan lacks" for each in sent.criteria if {*each.tasks} - {*new}),
+    ]
+    return refused(*problems) if problems else goals.check_plan_can_be_added(c, sent.proposal)
+
+
+@effect
+def plan_brief(c: Context[BriefPlan]) -> Mapping[str, Any]:
+    """Record the plan and its attempt. It waits for a person, unless it only adds tasks for accepted criteria, or the
+    brief's plans are accepted unseen. Even then, some plans wait, such as one that drops a criterion."""
+    sent, goal = c.inputs, get_proposal_task(c)
+    marker, plan = goal.goal or Goal(), goals.convert_to_proposed_tasks(sent.proposal)
+    proposed, new = (
+        ProposedCriteria(goal.claims, _convert_criteria(sent.criteria), sent.drop),
+        [each.id for each in plan],
+    )
+    reasons = (*brief_plans.list_reasons_to_ask(goal, proposed, new), *sent.holds)
+    is_accepted = not reasons and (marker.auto_accept or brief_plans.is_repair(goal, proposed, new))
+    planned = replace(
+        change_task_state(goal, "ACCEPTED" if is_accepted else "DONE", c.now_ms),
+        evidence=f"plan:{goal.claims}" + (f":revision:{sent.revision}" if sent.revision > 1 else ""),
+        holds=UNSET if is_accepted else (PLAN_HOLD_REASON, *reasons),
+        goal=replace(marker, proposal=plan, brief=replace(briefs.get_brief(goal), proposed=proposed)),
+    )
+    board = _record_submission(c, planned)
+    if is_accepted:
+        board = goals.add_planned_tasks(board, sent.task, plan, c.now_ms, by_operator=False)
+    return {"tasks": board}
+
+
+def _record_submission(c: Context[BriefPlan | BriefVerification], task: BoardTask) -> Tasks:
+    role = councils.find_signer_council_role(c)
+    task = replace(task, commit="", note=c.inputs.note, expires_ms=0, verdicts={}, submitted_as=role)
+    return attempts.record_ended_attempt(c, task, attempts.build_attempt_record(c, "submitted"), c.inputs.attempt)
+
+
+# --- a verification ---------------------------------------------------------------------------------------------------
+
+
+class CriterionResultInput(Inputs, frozen=True):
+    """Answers the criterion ``id`` with ``met``, ``unmet`` or ``cannot_tell``, and says what was run or read."""
+
+    id: str
+    verdict: str
+    evidence: Annotated[str, Meta(min_length=1, max_length=limits.CRITERION_EVIDENCE_CHARS_MAX)]
+
+    def __post_init__(self) -> None:
+        check_member("verdict", self.verdict, CriterionVerdict)
+
+
+@inputs
+class BriefVerification(Inputs, frozen=True):
+    """Reports how far ``commit`` meets a ``revision`` of the brief that ``task`` verifies.
+
+    ``missed`` proposes criteria for what the brief asks for, the commit lacks, and no criterion covers.
+    """
+
+    task: str
+    revision: Count
+    commit: str
+    results: tuple[CriterionResultInput, ...]
+    missed: tuple[CriterionInput, ...] = ()
+    note: OptionalText = ""
+    attempt: attempts.AttemptReport | None = None
+
+    def __post_init__(self) -> None:
+        check_commit_hashes("commit", self.commit)
+
+
+@guard
+def verification_current(c: Context[BriefVerification]) -> Verdict:
+    """Reads the brief and its tasks; refuses a verification of an outdated revision, or one that began before the last
+    of the brief's tasks was finished."""
+    sent, tasks = c.inputs, c.regions.tasks.entries
+    if (goal := briefs.find_verified_brief(sent.task, tasks)) is None:
+        return refused(f"task {sent.task[:80]} verifies no brief")
+    brief, task = briefs.get_brief(goal), tasks[sent.task]
+    if sent.revision != brief.revision or goal.state != "ACCEPTED":
+        return refused(f"the plan for revision {sent.revision} of the brief no longer holds; give the task back")
+    if briefs.is_verification_outdated(task, tasks):
+        return refused("the work on the brief has gone on since this verification began; give the task back")
+    return passed(f"revision {sent.revision} is the newest, and its tasks are finished")
+
+
+@guard
+def verification_complete(c: Context[BriefVerification]) -> Verdict:
+    """Reads the brief; refuses unless each criterion has one result, and each further criterion quotes the brief."""
+    sent = c.inputs
+    if (goal := briefs.find_verified_brief(sent.task, c.regions.tasks.entries)) is None:
+        return refused(f"task {sent.task[:80]} verifies no brief")
+    brief = briefs.get_brief(goal)
+    problems = [
+        *briefs.find_result_errors(brief, [each.id for each in sent.results]),
+        *briefs.find_criteria_errors(goal, (*brief.criteria, *_convert_criteria(sent.missed))),
+    ]
+    return refused(*problems) if problems else passed(f"all {len(brief.criteria)} criteria are answered")
+
+
+@effect
+def record_verification(c: Context[BriefVerification]) -> Mapping[str, Any]:
+    """Store the results with the brief, and finish the verification. If a criterion is unmet or was missed, open the
+    brief for another plan, or ask a person if it has already been planned again three times."""
+    sent, task = c.inputs, get_proposal_task(c)
+    assert task.part_of, "verification_current has found its brief"
+    board = _record_submission(
+        c, replace(change_task_state(task, "ACCEPTED", c.now_ms), evidence=f"verified:{sent.commit}")
+    )
+    results, goal = tuple(CriterionResult(**asdict(each)) for each in sent.results), board.entries[task.part_of]
+    verification = Verification(sent.commit, sent.revision, task.agent, results, _convert_criteria(sent.missed))
+    brief = replace(briefs.get_brief(goal), verification=verification)
+    if lacking := [*brief.unmet, *(each.id for each in sent.missed)]:
+        goal = brief_plans.open_for_next_round(goal, board.rules, c.now_ms)
+        if brief.failed_verifications >= limits.REPAIR_PLANS_MAX:
+            question = (
+                f"After {brief.failed_verifications} further plans, these criteria are still unmet: "
+                f"{', '.join(lacking)}. What should the next plan do? To leave them unmet, drop this task."
+            )
+            goal = replace(goal, state="STUCK", wait=Wait("question", question))
+        brief = replace(brief, failed_verifications=brief.failed_verifications + 1)
+    return {"tasks": replace_tasks(board, [(task.part_of, brief_plans.replace_brief(goal, brief))])}
