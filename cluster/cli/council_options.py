@@ -44,7 +44,8 @@ def add_council_options(command: CommandFunction) -> CommandFunction:
         type=EXISTING_FILE,
         multiple=True,
         callback=_take_only_brief,
-        help="The design brief for the council, in plain words or as a checklist. Edits are followed. Implies --council.",
+        help="The design brief for the council, in plain words or as a checklist. Edits are followed. "
+        "Implies --council.",
     )
     roles = click.option(
         "--roles",

@@ -51,7 +51,8 @@ class StoryBoard(Board):
 
 
 async def added_by(brief, project="ada.atlas-1"):
-    assert await add_project_brief(board := StoryBoard(project), brief, {}) is None
+    board = StoryBoard(project)
+    assert await add_project_brief(board, brief, {}) is None
     return {name: task for name, task in board.tasks.items() if not task.is_checklist_brief}
 
 

@@ -104,8 +104,7 @@ def test_the_agent_gets_the_first_failure_and_the_end_of_a_long_output():
 
 def test_unittest_is_read_only_if_each_test_has_its_line(tmp_path):
     tests = (
-        "    def test_one(self): pass\n    def test_two(self): self.fail()\n"
-    tests += "    def test_no(self): self.skipTest('')\n"
+        "    def test_one(self): pass\n    def test_two(self): self.fail()\n    def test_no(self): self.skipTest('')\n"
     )
     (tmp_path / "test_a.py").write_text(f"import unittest\nclass A(unittest.TestCase):\n{tests}")
     (tmp_path / "test_b.py").write_text("import missing\n")
