@@ -377,8 +377,12 @@ MUTANTS: dict[str, Mutant] = {
         _forget_the_vote,
         "tests/raft/test_journal.py::test_a_vote_is_durable_when_it_is_cast",
     ),
-    "count-every-sync": Mutant("a node that lost its last batch counts up to its number", _count_every_sync),
-    "truncate-on-a-match": Mutant("an append cuts entries it does not contradict", _truncate_on_a_match),
+    "count-every-sync": Mutant(
+        "a node that lost its last batch counts up to its number",
+        _count_every_sync,
+        "tests/raft/test_journal.py::test_each_start_counts_a_boot_and_each_barrier_with_a_promise_a_batch",
+    ),
+    "truncate-on-a-match": Mutant("an append cuts entries it does not contradict", _truncate_on_a_match, seed=3),
     "count-a-stale-ack": Mutant(
         "an acknowledgement of an earlier term counts in this one",
         _count_a_stale_acknowledgement,
@@ -416,29 +420,36 @@ MUTANTS: dict[str, Mutant] = {
     "wall-clock-in-the-reducer": Mutant("a record carries the node's own time", _wall_clock_in_the_reducer),
     "two-epochs-at-once": Mutant("a transition advances its epoch by two", _two_epochs_at_once),
     "accept-on-a-changed-part": Mutant("a step rests on a part that has changed", _accept_on_a_changed_part),
-    "judge-by-the-newest-chart": Mutant("a chart counts before it is activated", _judge_by_the_newest_chart),
+    "judge-by-the-newest-chart": Mutant("a chart counts before it is activated", _judge_by_the_newest_chart, seed=4),
     "activate-without-asking": Mutant(
         "a chart is activated although a member lacks it",
         _activate_without_asking,
         "tests/proposals/test_chart_support.py::test_a_chart_is_not_activated_while_a_member_is_unreachable",
     ),
-    "believe-any-clock": Mutant("a leader stamps, and followers take, whatever its clock says", _believe_any_clock),
+    "believe-any-clock": Mutant(
+        "a leader stamps, and followers take, whatever its clock says", _believe_any_clock, seed=13
+    ),
     "keep-leadership-during-a-sync": Mutant("a busy leader does not hand over", _keep_leadership_during_a_sync),
-    "scrub-without-looking": Mutant("the scrubber reads nothing", _scrub_without_looking),
-    "restore-without-the-log": Mutant("a restore leaves out what the state did not have yet", _restore_without_the_log),
-    "restore-without-keys": Mutant("a restored cluster has no idempotency keys", _restore_without_keys),
-    "restore-the-votes": Mutant("a restored node has the votes and the log of an earlier one", _restore_the_votes),
+    "scrub-without-looking": Mutant("the scrubber reads nothing", _scrub_without_looking, seed=7),
+    "restore-without-the-log": Mutant(
+        "a restore leaves out what the state did not have yet", _restore_without_the_log, seed=11
+    ),
+    "restore-without-keys": Mutant("a restored cluster has no idempotency keys", _restore_without_keys, seed=3),
+    "restore-the-votes": Mutant(
+        "a restored node has the votes and the log of an earlier one", _restore_the_votes, seed=3
+    ),
     "another-name-for-each-call": Mutant("an effect is asked for again under a new name", _another_name_for_each_call),
     "call-an-unanswered-record-delivered": Mutant(
-        "a record whose sink was silent is noted as delivered", _call_an_unanswered_record_delivered
+        "a record whose sink was silent is noted as delivered", _call_an_unanswered_record_delivered, seed=3
     ),
     "sleep-through-a-void-license": Mutant(
-        "a leader looks at its license only once a minute", _sleep_through_a_void_license
+        "a leader looks at its license only once a minute", _sleep_through_a_void_license, seed=6
     ),
     "close-a-port-at-once": Mutant(
         "a connection that arrives as its port closes stays open",
         _close_a_port_at_once,
         "tests/network/test_ports.py::test_a_connection_ends_with_its_port",
+        raises=TimeoutError,
     ),
     "let-few-connections-wait": Mutant(
         "a busy node ignores new connections",

@@ -70,6 +70,8 @@ OPERATIONS = Subject(
     operation_run.EXPECTED,
 )
 ALL_MUTANTS = {**NODES.mutants, **AGENTS.mutants, **COUNCILS.mutants, **MEMBERS.mutants, **OPERATIONS.mutants}
+_broken_invariants: list[str] = []
+"""What the reducer's own checker has found in the current run. To a caller, that looks like a crash."""
 
 
 def plant(name: str) -> None:
@@ -81,7 +83,10 @@ def plant(name: str) -> None:
 def run_with_planted_bug(run: Callable[[Plan], Result], plan: Plan) -> Result:
     """Run a plan. If anything crashes, report that instead of the violation that it has led to."""
     crashes.clear()
+    _broken_invariants.clear()
     result = run(plan)
+    if _broken_invariants:
+        return replace(result, kind="invariant", violation=_broken_invariants[0])
     return replace(result, kind=CRASH, violation=crashes[0]) if crashes else result
 
 
@@ -90,7 +95,9 @@ def _watch_for_crashes() -> None:
     build_refusal, broken = machine._build_internal_refusal, Checks.broken
 
     def note_and_refuse(sent: NormalizedProposal, error: Exception) -> object:
-        if not isinstance(error, InvariantBroken):  # the reducer's own checker raises this
+        if isinstance(error, InvariantBroken) and not crashes:
+            _broken_invariants.append(str(error))
+        else:
             note_crash(error)
         return build_refusal(sent, error)
 
