@@ -29,6 +29,7 @@ PARTS = {
     "EXECUTION_REVIEW_REJECTED": Part.REVIEW,
     "EXECUTION_APPROVED": Part.WORK,
     "EXECUTION_SUBMITTED": Part.WORK,
+    "EXECUTION_SUBMISSION_FORWARDED": Part.WORK,
 }
 """The steps that have a window."""
 

@@ -12,7 +12,7 @@ def describe_rows(system: str, source: MigrationSystemData, results: StepResults
     """Yield a line with the counts of each list of the source ``system``, and one for each reason to leave rows."""
     for kind in (RowKind.PROJECTS, RowKind.TASKS, RowKind.AGENTS):
         if kind not in source.listed:
-            yield f"{kind}: {system} has no route GET /api/v1/{kind}, so none were copied; check its URL"
+            yield f"{kind}: {system} has no route /api/v1/{kind}, so none were copied; check its URL"
             continue
         outcomes = {step.label: result for step, result in results.items() if step.kind is kind}
         failed = [LeftRow(kind, name, result) for name, result in outcomes.items() if not dry_run and result != "done"]

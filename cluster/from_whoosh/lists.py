@@ -57,10 +57,10 @@ async def read_list_if_served(read: DocumentReader, name: str) -> list[dict[str,
             rows += new_rows
             ids.update(map(_identify_row, new_rows))
             if len(rows) > ROWS_MAX:
-                raise WhooshReadError(f"GET /api/v1/{name} has more than {ROWS_MAX:,} rows; remove finished ones")
+                raise WhooshReadError(f"/api/v1/{name} has more than {ROWS_MAX:,} rows; remove finished ones")
     if page.announces_more or len(rows) < (page.total or 0):
         raise WhooshReadError(
-            f"GET /api/v1/{name} announces more than the {len(rows):,} rows that it returns by `offset` or `page`; "
+            f"/api/v1/{name} announces more than the {len(rows):,} rows that it returns by `offset` or `page`; "
             "raise its page size, so that one page holds the whole list"
         )
     return rows
@@ -72,7 +72,7 @@ def _parse_page(name: str, document: Mapping[str, Any]) -> _ListPage:
         rows = []
     if not isinstance(rows, list) or not all(isinstance(row, dict) for row in rows):
         raise WhooshReadError(
-            f"the list at GET /api/v1/{name} has an unknown shape, with the fields {str(list(document))[:200]}; "
+            f"the list at /api/v1/{name} has an unknown shape, with the fields {str(list(document))[:200]}; "
             f'check the URL, or put a proxy before it that responds with {{"{name}": [objects]}}'
         )
     fields = dict(document)

@@ -211,9 +211,7 @@ async def _find_missing_work(
 ) -> AsyncIterator[RetirementRisk]:
     for kind in (RowKind.PROJECTS, RowKind.TASKS):
         if kind not in theirs.listed:
-            yield RetirementRisk(
-                "unchecked", f"WHOOSH has no route GET /api/v1/{kind}", f"look for its {kind} yourself"
-            )
+            yield RetirementRisk("unchecked", f"WHOOSH has no route /api/v1/{kind}", f"look for its {kind} yourself")
     missing = set()
     for step in move.plan_migration_steps(theirs, ours, move.TaskDestination.BOARD):
         await clock.sleep(0)

@@ -352,7 +352,7 @@ def named(pattern: str) -> list[tuple[str, Any]]:
 
 
 def test_a_route_that_a_text_names_exists() -> None:
-    routes = named(r"\b(GET|POST) (/[\w/.-]*\w)")
+    routes = named(r"\b(GET|POST) (/[\w/.{}-]*[\w}])")
     assert not [place for place, (method, path) in routes if method.lower() not in SPEC["paths"].get(path, {})]
 
 

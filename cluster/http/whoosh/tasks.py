@@ -107,9 +107,13 @@ async def get_task(request: web.Request) -> web.Response:
 def _build_view_with_brief(
     node: Node, project_id: str, regions: ProjectRegions, name: str, task: AnyTask
 ) -> dict[str, Any]:
-    """Describe a task. If councils plan from their briefs, the running plan's tasks quote the whole brief."""
+    """Describe a task. If councils plan from their briefs, a plan's unfinished tasks quote the whole brief."""
     view = build_task_view(project_id, regions, name, task)
-    if isinstance(task, Task) and node.machine.registry.setting("council_plan") == PLAN_FROM_BRIEF:
+    if (
+        isinstance(task, Task)
+        and task.state != "DONE"
+        and node.machine.registry.setting("council_plan") == PLAN_FROM_BRIEF
+    ):
         view["description"] = f"{task.title}\n\nThe project's brief:\n\n{regions.meta.brief}"
     return view
 
