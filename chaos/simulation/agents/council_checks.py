@@ -19,6 +19,7 @@ from enum import StrEnum
 
 import msgspec
 
+from chaos.simulation.agents.briefs import GIVEN_UP, REPAIRED, REVISED
 from chaos.simulation.agents.checks import attempt_of
 from chaos.simulation.agents.truth import Act, ProgramRun, World, key_of
 from swoosh.board_council import BoardCouncil, SeatAttendance
@@ -32,7 +33,7 @@ SETTLE_SECONDS = 30.0
 """After a fault, agents may need this long to reach the cluster again."""
 REPLACED, INTERRUPTED, DEADLINE = "member that was replaced", "cycle that was interrupted", "attempt past a deadline"
 QUARANTINED, EXPIRED, LATE_MERGE = "quarantine", "expired license", "merge that a later cycle submitted"
-EXPECTED = (REPLACED, INTERRUPTED, DEADLINE, QUARANTINED, EXPIRED, LATE_MERGE)
+EXPECTED = (REPLACED, INTERRUPTED, DEADLINE, QUARANTINED, EXPIRED, LATE_MERGE, REVISED, REPAIRED, GIVEN_UP)
 _PHASE_AFTER = {
     "CYCLE_PLAN_LOCKED": "WORK",
     "CYCLE_REVIEW_OPENED": "REVIEW",
@@ -128,7 +129,7 @@ class CouncilChecks:
         if role is None:
             problem = "an agent without a seat"
         elif task.goal:
-            problem = "" if role == "lead" else f"{role}, who does not own the brief"
+            problem = "" if role == "lead" or task.is_verification else f"{role}, who does not own the brief"
         elif set(task.labels or ()) - {f"role:{role}"}:
             problem = f"{role}, although it has the labels {task.labels}"
         elif self._phase != "WORK" or name not in self._planned:

@@ -14,13 +14,14 @@ from typing import Any
 
 import msgspec
 
+from chaos.simulation.agents.briefs import BRIEF, VERIFICATION, BriefChecks
 from chaos.simulation.agents.council_checks import CouncilChecks
 from chaos.simulation.agents.council_plan import OPTIONAL_ROLE, UNKNOWN_ROLE
 from chaos.simulation.agents.council_processes import CouncilHelperTerminal, MemberTerminal
 from chaos.simulation.agents.people import AUTHOR, PERSON_KEYS
 from chaos.simulation.agents.processes import Process
 from chaos.simulation.agents.run import RECOVERY_SECONDS, AgentSimulation
-from chaos.simulation.agents.truth import PROJECT, key_of
+from chaos.simulation.agents.truth import PROJECT, Nature, Trait, key_of
 from chaos.simulation.checks import Violation
 from chaos.simulation.node import NodeProcess
 from chaos.simulation.plan import Plan, Step
@@ -28,6 +29,7 @@ from chaos.simulation.run import Result
 from cluster.agents.home import AGENT_ROLES
 from cluster.node.automatic_votes import build_council_inputs
 from swoosh.board_council import BoardCouncil, SeatAttendance
+from swoosh.briefs import VERIFIER_LABEL
 from swoosh.catalog import SharedRegistry
 from swoosh.client import Board, Client, ClientError, FactAccepted
 from swoosh.council_description import build_board_council
@@ -56,6 +58,7 @@ class CouncilSimulation(AgentSimulation):
         usual = {"roles": ["lead"], "tide_ms": 0, "work_seconds": 90, "review_seconds": 60}  # if the plan was shrunk
         self._options: Mapping[str, Any] = next((step.with_ for step in plan.steps if step.do == "council"), usual)
         self._council_checks = CouncilChecks(self._world, self._options["tide_ms"], self._checks.broken)
+        self._brief_checks = BriefChecks(self._world, self._checks.broken)
         self._state: tuple[ProjectRegions, SharedRegistry] | None = None
         """The project and the registry after the newest entry of the log."""
         self._is_releasing = False
@@ -116,6 +119,9 @@ class CouncilSimulation(AgentSimulation):
             case "member":
                 next(each for each in self._terminals if each.name == step.to).start()
                 return
+            case "brief" | "revise":
+                self._start(self._write_brief(step))
+                return
             case "intrude":
                 self._start(self._intrude())
                 return
@@ -145,6 +151,14 @@ class CouncilSimulation(AgentSimulation):
         self._actions[step.do] += 1
         world.note("--", step.do)
         world.troubled_until = max(world.troubled_until, world.now + step.seconds)
+
+    async def _write_brief(self, step: Step) -> None:
+        board, text = self._person.board, "\n".join(step.with_["wishes"])
+        if step.do == "brief":
+            self._world.natures[BRIEF] = Nature(Trait.PLAIN)
+            self._world.natures[VERIFICATION] = Nature(Trait.PLAIN, faulty_proposals=step.with_["skips"])
+        write = board.add_brief if step.do == "brief" else board.revise_brief
+        await self._person.step(write, BRIEF, "Wishes", text, auto_accept=step.with_["auto_accept"])
 
     def _kill_helpers(self, step: Step) -> None:
         """Kill each helper within its next few calls."""
@@ -208,6 +222,8 @@ class CouncilSimulation(AgentSimulation):
         if records := [record for record, _ in applied.records if record.project == PROJECT]:
             usage_before = self._record_board(project.regions, machine.registry)
             self._council_checks.on_entry(before, records, project.regions)
+            is_by_person = any(each.idem_key.startswith(PERSON_KEYS) for each in records)
+            self._brief_checks.on_entry(before, is_by_person=is_by_person)
             self._check_entry(before, usage_before, records)
 
     def _look(self) -> None:
@@ -238,11 +254,14 @@ class CouncilSimulation(AgentSimulation):
     async def _finish_the_tasks(self) -> None:
         await super()._finish_the_tasks()
         self._council_checks.at_the_end()
+        self._brief_checks.at_the_end()
 
     async def _help(self, name: str) -> None:
         """Start a member for the optional role, drop a task whose role is mistyped, or help as in any other run."""
         task = self._world.board.tasks[name]
-        if not self._guarantees.lacks_a_worker(task):
+        if self._brief_checks.is_asking(name):
+            await self._person.step(self._person.board.drop, name, "it is good enough")
+        elif not self._guarantees.lacks_a_worker(task):
             await self._person.help(name)
         elif f"role:{UNKNOWN_ROLE}" in (task.labels or ()):
             await self._person.step(self._person.board.drop, name, "no member has its role")
@@ -251,7 +270,7 @@ class CouncilSimulation(AgentSimulation):
             await self._wait_until(lambda: any(seat.role == OPTIONAL_ROLE for seat in self._council.members))
 
     def _worker_labels(self) -> list[tuple[str, ...]]:
-        return [(f"role:{seat.role}",) for seat in self._council.members]
+        return [(f"role:{seat.role}", VERIFIER_LABEL) for seat in self._council.members]
 
     def _is_at_rest(self) -> bool:
         council = self._council
@@ -261,5 +280,5 @@ class CouncilSimulation(AgentSimulation):
 
     def result(self, violation: Violation | None, took: float) -> Result:
         result = super().result(violation, took)
-        told = Counter(result.told) + self._council_checks.counts
+        told = Counter(result.told) + self._council_checks.counts + self._brief_checks.counts
         return msgspec.structs.replace(result, told=dict(sorted(told.items())))

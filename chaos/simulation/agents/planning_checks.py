@@ -38,7 +38,7 @@ class PlanningChecks:
             old = before.tasks.get(name)
             if new.origin and new != old:
                 self._on_item(name, old, new, signers)
-            if new.goal and old:
+            if new.goal and old and not (new.brief or new.is_verification):  # briefs.py checks those
                 added = [other for other, task in tasks.items() if task.part_of == name and other not in before.tasks]
                 self._on_goal(name, old, new, added)
 

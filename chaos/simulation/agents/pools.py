@@ -10,9 +10,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from chaos.simulation.agents.briefs import BriefLauncher
 from chaos.simulation.agents.checker import FakeChecker
 from chaos.simulation.agents.processes import Process, Terminal
-from chaos.simulation.agents.programs import Account, ScriptedLauncher
+from chaos.simulation.agents.programs import Account
 from chaos.simulation.agents.pull_workspaces import FakeForgeRepository
 from chaos.simulation.agents.pushes import ScanningRepository
 from chaos.simulation.agents.truth import PROJECT, Telling
@@ -80,7 +81,7 @@ class PoolProcess(Process):
 
     async def _run(self) -> None:
         terminal, say = self.terminal, partial(self._world.note, self.terminal.name)
-        launcher = ScriptedLauncher(
+        launcher = BriefLauncher(
             self._world,
             self.life,
             terminal.account,

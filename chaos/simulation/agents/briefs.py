@@ -1,0 +1,160 @@
+"""Simulates the planner and the verifier of a council's brief, and checks what the board makes of their files.
+
+Each line of a simulated brief is one wish, which is met once the file of a task for it is merged. Planners forget
+wishes. Verifiers crash, skip criteria, or are never content.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Callable
+from enum import StrEnum
+
+from chaos.simulation.agents.programs import Planner, Program, ScriptedLauncher
+from chaos.simulation.agents.repository import FakeWorkspace
+from chaos.simulation.agents.truth import Act, Nature, Trait, World
+from cluster.agents.interfaces import AgentJob, Workspace
+from swoosh.client.tasks import BoardSnapshot
+from swoosh.state import BoardTask, Brief, TaskState
+
+BRIEF, VERIFICATION = "brief", "verify-brief"
+NEVER_MET = "wish-perfection"
+"""No verifier is ever content with this wish."""
+UNASKED_PLANS_MAX = 4
+"""A revision has its first plan, and three further ones, before a person must act."""
+REVISED, REPAIRED, GIVEN_UP = "revision of a brief", "unmet criterion", "brief that stays unmet"
+
+
+class BriefRule(StrEnum):
+    """Names the kinds of violation."""
+
+    HONEST = "a verification answers every criterion of the newest revision, on all of its merged work"
+    BOUNDED = "a brief ends or waits for a person after a bounded number of plans"
+    REVISIONS = "a revision holds the tasks that have not begun, and keeps the others"
+
+
+class BriefLauncher(ScriptedLauncher):
+    """Starts the programs of one process, including those for a council's brief."""
+
+    def prepare_agent_run(self, job: AgentJob, workspace: Workspace) -> Program:
+        assert isinstance(workspace, FakeWorkspace)
+        kind = {BRIEF: _BriefPlanner, VERIFICATION: _Verifier}.get(job.task)
+        return kind(self, job, workspace) if kind else super().prepare_agent_run(job, workspace)
+
+
+class _BriefProgram(Planner):
+    """Knows the board as it was when its prompt was written."""
+
+    def __init__(self, launcher: ScriptedLauncher, job: AgentJob, workspace: FakeWorkspace) -> None:
+        super().__init__(launcher, job, workspace)
+        self._tasks = self._world.board.tasks
+        self._brief, self._wishes = self._tasks[BRIEF].brief or Brief(), self._tasks[BRIEF].text.split()
+
+
+class _BriefPlanner(_BriefProgram):
+    def _finish(self, act: Act) -> None:
+        assert self._job.plan_file
+        known, tasks = [each.id for each in self._brief.criteria], self._tasks
+        new = [each for each in self._wishes if each not in known and self._chance(f"forgets {each}") > 0.3]
+        wanted = [each for each in (*new, *self._brief.unmet) if each in self._wishes]
+        names = {f"{wish}-{len(self._world.runs)}": wish for wish in wanted}
+        self._world.natures |= dict.fromkeys(names, Nature(Trait.PLAIN))
+        gone = [each for each in self._brief.criteria if each.id not in self._wishes]
+        unwanted = (name for each in gone for name in each.tasks)
+        plan = {
+            "criteria": [{"id": each, "text": f"It has {each}", "quote": each} for each in self._wishes],
+            "remove_criteria": [each.id for each in gone],
+            "drop": [name for name in unwanted if tasks[name].state == TaskState.OPEN and not tasks[name].claims],
+            "tasks": [
+                {"id": name, "title": f"Do {name}", "acceptance": ["It is done"], "criteria": [wish]}
+                for name, wish in names.items()
+            ],
+        }
+        self._workspace.files[self._job.plan_file.name] = json.dumps(plan)
+
+
+class _Verifier(_BriefProgram):
+    def _habit(self, habits: tuple[Act, ...], otherwise: Act) -> Act:
+        return Act.FAIL if self._chance("crashes") < 0.15 else super()._habit(habits, otherwise)
+
+    def _finish(self, act: Act) -> None:
+        assert self._job.verification_file
+        built = {path.rpartition("-")[0] for path in self._workspace.files} - {NEVER_MET}
+        results = [
+            {
+                "id": each.id,
+                "verdict": "met" if each.id in built else "unmet",
+                "evidence": f"Saw {self._brief.revision}",
+            }
+            for each in self._brief.criteria[act is Act.PROPOSE_BADLY :]
+        ]
+        self._workspace.files[self._job.verification_file.name] = json.dumps({"results": results})
+
+
+class BriefChecks:
+    """Checks the brief of one run. ``broken`` notes a violation."""
+
+    def __init__(self, world: World, broken: Callable[[str, str], None]) -> None:
+        self._world, self._broken = world, broken
+        self._plans: Counter[int] = Counter()
+        """How many plans were accepted for each revision."""
+        self.counts: Counter[str] = Counter()
+
+    def on_entry(self, before: BoardSnapshot, *, is_by_person: bool) -> None:
+        """Check an entry of the log, which has changed the board from ``before`` to ``World.board``."""
+        tasks = self._world.board.tasks
+        old, new = before.tasks.get(BRIEF), tasks.get(BRIEF)
+        if not (old and old.brief and new and new.brief):
+            return
+        self.counts[REVISED] += new.brief.revision - old.brief.revision
+        if (
+            is_by_person
+            and old.state == TaskState.STUCK != new.state
+            and self._plans[new.brief.revision] >= UNASKED_PLANS_MAX
+        ):
+            self._plans[new.brief.revision] -= 1  # an answer allows one more
+        if new.state == TaskState.ACCEPTED != old.state:
+            self._plans[new.brief.revision] += 1
+            if self._plans[new.brief.revision] > UNASKED_PLANS_MAX:
+                self._broken(BriefRule.BOUNDED, f"revision {new.brief.revision} is planned again and again")
+        for name, task in tasks.items():
+            was = before.tasks.get(name, task)
+            if task.part_of != BRIEF or task == was:
+                continue
+            if name == VERIFICATION and task.state == TaskState.ACCEPTED != was.state:
+                self._check_verification(old, new.brief)
+            if task.claims and not was.claims and not (old.brief.is_accepted or new.is_finished):
+                self._broken(
+                    BriefRule.REVISIONS, f"{name} has begun, although revision {old.brief.revision} has no plan"
+                )
+            if task.state == TaskState.DROPPED != was.state and task.claims and not (task.goal or is_by_person):
+                self._broken(BriefRule.REVISIONS, f"{name} is dropped, although it has begun")
+
+    def _check_verification(self, before: BoardTask, brief: Brief) -> None:
+        verification = brief.verification
+        assert verification and before.brief
+        answers = {each.id: each.evidence for each in verification.results}
+        if answers != dict.fromkeys(before.text.split(), f"Saw {before.brief.revision}"):
+            self._broken(BriefRule.HONEST, f"{answers} does not answer revision {before.brief.revision}")
+        files = self._world.objects.files(verification.commit)
+        for name, task in self._world.board.tasks.items():
+            if task.part_of == BRIEF and (not task.is_finished or (task.merged and name not in files)):
+                self._broken(BriefRule.HONEST, f"the verified commit lacks {name}, which is {task.state}")
+        self.counts[REPAIRED] += len(brief.unmet)
+
+    def is_asking(self, name: str) -> bool:
+        """Return whether this task is the brief, and has had all the plans that it gets without a person."""
+        task = self._world.board.tasks[name]
+        return bool(
+            task.brief and self._plans[task.brief.revision] >= UNASKED_PLANS_MAX and task.state == TaskState.STUCK
+        )
+
+    def at_the_end(self) -> None:
+        """A brief that nobody has dropped is met."""
+        if (goal := self._world.board.tasks.get(BRIEF)) and goal.brief:
+            self.counts[GIVEN_UP] += goal.state == TaskState.DROPPED
+            met = {name for name, each in goal.brief.results.items() if each.verdict == "met"}
+            is_dropped = {BRIEF, VERIFICATION} & {*self._world.board.in_state(TaskState.DROPPED)}
+            if not is_dropped and met != set(goal.text.split()):
+                self._broken(BriefRule.HONEST, f"the brief has ended, although only {sorted(met)} are met")
