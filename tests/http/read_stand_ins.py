@@ -26,6 +26,8 @@ class Remembers:
     def find_oldest_state_index(self, project: str) -> int:
         return 1
 
-    async def read_past_state(self, project: str, upto: LogMark, deadline: float) -> PastState | StateNotKept:
+    async def read_past_state(
+        self, project: str, upto: LogMark, deadline: float, *, since=None, steps_max=0
+    ) -> PastState | StateNotKept:
         self.asked.append(upto)
         return StateNotKept("it is older than what is kept") if upto.index < 1 else PastState(2, self.project, [])
