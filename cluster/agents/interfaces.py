@@ -498,6 +498,7 @@ class AgentJob:
         verification_file: the file into which the agent writes its verdicts on the criteria of a brief.
         is_untrusted: whether the task, or the task that it follows up, comes from an untrusted author.
         acceptance: the task's acceptance command.
+        planned_files: the files that accepted plans expect, which show the ecosystem of a new project.
     """
 
     role: AttemptRole
@@ -513,6 +514,7 @@ class AgentJob:
     is_untrusted: bool = False
     acceptance: str | None = None
     verification_file: Path | None = None
+    planned_files: tuple[str, ...] = ()
 
 
 class AgentExecution(Protocol):

@@ -6,7 +6,8 @@ itself, the order is this:
 1. make the target branch and its recorded commit agree (``TargetBranchManager``);
 2. record the tasks whose merges are on the target (``MergeQueueDriver``);
 3. follow the user's branch (``UserBranchFollower``);
-4. run one check, send a task back, or merge a batch (``MergeQueueDriver``).
+4. look for tests in newly merged work, if the project has no check (``CheckFinder``);
+5. run one check, send a task back, or merge a batch (``MergeQueueDriver``).
 
 If the project uses pull requests, a merger with access to the forge runs the ``PullRequestDriver`` instead, and every
 other merger stands by.
@@ -26,7 +27,7 @@ from cluster.agents.forges.interface import Forge
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merge_queue.driver import MergeQueueDriver
-from cluster.agents.merging.interfaces import REMOTE_POLL_SECONDS, MergeRepository
+from cluster.agents.merging.interfaces import REMOTE_POLL_SECONDS, CheckFinder, MergeRepository
 from cluster.agents.merging.log import MergerLog, MergerStepNotRecorded, QueueSnapshot
 from cluster.agents.merging.messages import MergeMessageWriter
 from cluster.agents.merging.notes import BLOCKING_PROBLEMS, MergerReporter
@@ -44,7 +45,7 @@ from cluster.runtime.clock import Clock, WakeupSignal
 from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Unavailable
 from swoosh.client.tasks import PROGRESS_ONLY_TRANSITIONS
-from swoosh.state import Delivery, MergeWarning, TaskRules
+from swoosh.state import Delivery, MergeWarning, TaskRules, TaskState
 
 LOCAL_BRANCH_POLL_SECONDS = 5.0
 """Sets how often a merger polls the branches of a local repository.
@@ -91,6 +92,7 @@ class Merger:
             ``forge``.
         reports_events: whether ``notify`` also receives the events at pull requests, and the reason why this merger
             stands by. `swoosh up` shows both by itself.
+        check_finder: looks for tests after each merge, while the project has no check.
     """
 
     def __init__(
@@ -104,6 +106,7 @@ class Merger:
         forge: Forge | None = None,
         delivery: Delivery | None = None,
         reports_events: bool = True,
+        check_finder: CheckFinder | None = None,
     ) -> None:
         self._board, self._repository, self._clock, self._warnings = (
             board,
@@ -130,6 +133,7 @@ class Merger:
                 board, forge, repository, self.base_branch, log, self._batches, checks, messages, notes, clock
             )
         self._role = _MergerRole.STANDS_BY
+        self._check_finder, self._searched_merges = check_finder, check_finder.known_merges if check_finder else 0
         self._bell = WakeupSignal()
         self._idle_at: TargetBranchState | None = None
         """The state of the target when the merger last ran out of work, or None while some work is waiting."""
@@ -263,11 +267,31 @@ class Merger:
         for each in snapshot.queue.warnings or ():
             if each.code in _OBSOLETE_WARNINGS_BY_ROLE[role]:
                 self._warnings.clear(MergerProblem(each.code), each.task)
-        return await (
-            self._active_pull_request_driver.run_delivery_step(snapshot)
-            if self._active_pull_request_driver
-            else self._run_merge_pass(snapshot)
-        )
+        if (pull_requests := self._active_pull_request_driver) is None:
+            return await self._run_merge_pass(snapshot)
+        if await self._look_for_check_if_due(snapshot):
+            return MergerPassOutcome.CHANGED
+        return await pull_requests.run_delivery_step(snapshot)
+
+    async def _look_for_check_if_due(self, snapshot: QueueSnapshot) -> bool:
+        """Search work that was merged without a check for tests. Return whether the rules may have changed."""
+        merges = snapshot.board.count_in(TaskState.MERGED)
+        if snapshot.rules.check:
+            self._warnings.clear(MergerProblem.TESTS_UNUSED)
+        if snapshot.rules.check or not self._check_finder or merges == self._searched_merges:
+            return False
+        if warning := await self._check_finder.look_for_check(snapshot.board):
+            self._warnings.raise_warning_once(warning, about=warning.advice)
+        else:
+            self._warnings.clear(MergerProblem.TESTS_UNUSED)
+        self._searched_merges = merges
+        return True
+
+    async def _advance_merge_queue(self, snapshot: QueueSnapshot, target: TargetBranchState) -> MergerPassOutcome:
+        if await self._look_for_check_if_due(snapshot):
+            return MergerPassOutcome.CHANGED
+        awaits_check = bool(self._check_finder and self._check_finder.may_adopt and not snapshot.rules.check)
+        return await self._queue.advance_merge_queue(snapshot, target, one_by_one=awaits_check)
 
     async def _run_merge_pass(self, snapshot: QueueSnapshot) -> MergerPassOutcome:
         """Do the next piece of work that is due in a project without pull requests."""
@@ -279,7 +303,7 @@ class Merger:
             reconcile,
             self._queue.record_merges_found_on_target,
             self._following.follow_user_branch,
-            self._queue.advance_merge_queue,
+            self._advance_merge_queue,
         ):
             if (progress := await part(snapshot, target)) is not MergerPassOutcome.NOTHING:
                 return progress

@@ -24,7 +24,7 @@ from cluster.agents.local import project
 from cluster.agents.local.forge_use import ForgeConnector, is_set_by_forge_option
 from cluster.agents.local.sharing import start_sharing_branches_on_remote
 from cluster.agents.merger import Merger
-from cluster.agents.merging.interfaces import MergeRepository
+from cluster.agents.merging.interfaces import CheckFinder, MergeRepository
 from cluster.agents.policy.merging.problems import convert_warning_to_notice
 from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.rules import CHECK_SECONDS
@@ -80,7 +80,7 @@ class AcceptedWorkDeliverer:
         ):
             yield UserNotice(NoticeKind.ISSUES, why)
 
-    async def run(self, rule: Delivery | None, *, compare_first: bool) -> None:
+    async def run(self, rule: Delivery | None, *, compare_first: bool, check_finder: CheckFinder | None = None) -> None:
         """Run the merger and the issue sync until cancelled.
 
         ``rule`` is the delivery rule that the user has already been told about, so only changes to it are announced.
@@ -97,6 +97,7 @@ class AcceptedWorkDeliverer:
                 check_seconds=self._check_seconds,
                 forge=forge,
                 reports_events=False,
+                check_finder=check_finder,
             )
             self._issues = (
                 IssueSync(

@@ -115,6 +115,10 @@ class RunMonitor:
         elif not (old and old.is_halted and new.activity is AgentActivity.STOPPED):
             self._recorded_agents[new.name] = dataclasses.replace(new, detail="")  # no write for each tool call
 
+    def replace_startup_warnings(self, warnings: tuple[str, ...]) -> None:
+        """Replace the warnings that the report repeats, because a later trial run has outdated them."""
+        self._record = replace(self._record, warnings=warnings, check_suggestion=None)
+
     def list_current_notices(self) -> tuple[UserNotice, ...]:
         """Return the current notices, each with the time at which it was first seen."""
         since = {each.cause_key: each.since_ms for each in self._record.notices}

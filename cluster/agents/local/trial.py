@@ -97,13 +97,16 @@ class _TrialOutcome:
 class TrialRunner:
     """Performs the trial runs of the setup and check commands for one start of `swoosh up`.
 
-    ``confirm`` asks the user a question, and is None if no user is present.
+    ``confirm`` asks the user a question, and is None if no user is present. ``has_untrusted_work`` says that an
+    outsider's work is merged, in which no check may be found. ``occasion`` says when the trials take place.
     """
 
     workspaces: WorkspaceFactory
     check_seconds: float
     say: Callable[[str], None]
     confirm: ConfirmCallback | None = None
+    has_untrusted_work: bool = False
+    occasion: str = "before the agents start"
 
     async def complete_and_try_rules(self, rules: TaskRules, start: StartupDecision) -> RulesAfterTrialRun:
         """Complete the rules with the repository's usual check, and try them on the commit where agents begin.
@@ -122,6 +125,23 @@ class TrialRunner:
         for warning in result.warnings:
             self.say(f"Warning: {warning}")
         return result
+
+    async def try_checks_on_merged_work(
+        self, detected: Sequence[DetectedCheckCommand], rules: TaskRules, commit: str
+    ) -> RulesAfterTrialRun:
+        """Return the rules with the first command that passes on ``commit``, or else unchanged and with the reason.
+
+        Nobody is asked now, so a command is left out for which a user who is present would have to agree.
+        """
+        allowed = [each for each in detected if not (each.omitted_suites and self.confirm)]
+        outcome = await self._try_detected_checks(allowed, rules, commit, commit)
+        if outcome is None:
+            reasons = [explain_missing_check(allowed, None)] if allowed else list_left_out_test_warnings(detected[0])
+            return RulesAfterTrialRun(rules, tuple(reasons))
+        if outcome.is_usable:
+            return _add_left_out_test_warnings(await self._keep_rules(outcome, commit, commit), allowed)
+        trial = outcome.trial
+        return RulesAfterTrialRun(rules, (str(trial) if isinstance(trial, SetupFailed) else trial.check.text,))
 
     async def _find_check(
         self, rules: TaskRules, options: BoardRuleOptions, commit: str, own: str
@@ -152,7 +172,7 @@ class TrialRunner:
     async def _find_candidates(self, commit: str, own: str) -> CheckCandidates:
         """Look for test commands on the user's branch. If it has none, the agents' work may have added tests."""
         found = await find_check_candidates(self.workspaces.home, own)
-        if found.detected or own == commit:
+        if found.detected or own == commit or self.has_untrusted_work:
             return found
         with_work = await find_check_candidates(self.workspaces.home, commit)
         return CheckCandidates(with_work.detected, found.suggested)
@@ -263,7 +283,7 @@ class TrialRunner:
         if last := passed_trial.load_passed_trial(home, inputs):
             self.say(f"Nothing has changed since {commands} passed the last trial run.")
             return TrialRunResult(CheckResult(), last.warnings)
-        self.say(f"Trying {commands} once before the agents start.")
+        self.say(f"Trying {commands} once {self.occasion}.")
         trial = await self._run_trial_with_progress(commit, rules)
         if trial.check.passed:
             passed_trial.save_passed_trial(home, passed_trial.PassedTrial(inputs, trial.warnings))

@@ -25,6 +25,7 @@ from cluster.agents.local import project
 from cluster.agents.local.awake import keep_machine_awake
 from cluster.agents.local.background import hold_swoosh_up_lock, raise_if_called_by_agent
 from cluster.agents.local.brief_sync import BriefSync
+from cluster.agents.local.check_adoption import CheckAdopter
 from cluster.agents.local.council import CouncilOptions, apply_council_options
 from cluster.agents.local.delivery import AcceptedWorkDeliverer, apply_delivery_options, format_missing_forge_warning
 from cluster.agents.local.files import get_check_disabled_marker_path
@@ -62,6 +63,7 @@ from cluster.agents.notifications.sending import check_notification_urls
 from cluster.agents.page.address import build_page_url, load_or_create_token
 from cluster.agents.page.context import PageContext
 from cluster.agents.page.server import serve_page
+from cluster.agents.policy.attempts.permissions import has_merged_untrusted_work
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.plans.goals import NewGoal, describe_goal_status
@@ -85,7 +87,7 @@ from cluster.runtime.together import cancel_and_wait, run_until_first_ends, run_
 from swoosh.board_council import BoardCouncil
 from swoosh.budgets import format_utc_day
 from swoosh.client import Board, Client, ClientError, Policy
-from swoosh.state import TaskRules
+from swoosh.state import TaskRules, TaskState
 
 TARGET_POLL_SECONDS = 1.0
 EXPECTED_ERRORS = (RepositoryError, ServiceFailed, OSError, ValueError)
@@ -231,6 +233,8 @@ class _SwooshUpRun:
     council: BoardCouncil | None = field(init=False)
     """Holds the project's council as it was when the run started."""
     brief: BriefSync | None = None
+    searched_merges: int = 0
+    """Counts the merged tasks whose work was searched for tests at the start."""
     unseen: UncommittedFileFinder = field(init=False)
     remote_is_usable: asyncio.Event = field(default_factory=asyncio.Event)
 
@@ -241,6 +245,11 @@ class _SwooshUpRun:
     @property
     def board(self) -> Board:
         return Board(self.client, self.home.read_membership().project)
+
+    @property
+    def trials(self) -> TrialRunner:
+        workspaces = WorkspaceFactory(self.home, self.clock, self.sandbox)
+        return TrialRunner(workspaces, self.request.check_seconds, self.log.say, self.request.confirm)
 
     async def prepare_project(self, base: str) -> RunRecord:
         """Create the project, store its rules and tasks, and tell the user what comes next."""
@@ -263,8 +272,9 @@ class _SwooshUpRun:
             else:
                 await project.raise_if_target_ahead_of_new_base(home, stored, tried.rules.base)
         if start.tries_rules and self.remote_is_usable.is_set():
-            workspaces = WorkspaceFactory(home, self.clock, self.sandbox)
-            trials = TrialRunner(workspaces, self.request.check_seconds, say, self.request.confirm)
+            before = await board.read()
+            self.searched_merges = before.count_in(TaskState.MERGED)
+            trials = replace(self.trials, has_untrusted_work=has_merged_untrusted_work(before.tasks))
             tried = await trials.complete_and_try_rules(tried.rules, start)
         await project.store_project_rules(board, start.rights, stored, tried.rules)
         council = self.request.council if start.rights.may_merge else CouncilOptions()
@@ -398,7 +408,7 @@ class _SwooshUpRun:
             parts[:0] = [
                 self.plans.run(board, self.log.say, self._log_and_describe_error),
                 self.unseen.watch_board(board, self.clock),
-                self._run_work_delivery(deliverer, record.rules),
+                self._run_work_delivery(deliverer, record.rules, monitor),
                 self.server.serve_council(board, workspaces, self.request.check_seconds, self.log.say),
             ]
         if self.brief:
@@ -479,10 +489,21 @@ class _SwooshUpRun:
         self.remote_is_usable.set()
         await asyncio.Event().wait()
 
-    async def _run_work_delivery(self, deliverer: AcceptedWorkDeliverer, rules: TaskRules) -> None:
+    async def _run_work_delivery(self, deliverer: AcceptedWorkDeliverer, rules: TaskRules, monitor: RunMonitor) -> None:
         await self.remote_is_usable.wait()
         agents = self.request.agents
-        await deliverer.run(rules.delivery or None, compare_first=bool(agents and agents.until_done))
+        adopter = CheckAdopter(
+            self.board,
+            replace(self.trials, occasion="before more work is merged"),
+            self.start,
+            self.searched_merges,
+            lambda warnings: monitor.replace_startup_warnings((*self.log.warnings, *warnings)),
+        )
+        await deliverer.run(
+            rules.delivery or None,
+            compare_first=bool(agents and agents.until_done),
+            check_finder=adopter if self.start.finds_check else None,
+        )
 
     async def _run_agents(
         self, agents: AgentOptions, rules: TaskRules, monitor: RunMonitor, deliverer: AcceptedWorkDeliverer

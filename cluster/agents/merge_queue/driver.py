@@ -67,17 +67,22 @@ class MergeQueueDriver:
             await self._log.record_merge(name, checked[name], commit, check)
         return MergerPassOutcome.CHANGED
 
-    async def advance_merge_queue(self, snapshot: QueueSnapshot, target: TargetBranchState) -> MergerPassOutcome:
+    async def advance_merge_queue(
+        self, snapshot: QueueSnapshot, target: TargetBranchState, *, one_by_one: bool
+    ) -> MergerPassOutcome:
         """Take the next step with the waiting submissions, and merge a batch once it has passed its check."""
         if not snapshot.waiting:
             return MergerPassOutcome.NOTHING
         if not await self._keeper.can_move_target(target):
             return MergerPassOutcome.BLOCKED
-        step = await self._batches.take_next_batch_step(snapshot, target, list(snapshot.waiting))
-        if isinstance(step, MergerPassOutcome):
-            return step
-        await self._merge_batch(snapshot, target, step)
-        return MergerPassOutcome.CHANGED
+        for names in [[each] for each in snapshot.waiting] if one_by_one else [list(snapshot.waiting)]:
+            step = await self._batches.take_next_batch_step(snapshot, target, names)
+            if isinstance(step, PassedBatch):
+                await self._merge_batch(snapshot, target, step)
+                return MergerPassOutcome.CHANGED
+            if step is not MergerPassOutcome.NOTHING:
+                return step
+        return MergerPassOutcome.NOTHING
 
     async def _merge_batch(self, snapshot: QueueSnapshot, target: TargetBranchState, passed: PassedBatch) -> None:
         """Write a batch's merge commits with their receipts, and move the target. The next pass records the merges."""

@@ -13,7 +13,8 @@ from cluster.agents.checks.result import CheckResult, CheckStartCallback
 from cluster.agents.policy.commits.model import CommitChange, CommitSigningSettings, FileEdit, HistoryCommit
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.format import ReceiptIdentity
-from swoosh.state import TaskRules
+from swoosh.client.tasks import BoardSnapshot
+from swoosh.state import MergeWarning, TaskRules
 
 REMOTE_POLL_SECONDS = 60.0
 """Sets how often an idle merger reads the branches of a remote."""
@@ -284,4 +285,22 @@ class MergeRepository(Protocol):
         ``on_start`` is called once the workspace exists, before any command runs. Only without ``reinstall`` may a
         cached result replace the setup command.
         """
+        ...
+
+
+class CheckFinder(Protocol):
+    """Looks for tests in the merged work of a project that has no check."""
+
+    @property
+    def known_merges(self) -> int:
+        """This is the number of merged tasks whose work was searched before the merger started."""
+        ...
+
+    @property
+    def may_adopt(self) -> bool:
+        """Return whether it may set the check. Tasks are then merged one by one, since each may bring the tests."""
+        ...
+
+    async def look_for_check(self, board: BoardSnapshot) -> MergeWarning | None:
+        """Search the merged work. Return a warning if it has tests that have not become the check."""
         ...

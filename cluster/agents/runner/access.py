@@ -27,17 +27,18 @@ def choose_granted_shell_access(check: str, *, is_untrusted: bool, allows_comman
     return ShellAccess.ANY if allows_commands else ShellAccess.TOOLS
 
 
-async def build_agent_access(shell: ShellAccess, checkout: Path | None, workspace: Workspace) -> AgentAccessGrant:
+async def build_agent_access(
+    shell: ShellAccess, checkout: Path | None, workspace: Workspace, job: AgentJob
+) -> AgentAccessGrant:
     """Determine the commands, folders and variables that an agent may use in ``workspace``.
 
     The project's tools are detected from the user's ``checkout``, so that an agent's work cannot add allowed tools.
+    If the checkout has no code yet, the accepted plans and the check show them.
     """
     tools: tuple[str, ...] = ()
     if shell is ShellAccess.TOOLS:
-        tools = (
-            *list_usual_command_prefixes(await _list_tracked_files(Git(checkout)) if checkout else []),
-            *LOCAL_GIT_COMMANDS,
-        )
+        files = await _list_tracked_files(Git(checkout)) if checkout else []
+        tools = (*list_usual_command_prefixes(files, job.planned_files, job.check), *LOCAL_GIT_COMMANDS)
     return AgentAccessGrant(
         shell, workspace.folder, checkout, tools, tuple(workspace.caches), workspace.offline_variables
     )

@@ -240,7 +240,7 @@ class AgentProcessExecution:
         offered = choose_granted_shell_access(
             job.check, is_untrusted=job.is_untrusted, allows_commands=launcher.allows_commands
         )
-        access = await build_agent_access(offered, launcher.checkout, workspace)
+        access = await build_agent_access(offered, launcher.checkout, workspace, job)
         invocation = adapter.build_invocation(job, workspace.scratch_folder, argument, access)
         additions = (
             *format_access_prompt_paragraphs(

@@ -9,6 +9,7 @@ from cluster.agents.councils.seats import LocalCouncilMember
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.attempts.supervision import list_unread_messages
 from cluster.agents.policy.plans import proposals
+from cluster.agents.policy.plans.new_projects import ECOSYSTEMS_BY_NAME
 from cluster.agents.policy.text import to_one_line, to_short_line
 from cluster.agents.runner import background, brief_prompts, prompts, role_prompt
 from swoosh import limits
@@ -43,6 +44,11 @@ Write the plan into the file {file} in this folder. Whatever else you change her
 - `after`: the tasks that must be merged first, of this plan or on the board. Name only those that it really needs.
 - `priority`: from 0 (most urgent) to {lowest}; {normal} is normal.
 - `files`: the files or folders that it will probably touch, as paths from the top of the repository."""
+_NEW_PROJECT_INSTRUCTIONS = f"""\
+Only if the repository has no code yet and the goal needs some, name its `ecosystem` beside `tasks`, as one of these:
+{", ".join(ECOSYSTEMS_BY_NAME)}.
+The agents may then run its usual tools too, unless an outsider wrote the goal. Let the first task set up the project
+with a first test. All others wait for it."""
 _CLOSING_INSTRUCTIONS = """\
 End with a short summary of the plan for the person who reviews it.
 If you cannot plan this, end with the line `GIVING UP: ` and the reason.
@@ -116,6 +122,8 @@ def _format_project_context(name: str, board: BoardSnapshot, shell: ShellAccess)
         yield "\n".join([*lines, *[f"- and {more:,} more"] * bool(more)])
     if board.rules.check:
         yield f"The work of each task must pass this check before it is merged: `{board.rules.check}`"
+    else:
+        yield _NEW_PROJECT_INSTRUCTIONS
     if shell in (ShellAccess.NONE, ShellAccess.CHECK):
         yield "Use your tools for reading and searching files. You need not run any program."
 

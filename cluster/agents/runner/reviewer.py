@@ -26,6 +26,7 @@ from cluster.agents.policy import text
 from cluster.agents.policy.attempts import agent_requests, outcomes, supervision
 from cluster.agents.policy.attempts.permissions import is_untrusted_task
 from cluster.agents.policy.attempts.replies import ReviewerApproval, ReviewerRejection
+from cluster.agents.policy.plans.new_projects import list_planned_files
 from cluster.agents.policy.runs import AgentUnavailability, FinishedAgentRun
 from cluster.agents.policy.scheduling.review_limits import ReviewRetryState
 from cluster.agents.policy.submissions.interdiff import find_previously_approved_commit
@@ -231,6 +232,7 @@ class Reviewer(PoolAgent):
         job = AgentJob(
             self.role, self.identity, name, task.title, prompt.text, rules.check, log, prompt.attachments,
             is_untrusted=untrusted, acceptance=task.acceptance or None,
+            planned_files=list_planned_files(self.connection.latest_snapshot.board.tasks),
         )  # fmt: skip
         opening = self.connection.call_with_retries(
             lambda: self.pool.repository.open_review(self.identity, name, commit, rules)

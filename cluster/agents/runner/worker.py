@@ -37,6 +37,7 @@ from cluster.agents.policy.attempts.permissions import is_untrusted_task
 from cluster.agents.policy.attempts.replies import UNCHANGED_EVIDENCE_PREFIX, parse_commit_subject
 from cluster.agents.policy.attempts.summaries import choose_task_summary
 from cluster.agents.policy.attempts.supervision import AttemptClaimLost, ForwardAnswer, ForwardMessages, StopRunOrder
+from cluster.agents.policy.plans.new_projects import list_planned_files
 from cluster.agents.policy.runs import AgentUnavailability, FinishedAgentRun
 from cluster.agents.policy.scheduling.routing import build_local_worker_pool
 from cluster.agents.policy.submissions import findings
@@ -411,6 +412,7 @@ class Worker(PoolAgent):
             self.role, self.identity, name, title, prompt.text, check, log, prompt.attachments,
             is_follow_up=bool(follow_up), plan_file=plan_file, verification_file=verification_file,
             is_untrusted=untrusted, acceptance=attempt.task.acceptance or None,
+            planned_files=list_planned_files(board.tasks),
         )  # fmt: skip
         execution = launcher.prepare_agent_run(job, workspace)
         attempt.executions.append(execution)

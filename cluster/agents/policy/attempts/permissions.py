@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from enum import StrEnum
 
 from cluster.agents.policy.text import format_count_with_noun, format_name_list, to_one_line
-from swoosh.state import BoardTask, Finding, FindingKind
+from swoosh.state import BoardTask, Finding, FindingKind, TaskState
 
 ALLOW_COMMANDS_FLAG = "--allow-commands"
 LOCAL_GIT_COMMANDS = tuple(
@@ -53,6 +53,12 @@ def is_untrusted_task(task: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
             names.add(name)
             agents.update([earlier.owner], earlier.authors or (), (each.owner for each in earlier.attempts or ()))
     return follows(task)
+
+
+def has_merged_untrusted_work(tasks: Mapping[str, BoardTask]) -> bool:
+    """Return whether the work of an untrusted task is merged."""
+    merged = (each for each in tasks.values() if each.state == TaskState.MERGED or each.merged)
+    return any(each.outside for each in tasks.values()) and any(is_untrusted_task(each, tasks) for each in merged)
 
 
 def format_denied_command_advice(untrusted: bool) -> str:

@@ -57,12 +57,19 @@ def select_ecosystems_to_configure(files: ProjectFiles) -> tuple[Ecosystem, ...]
     return (*(each for each in ECOSYSTEMS if not each.disturbs_others), *used[:1])
 
 
-def list_usual_command_prefixes(paths: Collection[str]) -> tuple[str, ...]:
+def list_usual_command_prefixes(
+    paths: Collection[str], planned: Collection[str] = (), check: str = ""
+) -> tuple[str, ...]:
     """List the prefixes of the commands that an agent usually needs, apart from git.
 
-    They depend on the repository's files, which ``paths`` lists.
+    They depend on the repository's files, which ``paths`` lists. If these show no ecosystem, the project is new,
+    and its ``planned`` files and its ``check`` count too.
     """
-    commands = [command for each in detect_ecosystems(paths) for command in (*each.commands, *each.language.tools)]
+    if not (used := detect_ecosystems(paths)):
+        paths = (*paths, *planned)
+        checked = (each for each in ECOSYSTEMS if check == each.check or each.is_mentioned_in_script(check))
+        used = (*detect_ecosystems(planned), *checked)
+    commands = [command for each in used for command in (*each.commands, *each.language.tools)]
     for program, names in TASK_RUNNER_FILES.items():
         if any(name in paths for name in names):
             commands += prefix_subcommands_with_program(program, _COMMON_TARGET_NAMES)

@@ -44,6 +44,8 @@ class MergerProblem(StrEnum):
 
     So the files that pass the check are not the files that are merged.
     """
+    TESTS_UNUSED = "tests_unused"
+    """The merged work has tests, but the project has no check."""
     WORK_LOST = "work_lost"
     """The target branch was deleted while it had work that the base branch lacks."""
     WORK_RESTORED = "work_restored"

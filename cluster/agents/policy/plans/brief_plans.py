@@ -39,6 +39,7 @@ class _PlanJson(msgspec.Struct, frozen=True):
     criteria: tuple[CriterionJson, ...] = ()
     remove_criteria: tuple[str, ...] = ()
     drop: tuple[str, ...] = ()
+    ecosystem: str | None = None
 
 
 class _TaskLinks(msgspec.Struct, frozen=True):
@@ -64,7 +65,9 @@ def parse_brief_plan_file(
     except (ValueError, msgspec.ValidationError) as error:
         raise proposals.InvalidAgentFile(to_short_line(str(error), 400)) from None
     items = [{name: value for name, value in each.items() if name != "criteria"} for each in plan.tasks]
-    tasks, faults = proposals.parse_proposed_tasks(items, board, label_sets, project) if items else ((), [])
+    tasks, faults = (
+        proposals.parse_proposed_tasks(items, board, label_sets, project, plan.ecosystem) if items else ((), [])
+    )
     brief, written = briefs.get_brief(goal), [each.to_criterion() for each in plan.criteria]
     known = (*brief.criteria, *(brief.verification.missed if brief.verification else ()))
     replaced = {*plan.remove_criteria, *(each.id for each in written)}

@@ -16,6 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.agents.policy.plans.goals import contains_secret, normalize_board_text
+from cluster.agents.policy.plans.new_projects import assign_project_setup
 from cluster.agents.policy.rules import is_inside_repository
 from cluster.agents.policy.scheduling.routing import PresentWorkerPools
 from cluster.agents.policy.text import format_name_list, to_one_line, to_short_line
@@ -89,16 +90,20 @@ def parse_agent_proposal(
     If other projects may work on the same repository, the tasks' ids are qualified by ``project``.
     """
     try:
-        items = parse_plan_object(data)["tasks"]
+        plan = parse_plan_object(data)
     except ValueError as error:
         return ParsedProposal((), [str(error)])
-    return parse_proposed_tasks(items, board, label_sets, project)
+    return parse_proposed_tasks(plan["tasks"], board, label_sets, project, plan.get("ecosystem"))
 
 
 def parse_proposed_tasks(
-    items: Sequence[object], board: BoardSnapshot, label_sets: Sequence[Collection[str]], project: str
+    items: Sequence[object],
+    board: BoardSnapshot,
+    label_sets: Sequence[Collection[str]],
+    project: str,
+    ecosystem: object,
 ) -> ParsedProposal:
-    """Convert and validate the JSON ``items`` of a plan's list of tasks."""
+    """Convert and validate the JSON ``items`` of a plan's list of tasks, with the ``ecosystem`` that it may name."""
     written, misshapen = [], []
     for number, item in enumerate(items, 1):
         try:
@@ -110,7 +115,10 @@ def parse_proposed_tasks(
             (), [*misshapen, f"a task has only these members: {', '.join(_AgentTaskJson.__struct_fields__)}"]
         )
     written = [_correct_role_spelling(each, board.council) for each in written]
-    tasks = tuple(map(_convert_to_proposed_task, written))
+    try:
+        tasks = assign_project_setup(tuple(map(_convert_to_proposed_task, written)), ecosystem)
+    except ValueError as error:
+        return ParsedProposal((), [str(error)])
     if board.council and board.council.may_share_repository:
         tasks = tuple(_qualify_task_ids(each, board, project) for each in tasks)
     own_faults = (

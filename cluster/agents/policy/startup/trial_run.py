@@ -61,7 +61,7 @@ def explain_missing_check(detected: Sequence[DetectedCheckCommand], failure: str
         return failure
     if detected:
         return f"`{detected[0].command}` cannot run, because {format_name_list(detected[0].missing)} is not installed."
-    return "SWOOSH found no test command. Name one with --check 'COMMAND'."
+    return "SWOOSH found no test command. Name one with --check 'COMMAND'. Until then, it looks after each merge."
 
 
 def describe_suggested_check(suggested: SuggestedCheck) -> str:

@@ -1,0 +1,89 @@
+"""Looks for a test command after each merge, as long as a project has no check.
+
+`swoosh up` tries what it finds, and makes it the check. A helper holds keys, and an outsider's work may be hostile,
+so in these cases nothing is run, and a warning tells a person how to set the check.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from cluster.agents.interfaces import SandboxMode
+from cluster.agents.local.check_search import CheckCandidates, find_check_candidates
+from cluster.agents.local.project import store_project_rules
+from cluster.agents.local.trial import TrialRunner
+from cluster.agents.merging.log import MergerStepNotRecorded
+from cluster.agents.policy.attempts.permissions import has_merged_untrusted_work
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.agents.policy.startup import found_checks
+from cluster.agents.policy.startup.start import StartupDecision
+from cluster.agents.workspace.factory import WorkspaceFactory
+from cluster.agents.workspace.repository import GitRepository
+from swoosh.client import Board
+from swoosh.client.tasks import BoardSnapshot
+from swoosh.state import MergeWarning, TaskRules
+
+
+@dataclass(frozen=True, slots=True)
+class CheckAdopter:
+    """Implements ``CheckFinder`` for `swoosh up`. ``on_adopted`` gets the warnings of the new check's trial run."""
+
+    board: Board
+    trials: TrialRunner
+    start: StartupDecision
+    known_merges: int
+    on_adopted: Callable[[Sequence[str]], None]
+    may_adopt = True
+
+    async def look_for_check(self, board: BoardSnapshot) -> MergeWarning | None:
+        rules = board.rules
+        commit, found = await _search_merged_work(self.trials.workspaces, rules)
+        detected = (found if self.start.options.rules.setup is None else found.without_setups()).detected
+        if not detected:
+            return None
+        if has_merged_untrusted_work(board.tasks):
+            return found_checks.build_outsider_warning(detected[0])
+        tried = await self.trials.try_checks_on_merged_work(detected, rules, commit)
+        if not tried.rules.check:
+            return found_checks.build_failure_warning(detected[0], tried.warnings)
+        if (await self.board.read()).rules.check:  # a person has named one during the trial
+            return None
+        try:
+            await store_project_rules(self.board, self.start.rights, rules, tried.rules)
+        except ValueError as error:
+            raise MergerStepNotRecorded(str(error)) from None
+        self.trials.say(f"SWOOSH has adopted `{tried.rules.check}` as the check. All further work must pass it.")
+        for warning in tried.warnings:
+            self.trials.say(f"Warning: {warning}")
+        self.on_adopted(tried.warnings)
+        return None
+
+
+@dataclass(frozen=True, slots=True)
+class CheckSuggester:
+    """Implements ``CheckFinder`` for `swoosh helper`. It only reads files."""
+
+    project: str
+    workspaces: WorkspaceFactory
+    known_merges = 0
+    may_adopt = False
+
+    async def look_for_check(self, board: BoardSnapshot) -> MergeWarning | None:
+        _, found = await _search_merged_work(self.workspaces, board.rules)
+        if not found.detected:
+            return None
+        has_sandbox = self.workspaces.sandbox is not SandboxMode.OFF
+        return found_checks.build_operator_warning(
+            found.detected[0], self.project, board.rules, has_sandbox=has_sandbox
+        )
+
+
+async def _search_merged_work(workspaces: WorkspaceFactory, rules: TaskRules) -> tuple[str, CheckCandidates]:
+    commit = await GitRepository(workspaces).find_start_commit(
+        replace(rules, target=rules.target or DEFAULT_TARGET_BRANCH)
+    )
+    found = await find_check_candidates(workspaces.home, commit)
+    return commit, found.without_setups() if rules.setup else found

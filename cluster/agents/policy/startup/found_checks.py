@@ -1,0 +1,53 @@
+"""Builds the warnings that merged work has tests which are not the project's check, and says how to change that."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Mapping, Sequence
+
+from cluster.agents.policy.ecosystems.detection import DetectedCheckCommand
+from cluster.agents.policy.merging.problems import MergerProblem
+from swoosh.state import MergeWarning, TaskRules
+
+
+def build_outsider_warning(found: DetectedCheckCommand) -> MergeWarning:
+    """Build the warning for a command that was not tried, because an outsider's work is merged."""
+    why = "SWOOSH adopts nothing from an outsider's work"
+    return _build_warning(found, f"{why}. Read what it runs, and start again with {_format_options(found)}")
+
+
+def build_failure_warning(found: DetectedCheckCommand, reasons: Sequence[str]) -> MergeWarning:
+    """Build the warning for a command that has not passed its trial run."""
+    advice = f"SWOOSH tries it again after the next merge. To require it now, start again with {_format_options(found)}"
+    return _build_warning(found, advice, "\n".join(reasons))
+
+
+def build_operator_warning(
+    found: DetectedCheckCommand, project: str, rules: TaskRules, *, has_sandbox: bool
+) -> MergeWarning:
+    """Build a helper's warning, with the commands that set the check and keep the other ``rules``."""
+
+    def format_step(transition: str, inputs: Mapping[str, object]) -> str:
+        options = "--project", project, "--inputs", json.dumps(inputs), "--key", "operator.pem"
+        return f"  swoosh propose {transition} {shlex.join(options)}"
+
+    kept = {"base": rules.base, "target": rules.target, "approvals": rules.approvals, "tries": rules.tries}
+    lines = ["The helper runs nothing that it finds. An operator sets the check with:"]
+    if found.setup:
+        lines.append(format_step("TASK_RULES_CHANGED", {"setup": found.setup}))
+    lines.append(format_step("TASKS_CONFIGURED", {"check": found.command, **kept}))
+    if not has_sandbox:
+        lines.append(
+            "This helper has no sandbox, so the tests could read its keys. First start it with --sandbox strict."
+        )
+    return _build_warning(found, "\n".join(lines))
+
+
+def _format_options(found: DetectedCheckCommand) -> str:
+    return shlex.join((*(("--setup", found.setup) if found.setup else ()), "--check", found.command))
+
+
+def _build_warning(found: DetectedCheckCommand, advice: str, detail: str = "") -> MergeWarning:
+    text = f"The project has no check, although {found.source} suggests `{found.command}`"
+    return MergeWarning(MergerProblem.TESTS_UNUSED, text, advice, detail)
