@@ -170,6 +170,15 @@ def is_valid_name(value: str) -> bool:
     return 0 < len(value) <= limits.NAME_CHARS_MAX and is_printable(value)
 
 
+def derive_issue_project_id(repository: str, number: int | str) -> str:
+    """Derive the id of the project for a Design Brief issue in ``repository``, which is ``owner/name`` in lower case.
+
+    If the owner's name has a dot, another repository could have the same id, so a hash is appended.
+    """
+    has_dot = "." in repository.partition("/")[0] and "/" in repository
+    return derive_project_id(f"{repository if has_dot else repository.replace('/', '.')}-{number}")
+
+
 def derive_project_id(value: str) -> str:
     """Derive a valid project id from a council id, a repository or a name.
 

@@ -16,10 +16,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from functools import partial
 from pathlib import Path
 
 from cluster.agents.councils.driver import CouncilDriver
 from cluster.agents.councils.interfaces import CouncilRepository
+from cluster.agents.issues.brief_driver import BriefIssueSync
 from cluster.config import select_environment_variables
 from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from cluster.runtime.together import run_until_first_ends
@@ -86,6 +88,7 @@ class CouncilService:
 
     ``folder`` stores the project's ingested content and submissions, and a checkout of the pinned content version. A
     council that works on the task board does not use ``folder``, but the repository that ``open_content`` returns.
+    It also follows the issue with its brief, if ``open_issue`` finds one.
     """
 
     def __init__(
@@ -96,9 +99,10 @@ class CouncilService:
         clock: Clock,
         say: Callable[[str], None],
         open_content: Callable[[], Awaitable[CouncilRepository]],
+        open_issue: Callable[[], Awaitable[BriefIssueSync | None]] | None = None,
     ) -> None:
         self._client, self._board, self._clock, self._say = client, board, clock, say
-        self._open_content = open_content
+        self._open_content, self._open_issue = open_content, open_issue
         corpus, orders = Corpus(folder), ExecutionSettings(terms={"claim_ms": CLAIM_TIMEOUT_MS}, follow=True)
         self._parts: tuple[StepDecider, ...] = (
             IngestionWorker(
@@ -131,7 +135,11 @@ class CouncilService:
                     self._run_worker(_CouncilConditionWaiter(_is_council_on_board), lambda _: None),
                     *map(self._keep_worker_running, self._parts),
                 )
-            await CouncilDriver(self._board, await self._open_content(), self._clock, self._say).run()
+            driver = partial(CouncilDriver, self._board, await self._open_content(), self._clock, self._say)
+            if self._open_issue and (issue := await self._open_issue()):
+                await run_until_first_ends(driver(issue.add_project_brief).run(), issue.run())
+            else:
+                await driver().run()
 
     async def _keep_worker_running(self, part: StepDecider) -> None:
         """Run the worker ``part`` forever.

@@ -7,6 +7,7 @@ One stream of events serves all projects, so a helper needs only one connection,
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
@@ -22,12 +23,17 @@ from cluster.agents.forges.discovery import TASK_ISSUE_LABEL, ForgeConnection, G
 from cluster.agents.forges.tokens import HostChosenBy, TokenFinder
 from cluster.agents.home import RepositoryHome, find_repository_home, open_cached_clone
 from cluster.agents.interfaces import SandboxMode
+from cluster.agents.issues.brief_driver import BriefIssueSync
 from cluster.agents.issues.driver import IssueSync
+from cluster.agents.issues.policy.issue_tasks import BRIEF_ISSUE_LABEL
+from cluster.agents.local.check_adoption import CheckSuggester
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.rules import CHECK_SECONDS
+from cluster.agents.policy.tasks.source_issue import find_brief_from_issue, parse_source_issue_url
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.network.repositories import parse_repository_address
+from cluster.providers.lenient import derive_issue_project_id
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends
 from cluster.worker.council import CouncilService
@@ -218,7 +224,13 @@ class Helper:
                     home = await _open_project_repository(self.client, board.project)
                     opening = partial(self._open_project_content, board, home)
                     await CouncilService(
-                        self.client, board, home.folder / "content", self.clock, board.print_project_message, opening
+                        self.client,
+                        board,
+                        home.folder / "content",
+                        self.clock,
+                        board.print_project_message,
+                        opening,
+                        partial(self._open_brief_issue, board, home),
                     ).run()
             except Exception as error:  # whatever it is, the project is served again
                 problem = str(error) or repr(error)
@@ -249,6 +261,16 @@ class Helper:
             board.print_project_message,
         )
 
+    async def _open_brief_issue(self, board: _SharedStreamBoard, home: RepositoryHome) -> BriefIssueSync | None:
+        """Return the driver for the issue from which the project was made, if this helper follows issues."""
+        access = self.settings.forge
+        if not access or access.only_pull_requests or not await _is_project_made_for_brief(board):
+            return None
+        connection = await self._connect_to_forge(GitRemote(home.git_folder, home.remote or "origin"), access)
+        if (number := await _find_brief_issue_number(board, connection)) is None:
+            return None
+        return BriefIssueSync(board, connection.forge, number, self.clock, board.print_project_message)
+
     async def _run_merger(self, board: _SharedStreamBoard, home: RepositoryHome) -> None:
         """Merge accepted work, or open pull requests for it."""
         access, repository = self.settings.forge, GitMergeRepository(home, self.clock, self.settings.sandbox)
@@ -259,6 +281,7 @@ class Helper:
             self.clock,
             board.print_project_message,
             check_seconds=self.settings.check_seconds,
+            check_finder=CheckSuggester(board.project, WorkspaceFactory(home, self.clock, self.settings.sandbox)),
         )
         if access is None:
             board.print_project_message(f"merges in {home.top}")
@@ -312,6 +335,19 @@ async def _is_project_made_for_brief(board: _SharedStreamBoard) -> bool:
     """
     state = await board.client.state(board.project, projection=["Meta", "Council"])
     return bool(state and state.projection["Meta"].get("Formation") and state.projection["Council"].get("Board"))
+
+
+async def _find_brief_issue_number(board: _SharedStreamBoard, connection: ForgeConnection) -> int | None:
+    """Return the number of the issue whose webhook has created the project, or None if a request has created it."""
+    tasks = (await board.read()).tasks
+    if (name := find_brief_from_issue(tasks)) and (url := parse_source_issue_url(tasks[name])):
+        return int(url["number"])
+    if tasks or connection.forge.kind is not ForgeKind.GITEA:
+        return None
+    labelled = await connection.forge.list_labelled_issues(BRIEF_ISSUE_LABEL)  # a long id has lost its number
+    numbers = (*map(int, re.findall(r"\d+", board.project)), *(each.number for each in labelled))
+    path = connection.address.path.lower()
+    return next((each for each in numbers if derive_issue_project_id(path, each) == board.project), None)
 
 
 async def _open_project_repository(client: Client, project: str, *, owner: str = "") -> RepositoryHome:

@@ -890,13 +890,16 @@ class Board:
         text: str = "",
         *,
         file: str | None = None,
+        source: str | None = None,
         checklist: bool = False,
         outside: bool = False,
         auto_accept: bool = False,
         idem_key: str | None = None,
     ) -> Outcome:
         """Add a design brief as the goal ``task``. A ``checklist`` is only read by the agents, and not planned."""
-        more = _omit_empty_inputs(file=file, checklist=checklist, outside=outside, auto_accept=auto_accept)
+        more = _omit_empty_inputs(
+            file=file, source=source, checklist=checklist, outside=outside, auto_accept=auto_accept
+        )
         return await self._propose_step("BRIEF_ADDED", idem_key, task=task, title=title, text=text, **more)
 
     async def revise_brief(

@@ -42,8 +42,8 @@ class Site(SystemClock):
         unanswered: how many of the helpers' next steps take effect without an answer.
     """
 
-    def __init__(self, server=GitHubServer):
-        self.loop, self.solo = VirtualLoop(), _project().fork()
+    def __init__(self, server=GitHubServer, solo=None):
+        self.loop, self.solo = VirtualLoop(), solo or _project().fork()
         self._start_ms = self.solo.now_ms
         self.forge = server(self)
         self.forge.step_ms = 0
@@ -76,7 +76,7 @@ class Site(SystemClock):
 
     def helper(self, user="ada", client=None):
         forge = client or self.forge.client(user)
-        return IssueSync(_Board(self), forge, self, self.said.append, is_on_base_branch=self.is_on_base_branch)
+        return IssueSync(HelperBoard(self), forge, self, self.said.append, is_on_base_branch=self.is_on_base_branch)
 
     def start(self, user="ada", client=None):
         sync = self.helper(user, client)
@@ -159,7 +159,7 @@ class Site(SystemClock):
         return text
 
 
-class _Board(Board):
+class HelperBoard(Board):
     """A helper's board. Other helpers run while a step is on its way, and while its answer is."""
 
     def __init__(self, site):

@@ -1,6 +1,7 @@
 """An issue at a real Gitea becomes a council, a plan and pull requests, with the commands of docs/councils.md."""
 
 import json
+import re
 import shutil
 
 import pytest
@@ -29,9 +30,26 @@ cp "$SWOOSH_TASK_FILE" {folder}/prompt-$SWOOSH_TASK_ID
 if test -n "$SWOOSH_PLAN_FILE"; then echo '{plan}' > "$SWOOSH_PLAN_FILE"; else echo done > "$SWOOSH_TASK_ID.txt"; fi
 echo Done.
 """
+FORGETFUL_WORK = """
+cat "$SWOOSH_TASK_FILE" swoosh-brief.md 2>/dev/null | grep -q 'End with a manual' ||
+  { echo 'GIVING UP: no brief'; exit; }
+if test -n "$SWOOSH_PLAN_FILE"; then
+  id=parser; test ! -e parser.txt || id=manual
+  echo '{"criteria": [{"id": "whole", "text": "It has a manual", "quote": "End with a manual."}],
+    "tasks": [{"id": "'$id'", "title": "'$id'", "acceptance": ["It exists"],
+      "criteria": ["whole"]}]}' > "$SWOOSH_PLAN_FILE"
+elif test -n "$SWOOSH_VERIFICATION_FILE"; then
+  verdict=unmet; test ! -e manual.txt || verdict=met
+  echo '{"results": [{"id": "whole", "verdict": "'$verdict'", "evidence": "Ran ls."}]}' > "$SWOOSH_VERIFICATION_FILE"
+else
+  echo done > "$SWOOSH_TASK_TITLE.txt"; printf 'test:\\n\\ttrue\\n' > Makefile
+fi
+echo Done.
+"""
 
 
-async def test_a_design_brief_ends_as_pull_requests(found, machine, tmp_path):
+async def deploy(found, machine, tmp_path, work):
+    """Start a cluster, a helper and two agents as the manual says. Return the repository and the machines."""
     gitea, cluster = shared_gitea(), found("--windows", "tidal:3")
     atlas = gitea.new_repository(private=True)
     (tmp_path / "roles.yaml").write_text(ROLES)
@@ -42,7 +60,6 @@ async def test_a_design_brief_ends_as_pull_requests(found, machine, tmp_path):
     hook = {"url": f"{cluster.endpoints[0]}/webhooks/gitea", "content_type": "json", "secret": SECRET}
     atlas.call("ada", "POST", "/hooks", type="gitea", active=True, events=["issues", "issue_label"], config=hook)
 
-    work = WORK.format(folder=tmp_path, plan=json.dumps(PLAN))
     everybody = admin, first, second = [machine(name, work=work) for name in ("admin", "first", "second")]
     admin.clone(atlas.remote, atlas.remote_of("ada"))
     for each in everybody:
@@ -59,7 +76,12 @@ async def test_a_design_brief_ends_as_pull_requests(found, machine, tmp_path):
         shutil.copy(admin.top / key, each.top / "agent-a.pem")
         each.store_login(atlas.remote_of("grace"))
         each.starts(working).wait_for_log_pattern("waits for a council")
+    return atlas, everybody
 
+
+async def test_a_design_brief_ends_as_pull_requests(found, machine, tmp_path):
+    atlas, everybody = await deploy(found, machine, tmp_path, WORK.format(folder=tmp_path, plan=json.dumps(PLAN)))
+    admin = everybody[0]
     atlas.open_issue("ada", "Another issue", labels=["swoosh"])
     number = atlas.open_issue("ada", "Design Brief: a parser", "Parse dates, and describe that.", ["chorus-entrypoint"])
     project_id = f"{atlas.path.replace('/', '.')}-{number}"
@@ -91,6 +113,33 @@ async def test_a_design_brief_ends_as_pull_requests(found, machine, tmp_path):
     assert {pull["head"]["label"] for pull in atlas.pulls()} == {
         f"swoosh/tasks/{each}" for each in (parser, manual, other)
     }
+
+
+async def test_a_long_brief_goes_through_an_unmet_criterion_to_its_end(found, machine, tmp_path):
+    atlas, everybody = await deploy(found, machine, tmp_path, FORGETFUL_WORK)
+    admin, brief = everybody[0], "Parse all the dates with care.\n" * 2_000 + "End with a manual."
+    number = atlas.open_issue("ada", "Design Brief: a parser", brief, ["chorus-entrypoint"])
+
+    def wait_for_comment(words):
+        return until(words, lambda: [text for _, text in atlas.comments(number) if words in text], *everybody)[0]
+
+    command = re.search("`swoosh (review .*?)`", wait_for_comment("To accept it"))[1]
+    with Terminal(admin, *command.split()) as review:
+        assert "It has a manual" in await review.answers("[a]ccept", "a")
+        assert await review.ends() == 0
+    for index, headline in enumerate(("0 of 1 criterion met", "1 of 1 criterion met")):
+        wait_for_comment(f"/pulls/{number + 1 + index}")
+        pull = atlas.pulls()[index]
+        assert re.search(rf"Part of \S+/issues/{number}\b", pull["body"])
+        atlas.merge("ada", pull["number"])
+        wait_for_comment(headline)
+    assert len(atlas.comments(number)) == 1 and atlas.is_open(number)
+    admin.sh(re.search("swoosh propose TASKS_CONFIGURED .*", (admin.folder / "terminal-0.log").read_text())[0])
+
+    atlas.edit_issue("ada", number, text="Parse times too. End with a manual.")
+    wait_for_comment("Not verified yet")
+    atlas.close("ada", number)
+    wait_for_comment("The brief was dropped: its issue was closed")
 
 
 def test_the_council_of_swoosh_up_opens_pull_requests(machine, tmp_path):

@@ -85,7 +85,7 @@ async def _propose_new_goal(sender: ActionSender, goal: NewGoal) -> ActionResult
     return ActionResult(outcome, "The goal is added. An agent plans it.", goal.id)
 
 
-async def propose_goal(board: Board, goal: NewGoal, *, outside: bool = False, idem_key: str | None = None) -> Outcome:
+async def propose_goal(board: Board, goal: NewGoal, *, idem_key: str | None = None) -> Outcome:
     """Add a goal to the board. For a council it is a brief, if the cluster's statechart knows those."""
     if (await board.excerpt()).board.council:
         outcome = await board.add_brief(
@@ -93,10 +93,9 @@ async def propose_goal(board: Board, goal: NewGoal, *, outside: bool = False, id
             goal.title,
             goal.text,
             file=goal.file,
-            outside=outside,
             auto_accept=goal.auto_accept,
             idem_key=idem_key,
         )
         if not is_refused_by_old_statechart(outcome):
             return outcome
-    return await board.add([goal.to_task_inputs() | ({"outside": True} if outside else {})], idem_key=idem_key)
+    return await board.add([goal.to_task_inputs()], idem_key=idem_key)

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.agents.actions.goals import propose_goal
 from cluster.agents.plans.applying import apply_sync_steps
 from cluster.agents.plans.brief import list_task_checkboxes
 from cluster.agents.plans.markdown import MarkdownDocument
@@ -22,6 +21,8 @@ from swoosh.client import Accepted, Board, Refused, Unknown
 from swoosh.state import BoardTask
 from swoosh.task_ids import qualify_task_id_by_project
 
+ProjectBriefAdder = Callable[[Board, str, Mapping[str, BoardTask]], Awaitable[Refused | Unknown | None]]
+"""This is the type of ``add_project_brief``."""
 _QUOTED_BRIEF_CHARS_MAX = 4_000
 _EMPTY_BRIEF_ADVICE = "Describe what you want in plain words, or write a line like `- [ ] Do this` for each task"
 
@@ -81,26 +82,47 @@ async def add_project_brief(board: Board, text: str, tasks: Mapping[str, BoardTa
     Raises:
         ValueError: ``parse_design_brief`` refuses the brief, or the checklist has no open item.
     """
-    work = parse_design_brief(text, "the brief")
-    if isinstance(work, NewGoal):
-        outcome = None if tasks else await propose_goal(board, work, outside=True)
-        return None if isinstance(outcome, Accepted) else outcome
-    steps, whole = build_checklist_steps(work, text, board.project), NewGoal.from_text(text)
     if not tasks:
-        outcome = await board.add_brief(whole.id, whole.title, whole.text, checklist=True, outside=True)
-        if not (isinstance(outcome, Accepted) or is_refused_by_old_statechart(outcome)):
-            return outcome
-    elif whole.id not in tasks and steps[0].tasks[0]["id"] not in tasks:
+        return await add_new_brief(board, text, tasks, source=None, outside=True)
+    steps = build_checklist_steps(text, board.project, outside=True)
+    if not steps or (NewGoal.from_text(text).id not in tasks and steps[0].tasks[0]["id"] not in tasks):
         return None
-    return await apply_sync_steps(board, (step for step in steps if step.tasks[0]["id"] not in tasks))
+    return await add_listed_tasks(board, text, tasks, outside=True)
 
 
-def build_checklist_steps(work: Plan, text: str, project: str) -> list[PlanSyncStep]:
-    """Build the steps that add the tasks of the brief ``text`` to the board of ``project``.
+async def add_new_brief(
+    board: Board, text: str, tasks: Mapping[str, BoardTask], *, source: str | None, outside: bool
+) -> Refused | Unknown | None:
+    """Add a brief beside the board's ``tasks``, as ``add_project_brief`` does. ``source`` is the URL of its issue."""
+    is_checklist, whole = bool(build_checklist_steps(text, board.project, outside=outside)), NewGoal.from_text(text)
+    name = f"{whole.id}-{len(tasks)}" if whole.id in tasks else whole.id
+    outcome = await board.add_brief(
+        name, whole.title, whole.text, source=source, checklist=is_checklist, outside=outside
+    )
+    if is_checklist and (isinstance(outcome, Accepted) or is_refused_by_old_statechart(outcome)):
+        return await add_listed_tasks(board, text, tasks, outside=outside)
+    if is_refused_by_old_statechart(outcome):
+        outcome = await board.add([whole.to_task_inputs() | {"outside": outside}])
+    return None if isinstance(outcome, Accepted) else outcome
+
+
+async def add_listed_tasks(
+    board: Board, text: str, tasks: Mapping[str, BoardTask], *, outside: bool
+) -> Refused | Unknown | None:
+    """Add the items of a brief's checklist that the board's ``tasks`` lack. Return the step that has failed, if any."""
+    steps = build_checklist_steps(text, board.project, outside=outside)
+    missing = (PlanSyncStep(kind, [each for each in listed if each["id"] not in tasks]) for kind, listed in steps)
+    return await apply_sync_steps(board, (step for step in missing if step.tasks))
+
+
+def build_checklist_steps(text: str, project: str, *, outside: bool) -> list[PlanSyncStep]:
+    """Build the steps that add the tasks of the brief ``text`` to the board of ``project``, if it lists any.
 
     The tasks quote the start of the brief, which is all that workers of earlier releases get. Their ids are qualified
     by the project, because other briefs for the repository may use the same ones.
     """
+    if isinstance(work := parse_design_brief(text, "the brief"), NewGoal):
+        return []
     about = (
         "This is one item of the following brief. "
         f"Other tasks do the other items.\n{format_as_quotation(text, _QUOTED_BRIEF_CHARS_MAX)}"
@@ -109,12 +131,15 @@ def build_checklist_steps(work: Plan, text: str, project: str) -> list[PlanSyncS
     steps = decide_add_only_sync([replace(work, items=items)], {}).steps
     if not steps:
         raise ValueError("every item of the brief's checklist is ticked")
-    return [PlanSyncStep(kind, [_adapt_task_inputs(task, project) for task in tasks]) for kind, tasks in steps]
+    return [
+        PlanSyncStep(kind, [_qualify_task_ids(task, project) | {"outside": outside} for task in tasks])
+        for kind, tasks in steps
+    ]
 
 
-def _adapt_task_inputs(task: Mapping[str, Any], project: str) -> dict[str, Any]:
-    """Mark a checklist's task as an outsider's, and qualify its id and those of its dependencies by ``project``."""
-    adapted = {**task, "id": qualify_task_id_by_project(task["id"], project), "outside": True}
+def _qualify_task_ids(task: Mapping[str, Any], project: str) -> dict[str, Any]:
+    """Qualify the id of a checklist's task and those of its dependencies by ``project``."""
+    adapted = {**task, "id": qualify_task_id_by_project(task["id"], project)}
     if after := task.get("after"):
         adapted["after"] = [qualify_task_id_by_project(each, project) for each in after]
     return adapted

@@ -14,7 +14,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from cluster.agents.councils import ingestion
-from cluster.agents.councils.briefs import add_project_brief
+from cluster.agents.councils.briefs import ProjectBriefAdder, add_project_brief
 from cluster.agents.councils.interfaces import CouncilRepository
 from cluster.agents.councils.policy.cycle import (
     Propose,
@@ -62,8 +62,16 @@ class CouncilDriver:
     The client of ``board`` needs the role operator or ``proposer:*``.
     """
 
-    def __init__(self, board: Board, content: CouncilRepository, clock: Clock, say: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        board: Board,
+        content: CouncilRepository,
+        clock: Clock,
+        say: Callable[[str], None],
+        add_brief: ProjectBriefAdder = add_project_brief,
+    ) -> None:
         self._board, self._content, self._clock, self._say = board, content, clock, say
+        self._add_brief = add_brief
         self._changed = asyncio.Event()
         self._newest: _CachedNewestCommit | None = None
         self._has_read_brief = False
@@ -147,7 +155,7 @@ class CouncilDriver:
         meta = state.projection["Meta"] if state else {}
         if meta.get("Formation"):
             try:
-                if failure := await add_project_brief(self._board, meta["Brief"], snapshot.board.tasks):
+                if failure := await self._add_brief(self._board, meta["Brief"], snapshot.board.tasks):
                     return self._report_refusal_and_choose_wait(failure)
             except ValueError as error:
                 advice = f"Add one: swoosh task add --project {self._board.project} 'TITLE'"

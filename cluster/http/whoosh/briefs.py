@@ -7,6 +7,7 @@ from http import HTTPStatus
 from aiohttp import web
 
 from cluster.agents.forges.webhooks import IssueEvent
+from cluster.agents.issues.policy.issue_tasks import BRIEF_ISSUE_LABEL
 from cluster.http import responses
 from cluster.http.request import NODE_APP_KEY, get_request_deadline
 from cluster.http.whoosh import adapter, councils, issues, projects, reading
@@ -20,7 +21,6 @@ from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.state import ProjectRegions, as_project
 
-BRIEF_ISSUE_LABEL = "chorus-entrypoint"
 BRIEF_TITLE_KEYWORD = "design brief"
 
 
@@ -75,13 +75,9 @@ def is_same_brief(one: str, other: str) -> bool:
 def derive_brief_project_id(event: IssueEvent) -> str:
     """Return the id of the project that a Design Brief issue starts. The id has the form ``OWNER.REPOSITORY-NUMBER``.
 
-    If the owner's name has a dot, another repository could have the same id, so a hash is appended.
-
     Raise ``Malformed`` if the issue has no number, or its repository has no name.
     """
-    full = _get_repository_full_name(event)
-    has_dot = "." in full.partition("/")[0] and "/" in full
-    return lenient.derive_project_id(f"{full if has_dot else full.replace('/', '.')}-{event.number}")
+    return lenient.derive_issue_project_id(_get_repository_full_name(event), event.number)
 
 
 def _find_legacy_project_id(node: Node, event: IssueEvent) -> str | None:

@@ -54,10 +54,11 @@ class BriefText(Inputs, frozen=True):
 
 @inputs
 class NewBrief(BriefText, frozen=True):
-    """Gives a new brief, and the ``file`` that it was read from. A ``checklist`` is only read, and not planned."""
+    """Gives a new brief, from a ``file`` or the issue at ``source``. A ``checklist`` is only read, and not planned."""
 
     file: Path | None = None
     checklist: bool = False
+    source: OptionalText = ""
 
 
 @guard
@@ -76,7 +77,7 @@ def add_brief(c: Context[NewBrief]) -> Mapping[str, Any]:
     sent = c.inputs
     goal = Goal(sent.auto_accept, brief=Brief(sent.file, sent.checklist))
     state = "ACCEPTED" if sent.checklist else "OPEN"
-    task = BoardTask(sent.title, text=sent.text, outside=sent.outside, state=state, goal=goal)
+    task = BoardTask(sent.title, text=sent.text, source=sent.source, outside=sent.outside, state=state, goal=goal)
     return {"tasks": adding.append_tasks(c.regions.tasks, [(sent.task, task)], c.now_ms)}
 
 

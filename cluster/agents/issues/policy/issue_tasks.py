@@ -16,6 +16,8 @@ from swoosh.hashing import compute_hex_digest
 from swoosh.state import BoardTask, HandledEvents, PullRequest, PullState, TaskRules, TaskState
 from swoosh.task_ids import derive_task_id
 
+BRIEF_ISSUE_LABEL = "chorus-entrypoint"
+"""This label makes an issue a design brief, which gets a project with a council instead of a task."""
 CLOSED, REOPENED = "its issue was closed", "its issue was opened again"
 """These are the reasons with which a task is dropped and opened again. A webhook's drop records nothing else, so
 ``CLOSED`` is a stored value: never reword it."""

@@ -139,7 +139,7 @@ def _format_status_paragraphs(
         yield f"**SWOOSH: {status.text}.**"
         yield "It cannot be opened again. To have an agent work on this, open a new issue."
         return
-    yield f"**SWOOSH: {_format_status_headline(task, status)}.**"
+    yield f"**SWOOSH: {format_status_headline(task, status)}.**"
     if decision.get_question_marker(task):
         yield from _format_question(task)
     elif detail := _format_status_detail(status):
@@ -150,8 +150,7 @@ def _format_status_paragraphs(
             yield format_safe_block_quote(format_dropped_dependency_warning(name, dependents))
     if task.pull_request:
         yield (
-            f"Pull request ({_escape_as_one_line(task.pull_request.state)}): "
-            f"{_escape_as_one_line(task.pull_request.url)}"
+            f"Pull request ({escape_as_one_line(task.pull_request.state)}): {escape_as_one_line(task.pull_request.url)}"
         )
     if decision.is_kept_for_open_pull_request(view, task):
         yield "Its author has closed this issue. The pull request stays open: merge it, or close it to drop the task."
@@ -164,8 +163,9 @@ def _format_status_paragraphs(
     yield f"<sub>{' · '.join(filter(None, facts))}</sub>"
 
 
-def _format_status_headline(task: BoardTask, found: TaskStatus) -> str:
-    agent = _escape_as_one_line(task.agent)
+def format_status_headline(task: BoardTask, found: TaskStatus) -> str:
+    """Say in a few words how far a task is."""
+    agent = escape_as_one_line(task.agent)
     match found:
         case AgentAwaitingAnswer():
             return f"{agent} waits for {'an answer' if decision.get_question_marker(task) else 'a permission'}"
@@ -213,7 +213,7 @@ def _format_question(task: BoardTask) -> Iterator[str]:
     yield format_safe_block_quote(asked.question if isinstance(asked, EndedWithQuestion) else asked.request.text)
     if isinstance(asked, AgentAwaitingAnswer) and asked.request.choices:
         yield "\n".join(
-            f"- {_escape_as_one_line(each.id)}: {_escape_as_one_line(each.label)}" for each in asked.request.choices
+            f"- {escape_as_one_line(each.id)}: {escape_as_one_line(each.label)}" for each in asked.request.choices
         )
         yield f"Answer with a comment that has only one of these choices. {_WRITE_ACCESS_NOTICE}"
     else:
@@ -226,7 +226,7 @@ def _format_answer_confirmation(comment: ForgeComment, words: str) -> str:
     """
     shown = words if len(words) <= _QUOTED_ANSWER_CHARS_MAX else f"{words[:_QUOTED_ANSWER_CHARS_MAX]}…"
     return (
-        f"**SWOOSH has given the agent this comment of {_escape_as_one_line(comment.by)} as the "
+        f"**SWOOSH has given the agent this comment of {escape_as_one_line(comment.by)} as the "
         f"answer.**\n\n{format_safe_block_quote(shown)}\n\n"
         "To correct it, write another comment, which the agent gets as a message. If the work is in a pull request by "
         "then, request changes there."
@@ -265,14 +265,14 @@ def _explain_why_issue_is_no_task(view: IssueView) -> str:
     if not view.issue.is_open:
         return "It is closed."
     if not view.has_task_label:
-        return f"It becomes one when a collaborator adds the label {_escape_as_one_line(view.label)}."
+        return f"It becomes one when a collaborator adds the label {escape_as_one_line(view.label)}."
     if view.counts_as_closed(None):
         why = "It was closed, and no collaborator has reopened it."
     elif view.trusted_label_event is None:
         why = "Nothing shows that a collaborator added the label."
     else:
         why = "Its author has no write access, and may have changed it since the label was put on."
-    return f"{why} {_format_approval_instructions(view)}"
+    return f"{why} {format_approval_instructions(view)}"
 
 
 def _explain_text_mismatch(view: IssueView, task: BoardTask) -> Iterator[str]:
@@ -281,24 +281,26 @@ def _explain_text_mismatch(view: IssueView, task: BoardTask) -> Iterator[str]:
     if view.is_text_approved and not decision.may_be_edited_on_board(view, task) and not can_change_task_text(task):
         yield "The issue was edited after the work had begun. The task gets the new text if it is opened again."
     else:
-        yield f"This issue's text now differs from the task's. {_format_approval_instructions(view)}"
+        yield f"This issue's text now differs from the task's. {format_approval_instructions(view)}"
 
 
-def _format_approval_instructions(view: IssueView) -> str:
+def format_approval_instructions(view: IssueView) -> str:
+    """Say how an issue's new text is approved."""
     return (
         "To approve the new text, a collaborator reads it, "
-        f"takes the label {_escape_as_one_line(view.label)} off and "
+        f"takes the label {escape_as_one_line(view.label)} off and "
         "puts it on again."
     )
 
 
 def _format_refusal(refusal: RefusedIssueStep) -> str:
-    step, why = refusal.step, _escape_as_one_line(refusal.why)
+    step, why = refusal.step, escape_as_one_line(refusal.why)
     if isinstance(step, decision.SteerTask):
-        return f"Something that {_escape_as_one_line(step.by or 'a person')} said or did here was not passed on: {why}."
+        return f"Something that {escape_as_one_line(step.by or 'a person')} said or did here was not passed on: {why}."
     again = ", and take the label off and put it on again" if step.outside else ""
     return f"The board does not accept the text of this issue: {why}. Edit the issue{again}."
 
 
-def _escape_as_one_line(text: str) -> str:
+def escape_as_one_line(text: str) -> str:
+    """Make an untrusted text safe as one line of a comment."""
     return sanitize_forge_markdown(to_one_line(text))

@@ -1,8 +1,9 @@
-"""Finds the issue from which a task came, so that its merge can close that issue."""
+"""Finds the issue from which a task came, so that its merge can close that issue or name it."""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 
 from swoosh.state import BoardTask
 
@@ -19,3 +20,9 @@ def parse_source_issue_url(task: BoardTask) -> re.Match[str] | None:
     any source.
     """
     return None if task.added_by else ISSUE_URL_PATTERN.fullmatch(task.source)
+
+
+def find_brief_from_issue(tasks: Mapping[str, BoardTask]) -> str | None:
+    """Return the id of the newest brief that came from an issue. Its project was made for that one issue."""
+    names = (name for name, task in tasks.items() if task.source and task.brief and not task.removed)
+    return max(names, key=lambda name: tasks[name].number, default=None)

@@ -92,15 +92,17 @@ def build_description_section(
     evidence: ReviewAndCheckSummary,
     dependencies: Mapping[str, BoardTask],
     merge: MergeWithReceipt | None,
+    brief: BoardTask | None = None,
 ) -> str:
     """Build SWOOSH's section of a pull request's description.
 
-    The section describes the task's accepted submission, and lists its unmerged ``dependencies``.
+    The section describes the task's accepted submission, and lists its unmerged ``dependencies``. It names the issue of
+    the project's ``brief``, which its merge must not close.
     """
     start = [
         _SECTION_BEGIN_MARKER.format(name=name),
         *_format_dependencies_section(dependencies),
-        *_iter_description_paragraphs(name, task, evidence),
+        *_iter_description_paragraphs(name, task, evidence, brief),
     ]
     whole = "\n\n".join([*start, *_format_receipt_section(merge), _FEEDBACK_INSTRUCTIONS, _SECTION_END_MARKER])
     return (
@@ -232,13 +234,17 @@ def _format_dependency_line(task: BoardTask) -> str:
     return "no open request, left out here"
 
 
-def _iter_description_paragraphs(name: str, task: BoardTask, evidence: ReviewAndCheckSummary) -> Iterator[str]:
+def _iter_description_paragraphs(
+    name: str, task: BoardTask, evidence: ReviewAndCheckSummary, brief: BoardTask | None
+) -> Iterator[str]:
     if task.note.strip():
         yield from ("### Summary", format_safe_block_quote(task.note))
     yield f"### Task `{name}`"
     yield format_safe_block_quote(_truncate_text(f"{to_one_line(task.title)}\n\n{task.text}", _TASK_CHARS))
     if parse_source_issue_url(task):
         yield f"Closes {task.source}"
+    elif brief and parse_source_issue_url(brief):
+        yield f"Part of {brief.source}"
     yield "### Review and check"
     yield f"{_format_agent_name(task)} has submitted {task.commit[:SHORT_COMMIT_DIGITS]}."
     verdicts = get_real_review_verdicts(task)
