@@ -613,18 +613,18 @@ project:
       region: execution
       from: [WORK]
       to: REVIEW
-      guards: [council_on_board, pins_hold, work_over]
+      guards: [council_on_board, pins_hold, work_over_v2]
       inputs: Nothing
       unseen: true
       effect: open_cycle_review
       window: review
-      why: No planned task is running or can be claimed, or the deadline has passed. Running attempts go on.
+      why: No planned task is running or can be claimed, the phase holds up other work, or the deadline has passed. Running attempts go on.
     CYCLE_WORK_ACCEPTED:
       region: execution
       from: [REVIEW]
       to: REVERB
       also: {tasks: OPEN}
-      guards: [council_on_board, pins_hold, review_over, work_approved]
+      guards: [council_on_board, pins_hold, review_over_v2, work_approved]
       inputs: AcceptedWork
       unseen: true
       logged: [submissions.task]
@@ -635,7 +635,7 @@ project:
       region: execution
       from: [REVERB]
       to: REVERB
-      guards: [council_on_board, merges_over, work_to_submit]
+      guards: [council_on_board, merges_over_v2, work_to_submit]
       inputs: Nothing
       unseen: true
       effect: submit_cycle_work
@@ -646,7 +646,7 @@ project:
       from: [REVERB]
       to: PLAN
       also: {results: OPEN}
-      guards: [council_on_board, new_window, merges_over, work_submitted]
+      guards: [council_on_board, new_window, merges_over_v2, work_submitted]
       inputs: Nothing
       unseen: true
       effect: complete_cycle
@@ -1306,14 +1306,32 @@ project:
       inputs: Breach
       effect: quarantine
       why: A scan found something that the policy forbids, in a request or in content. The project is quarantined.
+    POLICY_FINDINGS_ADDED:
+      region: policy
+      from: [QUARANTINED]
+      to: QUARANTINED
+      by: [proposer:ingestion, operator]
+      inputs: ScanFindings
+      effect: add_further_findings
+      why: The scan of the content found more than one proposal can list. One release then covers them all.
+    POLICY_FINDINGS_APPROVED:
+      region: policy
+      from: [CLEAR]
+      to: CLEAR
+      by: [proposer:ingestion, operator]
+      guards: [approved_by_policy_signer]
+      inputs: ApprovedFindings
+      logged: [task]
+      effect: release_approved_findings
+      why: A person who may release a quarantine has approved the work that added these findings, so they cause none.
     POLICY_QUARANTINE_RELEASED:
       region: policy
       from: [QUARANTINED]
       to: CLEAR
       by: [policy]
       guards: [findings_named]
-      inputs: Release
-      effect: release_findings
+      inputs: QuarantineRelease
+      effect: release_findings_v2
       aliases: [TRANSITION_QUARANTINE_RELEASE]
       why: A person with the role `policy` lifts the quarantine. They must list every finding, to show that they have seen them all.
     POLICY_UPDATED:

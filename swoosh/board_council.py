@@ -7,7 +7,8 @@ views come to the same conclusions as the guards.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Iterable, Mapping
 from enum import Enum, StrEnum, auto
 
 import msgspec
@@ -75,7 +76,8 @@ class SeatAttendance(StrEnum):
 class CouncilSeat(msgspec.Struct, frozen=True):
     """Describes one role of a council, and the agent that holds the role.
 
-    ``is_certified`` is true once an election has confirmed that agent.
+    ``is_certified`` is true once an election has confirmed that agent. ``size`` is the number of tasks on which the
+    agent works at a time.
     """
 
     role: str
@@ -85,6 +87,7 @@ class CouncilSeat(msgspec.Struct, frozen=True):
     principal: str = ""
     is_certified: bool = False
     labels: tuple[str, ...] = ()
+    size: int = 1
 
 
 class Opening(msgspec.Struct, frozen=True):
@@ -137,6 +140,7 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         revoked: lists the revoked identities whose approvals are still stored with a submission.
         removed: lists the roles that people have taken from agents, each with the principal that may not claim the role
             again.
+        may_end_phases_early: says whether the active statechart lets a phase end because it holds up other work.
     """
 
     now_ms: int
@@ -170,6 +174,7 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
     next_window: Opening = Opening("", None)
     revoked: tuple[str, ...] = ()
     removed: tuple[tuple[str, str], ...] = ()
+    may_end_phases_early: bool = False
 
     # --- members ------------------------------------------------------------------------------------------------------
 
@@ -348,6 +353,31 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         plan.
         """
         return [(name, tasks[name]) for name in self.plan.tasks] if self.plan else []
+
+    def select_tasks_with_idle_worker(self, names: Iterable[str], tasks: Mapping[str, BoardTask]) -> list[str]:
+        """Return those of the open tasks ``names`` for which an available member has room now."""
+        claims = Counter(task.owner for _, task in self.list_planned_tasks(tasks) if task.state == "CLAIMED")
+        available = (seat for seat in self.members if seat.attendance is SeatAttendance.AVAILABLE)
+        idle = {seat for seat in available if claims[seat.principal] < seat.size}
+        return [name for name in names if idle.intersection(self.list_preferred_workers(tasks[name]))] if idle else []
+
+    def list_tasks_held_up_by_phase(
+        self, tasks: Mapping[str, BoardTask], rules: TaskRules, open_tasks: Iterable[str]
+    ) -> list[str]:
+        """Return the tasks for which the current phase may end early.
+
+        They are the approved ones, and those of ``open_tasks`` that an idle member could begin under a new plan.
+        """
+        # A cycle can hand only so many unfinished merges to the next one.
+        if not self.may_end_phases_early or self.plan is None or len(self.plan.accepted) > limits.PLANNED_TASKS_MAX:
+            return []
+        approved = [name for name, task in self.list_planned_tasks(tasks) if self.is_submission_approved(task, rules)]
+        obstacles = {ClaimObstacle.REJECTED, ClaimObstacle.PHASE}
+        if len(self.plan.tasks) < limits.PLANNED_TASKS_MAX:  # otherwise the next plan may have no room either
+            obstacles.add(ClaimObstacle.PLAN)
+        ready = (name for name in open_tasks if not tasks[name].waits_for(tasks))
+        waiting = (name for name in ready if self.find_claim_obstacle(name, tasks[name]) in obstacles)
+        return approved + self.select_tasks_with_idle_worker(waiting, tasks)
 
     def list_tasks_awaiting_merger(self, tasks: Mapping[str, BoardTask]) -> list[str]:
         """Return the ids of the plan's accepted tasks that still wait for a merger.

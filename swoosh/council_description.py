@@ -10,6 +10,9 @@ from swoosh.catalog import SharedRegistry
 from swoosh.settings import WINDOW_CLASSES
 from swoosh.state import BoardTask, Claim, Council, Member, ProjectRegions, derive_control_flags
 
+_CHART_WITHOUT_EARLY_ENDS = "7"
+"""Earlier statecharts have no cycles on the board."""
+
 
 def build_board_council(regions: ProjectRegions, registry: SharedRegistry, now_ms: int) -> BoardCouncil | None:
     """Return a description of the project's council at the time ``now_ms``, or None if the project has no council
@@ -54,6 +57,7 @@ def build_board_council(regions: ProjectRegions, registry: SharedRegistry, now_m
         next_window=_find_next_window(regions.execution.active_window_id, registry, now_ms),
         revoked=_list_revoked_principals(approvers, registry),
         removed=tuple((each.role, each.principal) for each in (council.formation and council.removed) or ()),
+        may_end_phases_early=registry.cluster.chart.version != _CHART_WITHOUT_EARLY_ENDS,
     )
 
 
@@ -95,9 +99,11 @@ def _list_council_seats(
             attendance = SeatAttendance.ABSENT
         else:
             attendance = SeatAttendance.AVAILABLE if pool and pool.available else SeatAttendance.UNAVAILABLE
-        labels = pool.labels if pool else ()
+        labels, size = (pool.labels, pool.size) if pool else ((), 1)
         seats.append(
-            CouncilSeat(role, role in required, attendance, holder.agent, holder.principal, role in certified, labels)
+            CouncilSeat(
+                role, role in required, attendance, holder.agent, holder.principal, role in certified, labels, size
+            )
         )
     return tuple(seats)
 

@@ -211,6 +211,11 @@ class CouncilWaitReasonFinder:
                 what, ResponsibleParty.OPERATOR, "EXECUTION_PLAN_CHANGED", (SuggestedCommand("To drop it", drop),)
             )
 
+    def _may_phase_end(self) -> bool:
+        """Return whether the phase is past its deadline, or holds up other work."""
+        council, ready = self._council, () if self._rules.paused else self._ready
+        return council.is_past_deadline or bool(council.list_tasks_held_up_by_phase(self._tasks, self._rules, ready))
+
     def _iter_work_phase_wait_reasons(self) -> Iterator[WaitReason]:
         council = self._council
         running = sum(is_task_running(task) for _, task in council.list_planned_tasks(self._tasks))
@@ -220,7 +225,7 @@ class CouncilWaitReasonFinder:
             for name, task in self._ready.items()
             if not task.goal
         )
-        if council.is_past_deadline or not (running or claimable):
+        if self._may_phase_end() or not (running or claimable):
             yield self._describe_wait_for_helper(
                 "its review to begin", "CYCLE_REVIEW_OPENED", council.openings["review"]
             )
@@ -238,14 +243,14 @@ class CouncilWaitReasonFinder:
         count = not self._rules.paused and sum(
             council.will_certainly_get_verdict(task, self._rules) for _, task in planned
         )
-        if count and not council.is_past_deadline:
+        if count and not self._may_phase_end():
             yield WaitReason(f"verdicts on {format_task_count(count)}", ResponsibleParty.MEMBERS, "TASK_JUDGED")
         else:
             yield self._describe_wait_for_helper("REVERB to begin", "CYCLE_WORK_ACCEPTED", council.openings["reverb"])
 
     def _build_reverb_phase_wait_reason(self) -> WaitReason:
         council = self._council
-        if (merging := council.list_tasks_awaiting_merger(self._tasks)) and not council.is_past_deadline:
+        if (merging := council.list_tasks_awaiting_merger(self._tasks)) and not self._may_phase_end():
             what = f"the {'pull requests' if self._rules.delivery else 'merge'} of {format_task_count(len(merging))}"
             return WaitReason(
                 what,

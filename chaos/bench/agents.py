@@ -111,11 +111,11 @@ async def _idle(folder: Path) -> list[Row]:
 async def _council(folder: Path) -> list[Row]:
     """Six attempts and two reviews run at a time, with and without a council."""
     options = {"board": ("--count", "6"), "council": ("--count", "6", "--council")}
-    board, council = [await measure.duration(folder / name, 48, 5, 2, *words) for name, words in options.items()]
+    board, council = [await measure.duration(folder / name, 30, 20, 5, *words) for name, words in options.items()]
     seconds = f"{council.seconds:.0f} s against {board.seconds:.0f} s; load average {os.getloadavg()[0]:.1f}"
     runs = f"{council.agent_runs} against {board.agent_runs}"
     return [
-        Row("time for 48 tasks, with a council against without", council.seconds / board.seconds, 1.5, 1.1, seconds),
+        Row("time for 30 tasks, with a council against without", council.seconds / board.seconds, 1.3, 1.1, seconds),
         Row("the same: runs of agents", council.agent_runs / board.agent_runs, 1, 1, runs),
     ]
 

@@ -7,6 +7,7 @@ mislead.
 from __future__ import annotations
 
 import asyncio
+import random
 import shlex
 import statistics
 import time
@@ -212,10 +213,26 @@ class Duration(msgspec.Struct, frozen=True):
 
 
 async def duration(folder: Path, tasks: int, work_seconds: float, review_seconds: float, *options: str) -> Duration:
-    """Run `swoosh up` with these options until it has merged so many independent tasks, each after one review."""
+    """Run `swoosh up` with these options until it has merged so many tasks, which are the same in every run.
+
+    A task has up to two dependencies, and a log-normal length around ``work_seconds``. Every fifth is rejected once,
+    and its second attempt takes half as long.
+    """
     with Project(folder) as project:
-        (project.top / "PLAN.md").write_text("".join(f"- [ ] Write part {n} {{#t{n}}}\n" for n in range(tasks)))
-        work, review = f"sleep {work_seconds}; {WRITE}", f"sleep {review_seconds}; echo APPROVE"
+        draw, plan, script = random.Random(0), [], folder / "script"
+        script.mkdir()
+        for n in range(tasks):
+            after = ",".join(f"t{each}" for each in draw.sample(range(n), min(n, draw.choice((0, 1, 1, 2)))))
+            plan.append(f"- [ ] Write part {n} {{#t{n}{f' after={after}' if after else ''}}}\n")
+            seconds = work_seconds * draw.lognormvariate(0, 0.7)
+            (script / f"t{n}").write_text(f"{seconds:.1f}")
+            if n % 5 == 2:
+                (script / f"t{n}.again").write_text(f"{seconds / 2:.1f}")
+        (project.top / "PLAN.md").write_text("".join(plan))
+        length = f'{shlex.quote(str(script))}/"$SWOOSH_TASK_ID"'
+        work = f'sleep "$(cat {length})"; echo "$SWOOSH_TASK_ID" >> "$SWOOSH_TASK_ID"'
+        verdict = f"if mv {length}.again {length} 2> /dev/null; then echo REJECT: add a line; else echo APPROVE; fi"
+        review = f"sleep {review_seconds}; {verdict}"
         project.install_agent(f'{project.runs.command}; if [ "$SWOOSH_ROLE" = work ]; then {work}; else {review}; fi')
         began = time.monotonic()
         up = project.up("", 1, "--tasks", "PLAN.md", "--agent", "claude", "--sandbox", "off", "--until-done", *options)

@@ -355,12 +355,14 @@ class Repository(Protocol):
         discarded: Sequence[str] = (),
         history: PullRequestHistory | None = None,
         bases: Sequence[str] = (),
+        start: str | None = None,
     ) -> Workspace:
         """Create a workspace for attempt ``number`` at a task, and run the setup command in it.
 
         The workspace starts at the newest commit of the target, or of the base branch if the project uses pull
-        requests. It contains the earlier work on the task. That includes unsaved work in other workspaces of this
-        machine, since their agents may be frozen and not know that they have lost the task.
+        requests. If that branch contains the commit ``start``, it starts there instead. It contains the earlier work on
+        the task. That includes unsaved work in other workspaces of this machine, since their agents may be frozen and
+        not know that they have lost the task.
 
         It does not restore changes that only the ``discarded`` former tips of the target contain, or work from before a
         merge of the task. From work that began on one of the ``bases``, it restores only the work's own changes.

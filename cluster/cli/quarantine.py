@@ -75,7 +75,9 @@ def release(connection: CommandConnection, project: str, reason: str, yes: bool)
         print_message("If a secret was exposed, replace it first: releasing the project does not make it safe again.")
         click.confirm("Have you checked all of these, and may the project continue?", abort=True, err=True)
     named = [{"rule": each["Rule"], "location": each["Location"]} for each in region["Findings"]]
-    inputs = {"reason": reason, "findings": named}
+    inputs: dict[str, Any] = {"reason": reason, "findings": named}
+    if further := region.get("FurtherFindings"):
+        inputs["further"] = len(further)
     return ProposalToSign("POLICY_QUARANTINE_RELEASED", inputs, project, held.state_hash)
 
 
@@ -113,7 +115,7 @@ def reassess(connection: CommandConnection, project: str, path: Path, address: s
 def _print_findings(project: str, region: dict[str, Any]) -> None:
     rows = [
         (each["Rule"], each["Location"], shorten_hash(each["ValueHash"]), each["Principal"])
-        for each in region["Findings"]
+        for each in (*region["Findings"], *region.get("FurtherFindings", ()))
     ]
     title = f"{project} {region['Phase']}: {region['Rationale'] or '-'} (policy {region['PolicyVersion'] or '-'})"
     print_table(FINDING_COLUMNS, rows, title=title)

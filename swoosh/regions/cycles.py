@@ -4,8 +4,8 @@ The council's plan names tasks of the board, and the board's own transitions do 
 decide when tasks may begin, and when approved work is accepted. None of them takes a task from its agent or discards a
 result, so any task that is unfinished at the end of a cycle joins a later plan.
 
-A phase may end at its deadline, or as soon as it no longer waits for anything that is certain to happen. The driver
-that proposes the transitions may choose to wait longer.
+A phase may end at its deadline, when it no longer waits for anything that is certain to happen, or when it holds up
+other work. The driver that proposes the transitions may choose to wait longer.
 """
 
 from __future__ import annotations
@@ -114,9 +114,9 @@ def lock_cycle_plan(c: Context[CyclePlan]) -> Mapping[str, Any]:
 
 
 @guard
-def work_over(c: Context[object]) -> Verdict:
+def work_over_v2(c: Context[object]) -> Verdict:
     """Reads the plan's tasks, the members and the time; refuses before the deadline while a task is running, or an
-    available member can claim one."""
+    available member can claim one, unless the phase holds up other work."""
     council, tasks = _describe_board_council(c), c.regions.tasks.entries
     if council is None:
         return refused(_NO_CYCLE_REASON)
@@ -126,7 +126,7 @@ def work_over(c: Context[object]) -> Verdict:
         for name, task in council.list_planned_tasks(tasks)
         if is_task_running(task) or (may_begin and council.will_certainly_be_claimed(name, task, tasks))
     ]
-    return _require_no_tasks_left_or_deadline_past(council, left, "running or can be claimed")
+    return _check_phase_may_end(c, council, left, "running or can be claimed")
 
 
 @effect
@@ -160,15 +160,15 @@ class AcceptedWork(Inputs, frozen=True):
 
 
 @guard
-def review_over(c: Context[object]) -> Verdict:
+def review_over_v2(c: Context[object]) -> Verdict:
     """Reads the plan's submissions, the members and the time; refuses before the deadline while available members can
-    decide one."""
+    decide one, unless the phase holds up other work."""
     council, board = _describe_board_council(c), c.regions.tasks
     if council is None:
         return refused(_NO_CYCLE_REASON)
     planned = council.list_planned_tasks(board.entries) if _may_agents_start_attempts(c) else ()
     left = [name for name, task in planned if council.will_certainly_get_verdict(task, board.rules)]
-    return _require_no_tasks_left_or_deadline_past(council, left, "in review by members")
+    return _check_phase_may_end(c, council, left, "in review by members")
 
 
 @guard
@@ -211,14 +211,14 @@ def accept_cycle_work(c: Context[AcceptedWork]) -> Mapping[str, Any]:
 
 
 @guard
-def merges_over(c: Context[object]) -> Verdict:
+def merges_over_v2(c: Context[object]) -> Verdict:
     """Reads the accepted tasks and the time; refuses before the deadline while one is not yet merged, delivered,
-    delayed or sent back."""
+    delayed or sent back, unless the phase holds up other work."""
     council = _describe_board_council(c)
     if council is None:
         return refused(_NO_CYCLE_REASON)
-    return _require_no_tasks_left_or_deadline_past(
-        council, council.list_tasks_awaiting_merger(c.regions.tasks.entries), "in the merge queue"
+    return _check_phase_may_end(
+        c, council, council.list_tasks_awaiting_merger(c.regions.tasks.entries), "in the merge queue"
     )
 
 
@@ -298,16 +298,23 @@ def _may_agents_start_attempts(c: Context[object]) -> bool:
     return not (board.rules.paused or budgets.day_spent(board.rules, board.usage, c.now_ms))
 
 
-def _require_no_tasks_left_or_deadline_past(council: BoardCouncil, left: Sequence[str], what: str) -> Verdict:
+def _is_task_open(task: BoardTask) -> bool:
+    return task.state == "OPEN"
+
+
+def _check_phase_may_end(c: Context[object], council: BoardCouncil, left: Sequence[str], what: str) -> Verdict:
     """Decide whether the council's current phase may end, and return the guard's verdict.
 
-    ``left`` lists the tasks that the phase still waits for, and ``what`` describes their state. The phase may end if
-    ``left`` is empty, or if its deadline has passed.
+    ``left`` lists the tasks that the phase still waits for, and ``what`` describes their state.
     """
     if not left:
         return passed(f"no task is {what}")
     if council.is_past_deadline:
         return passed(f"the deadline is past; {len(left)} tasks are left to a later cycle")
+    board = c.regions.tasks
+    candidates = board.entries.iter_matching(_is_task_open) if _may_agents_start_attempts(c) else ()
+    if held_up := council.list_tasks_held_up_by_phase(board.entries, board.rules, (name for name, _ in candidates)):
+        return passed(f"the phase holds up task {min(held_up)}; {len(left)} tasks are left to the next cycle")
     return refused(
         f"task {left[0]} is {what}; wait for that, or for the deadline at {format_timestamp(council.deadline_ms)}"
     )

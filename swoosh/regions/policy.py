@@ -11,8 +11,8 @@ update computes its target phase: it releases the project if the new policy forb
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Annotated, Any
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Annotated, Any, Protocol
 
 import msgspec
 from msgspec import UNSET, Meta
@@ -20,8 +20,8 @@ from msgspec.structs import replace
 
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, choice, effect, guard, inputs, passed, refused
-from swoosh.guards import is_blocking_severity, is_finding_released_or_allowed
-from swoosh.inputs import Address, Inputs, Principal, Text, Word, check_hashes, check_names
+from swoosh.guards import has_role, is_blocking_severity, is_finding_released_or_allowed
+from swoosh.inputs import Address, Count, Inputs, Principal, Text, Word, check_hashes, check_names
 from swoosh.state import PolicyFinding
 
 CLEAR, QUARANTINED = "CLEAR", "QUARANTINED"
@@ -60,11 +60,44 @@ class ReviewedFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 @inputs
-class Release(Inputs, frozen=True):
-    """Says why a project may leave quarantine, and lists every finding that a person has reviewed."""
+class QuarantineRelease(Inputs, frozen=True):
+    """Says why a project may leave quarantine, and lists every finding that a person has reviewed.
+
+    ``further`` says how many of the quarantine's further findings they have reviewed too, counted from the first.
+    """
 
     reason: Text
     findings: Annotated[tuple[ReviewedFinding, ...], Meta(min_length=1, max_length=limits.FINDINGS_MAX)]
+    further: Count = 0
+
+
+class _NamedFinding(Protocol):
+    @property
+    def rule(self) -> str: ...
+
+    @property
+    def location(self) -> str: ...
+
+
+class _AnyRelease(Protocol):
+    """Stands for every version of a release."""
+
+    @property
+    def findings(self) -> Sequence[_NamedFinding]: ...
+
+
+@inputs
+class ScanFindings(Inputs, frozen=True):
+    """Lists findings of the secret scanner in the project's content."""
+
+    findings: Annotated[tuple[ReportedFinding, ...], Meta(min_length=1, max_length=limits.FINDINGS_MAX)]
+
+
+@inputs
+class ApprovedFindings(ScanFindings, frozen=True):
+    """Lists findings that the work on ``task`` has added to the content."""
+
+    task: Word
 
 
 @inputs
@@ -99,7 +132,7 @@ def breach_grave(c: Context[Breach]) -> Verdict:
 
 
 @guard
-def findings_named(c: Context[Release]) -> Verdict:
+def findings_named(c: Context[_AnyRelease]) -> Verdict:
     """Reads the recorded findings; refuses a release that does not list exactly these findings."""
     recorded = {(finding.rule, finding.location) for finding in c.regions.policy.findings}
     named = {(finding.rule, finding.location) for finding in c.inputs.findings}
@@ -110,6 +143,16 @@ def findings_named(c: Context[Release]) -> Verdict:
         for rule, place in sorted(named - recorded)
     ]
     return refused(*faults) if faults else passed(f"all {len(recorded)} findings on record are named")
+
+
+@guard
+def approved_by_policy_signer(c: Context[ApprovedFindings]) -> Verdict:
+    """Reads the task's verdicts; refuses unless its work was held, and a person with the role policy approved it."""
+    name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
+    verdicts = task.verdicts.items() if task and task.holds else ()
+    if not any(each.verdict == "approve" and each.by_operator and has_role(c, by, "policy") for by, each in verdicts):
+        return refused(f"nobody with the role policy has approved held work of task {name}; propose INGESTION_REJECTED")
+    return passed(f"a person with the role policy has approved the held work of task {name}")
 
 
 @choice
@@ -134,11 +177,26 @@ def quarantine(c: Context[Breach]) -> Mapping[str, Any]:
 
 
 @effect
-def release_findings(c: Context[Release]) -> Mapping[str, Any]:
-    """End the quarantine: record the reason, and move the recorded findings to the list of released findings."""
+def add_further_findings(c: Context[ScanFindings]) -> Mapping[str, Any]:
+    """Add findings to the quarantine. Those for which it has no room cause the next one."""
+    further = dict.fromkeys((*(c.regions.policy.further_findings or ()), *_convert_findings(c)))
+    return _replace_policy_fields(c, further_findings=tuple(further)[: limits.FURTHER_FINDINGS_MAX])
+
+
+@effect
+def release_findings_v2(c: Context[QuarantineRelease]) -> Mapping[str, Any]:
+    """End the quarantine: record the reason, and move the reviewed findings to the list of released findings."""
     policy = c.regions.policy
-    released = (*(policy.released or ()), *policy.findings)[-limits.RELEASES_KEPT :]
-    return _replace_policy_fields(c, quarantined=False, rationale=c.inputs.reason, findings=(), released=released)
+    released = _extend_released(c, (*policy.findings, *(policy.further_findings or ())[: c.inputs.further]))
+    return _replace_policy_fields(
+        c, quarantined=False, rationale=c.inputs.reason, findings=(), further_findings=UNSET, released=released
+    )
+
+
+@effect
+def release_approved_findings(c: Context[ApprovedFindings]) -> Mapping[str, Any]:
+    """Add the findings to the list of released findings."""
+    return _replace_policy_fields(c, released=_extend_released(c, _convert_findings(c)))
 
 
 @effect
@@ -155,9 +213,19 @@ def apply_policy_v2(c: Context[PolicyUpdate]) -> Mapping[str, Any]:
         quarantined=bool(remaining),
         rationale=policy.rationale if remaining else f"policy {sent.policy_version}: {sent.policy}",
         findings=remaining,
+        further_findings=policy.further_findings if remaining else UNSET,
         allowed=allowed or UNSET,
         policy_version=sent.policy_version,
     )
+
+
+def _convert_findings(c: Context[ScanFindings]) -> list[PolicyFinding]:
+    sent = c.inputs.findings
+    return [PolicyFinding(each.rule, each.severity, each.location, each.value_hash, c.principal) for each in sent]
+
+
+def _extend_released(c: Context[object], findings: Iterable[PolicyFinding]) -> tuple[PolicyFinding, ...]:
+    return (*(c.regions.policy.released or ()), *findings)[-limits.RELEASED_FINDINGS_KEPT :]
 
 
 def _list_still_forbidden_findings(c: Context[PolicyUpdate]) -> tuple[PolicyFinding, ...]:

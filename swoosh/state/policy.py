@@ -22,7 +22,7 @@ class Policy(StateRegion, frozen=True):
 
     A person with the role policy ends a quarantine by releasing it, confirming the block, or updating the policy.
     ``released`` lists the findings whose quarantine has ended, newest last. ``allowed`` lists those that pass only
-    because a policy allows them.
+    because a policy allows them. ``further_findings`` are those of the same scan for which ``findings`` has no room.
     """
 
     phase: str = "CLEAR"
@@ -32,3 +32,4 @@ class Policy(StateRegion, frozen=True):
     policy_version: str = ""
     released: tuple[PolicyFinding, ...] | msgspec.UnsetType = msgspec.UNSET
     allowed: tuple[PolicyFinding, ...] | msgspec.UnsetType = msgspec.UNSET
+    further_findings: tuple[PolicyFinding, ...] | msgspec.UnsetType = msgspec.UNSET

@@ -88,6 +88,9 @@ class BoardCouncilStory:
     def elect(self):
         self.does("pam", "COUNCIL_QUORUM_CERT", **self.solo.ballots(ELECTORS[:2]), threshold=2)
 
+    def set_roles(self, name, roles):
+        self.does("root", "IDENTITY_ADDED", name=name, principal=self.solo.principals[name], roles=roles)
+
     def announce(self, name, lease_ms=DAY_MS, **more):
         self.does(name, "AGENTS_PRESENT", kind="sh", role="work", lease_ms=lease_ms, **more)
 

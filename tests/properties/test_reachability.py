@@ -126,6 +126,15 @@ def edges_of_a_council_on_the_board() -> set[Edge]:
     story.claim("bob", "verify-brief")
     results = [{"id": "a", "verdict": "met", "evidence": "Ran it."}]
     story.does("bob", "BRIEF_VERIFIED", task="verify-brief", revision=2, commit="1" * 40, results=results)
+    story.set_roles("pol", ["operator", "policy"])
+    story.add("keys", "build")
+    story.advance()
+    story.submit("bob", "keys", holds=["it adds a key"])
+    story.judge("pol", "keys")
+    findings = [{"rule": "private-key", "severity": "quarantine"}]
+    story.does("pam", "POLICY_FINDINGS_APPROVED", task="keys", findings=findings)
+    story.does("scan", "POLICY_BREACHED", rationale="a key", findings=findings)
+    story.does("pam", "POLICY_FINDINGS_ADDED", findings=findings)
     rows, edges = the_chart().project.transitions, set()
     replay = Solo(the_chart(), settings=story.solo.genesis.settings)
     for entry in story.solo.log:

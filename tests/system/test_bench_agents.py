@@ -39,5 +39,5 @@ async def test_throughput_counts_the_tasks_after_the_first_move_of_the_target(tm
     assert found.merged >= 1
 
 
-async def test_a_council_runs_one_agent_for_each_task_and_one_for_its_review(tmp_path):
-    assert (await measure.duration(tmp_path, 3, 0, 0, "--council")).agent_runs == 6
+async def test_a_council_runs_one_agent_for_each_attempt_and_one_for_its_review(tmp_path):
+    assert (await measure.duration(tmp_path, 3, 0, 0, "--council")).agent_runs == 8, "one task is rejected once"

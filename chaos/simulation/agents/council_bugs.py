@@ -53,6 +53,7 @@ def _refuse_verdicts_outside_review() -> None:
 
 def _wait_for_stuck_tasks() -> None:
     substitute(cycle, "is_task_running", lambda task: task.state in ("CLAIMED", "STUCK"))
+    substitute(BoardCouncil, "list_tasks_held_up_by_phase", lambda *_: [])
 
 
 def _keep_the_old_plan() -> None:

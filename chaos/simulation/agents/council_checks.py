@@ -31,7 +31,7 @@ STANDSTILL_SECONDS = 450.0
 """Without faults, a cycle moves within this time: an absent member is noticed and replaced, and a tide passes."""
 SETTLE_SECONDS = 30.0
 """After a fault, agents may need this long to reach the cluster again."""
-REPLACED, INTERRUPTED, DEADLINE = "member that was replaced", "cycle that was interrupted", "attempt past a deadline"
+REPLACED, INTERRUPTED, DEADLINE = "member that was replaced", "cycle that was interrupted", "attempt that outlasts WORK"
 QUARANTINED, EXPIRED, LATE_MERGE = "quarantine", "expired license", "merge that a later cycle submitted"
 EXPECTED = (REPLACED, INTERRUPTED, DEADLINE, QUARANTINED, EXPIRED, LATE_MERGE, REVISED, REPAIRED, GIVEN_UP)
 _PHASE_AFTER = {

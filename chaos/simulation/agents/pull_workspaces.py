@@ -40,6 +40,7 @@ class FakeForgeRepository(FakeRepository):
         discarded: Sequence[str] = (),
         history: PullRequestHistory | None = None,
         bases: Sequence[str] = (),
+        start: str | None = None,
     ) -> FakeWorkspace:
         if history is None:
             return await super().open(agent, task, number, rules, discarded, history, bases)

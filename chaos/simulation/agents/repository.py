@@ -203,10 +203,12 @@ class FakeRepository:
         discarded: Sequence[str] = (),
         history: PullRequestHistory | None = None,
         bases: Sequence[str] = (),
+        start: str | None = None,
     ) -> FakeWorkspace:
         assert history is None, "see FakeForgeRepository"
         await self._before_opening(task)
-        base = self.clone.keep(self.clone.tip(rules))
+        tip = self.clone.tip(rules)
+        base = self.clone.keep(start if start and self._objects.contains(tip, start) else tip)
         done = self._objects.history(base, *discarded)
         work = {name: tip for name, tip in self.clone.branches_of(task).items() if tip not in done}
         if not work:

@@ -34,13 +34,16 @@ from cluster.runtime.together import run_until_first_ends
 from swoosh import limits
 from swoosh.board_council import BoardCouncil
 from swoosh.client import Accepted, Board, Outcome, Refused, Unavailable
-from swoosh.client.tasks import PROGRESS_ONLY_TRANSITIONS, FullBoardSnapshot
+from swoosh.client.tasks import PROGRESS_ONLY_TRANSITIONS, BoardSnapshot, FullBoardSnapshot
 from swoosh.outcome import Code
-from swoosh.state import MergeWarning, TaskRules
+from swoosh.state import MergeWarning, TaskRules, TaskState
 
 RETRY_SECONDS, ERROR_SECONDS, IDLE_SECONDS = 1.0, 10.0, 60.0
 """How long to wait after a refusal, after an error in the repository, and at most without news."""
+LASTING_REFUSAL_SECONDS = 30.0
+"""Refusals are reported after this time. Shorter ones are usual, since the board changes while a step is sent."""
 _IGNORED_TRANSITIONS = tuple(each for each in PROGRESS_ONLY_TRANSITIONS if each != "AGENTS_PRESENT")
+_FINAL_REFUSALS = (Code.GUARD_REJECTED, Code.UNKNOWN_TRANSITION)
 _PLANNING_PHASES = ("IDLE", "PLAN")
 _LISTED_NAMES_MAX = 8
 
@@ -48,12 +51,14 @@ _LISTED_NAMES_MAX = 8
 class _CachedNewestCommit(NamedTuple):
     """Caches the address of the branch's newest commit (``source``), and the time at which it was read.
 
-    ``context`` holds what the board said about the branch at that time.
+    ``context`` holds what the board said about the branch at that time, and ``unmerged`` the tasks that were still to
+    be merged.
     """
 
     source: str
     read_at: float
     context: tuple[object, ...]
+    unmerged: tuple[str, ...]
 
 
 class CouncilDriver:
@@ -74,8 +79,13 @@ class CouncilDriver:
         self._add_brief = add_brief
         self._changed = asyncio.Event()
         self._newest: _CachedNewestCommit | None = None
+        self._ingesting_for_cycle: int | None = None
+        """The cycle whose plan is being prepared on ``_newest``. Further merges do not begin that again."""
         self._has_read_brief = False
         self._last_problem: str | None = None
+        self._refused_since: float | None = None
+        self._approved_without_policy_role: set[str] = set()
+        """The tasks whose approval does not release their secrets."""
 
     async def run(self) -> None:
         """Take the steps that are due. Return once the project has no council on the board.
@@ -121,11 +131,17 @@ class CouncilDriver:
                 "base": await self._content.find_default_branch(),
                 "target": rules.target or DEFAULT_TARGET_BRANCH,
             }
-            return self._report_refusal_and_choose_wait(await self._propose_transition("TASK_BRANCHES_SET", branches))
+            return await self._report_refusal_and_choose_wait(
+                await self._propose_transition("TASK_BRANCHES_SET", branches)
+            )
         if not self._has_read_brief:
             return await self._add_design_brief_to_board(snapshot)
         is_current = not is_planning or await self._is_newest_commit_ingested(snapshot, council)
-        decision = decide_cycle_step(snapshot, is_content_current=is_current)
+        unmerged = self._newest.unmerged if self._newest else ()
+        merged_later = {name for name in unmerged if snapshot.board.tasks[name].state == TaskState.MERGED}
+        decision = decide_cycle_step(snapshot, is_content_current=is_current, merged_later=merged_later)
+        if isinstance(decision, WaitForBoardChange):
+            self._refused_since = None
         if isinstance(decision, Propose | WaitForBoardChange):
             await self._clear_resolved_warnings(snapshot)
         match decision:
@@ -133,11 +149,15 @@ class CouncilDriver:
                 outcome = await self._propose_transition(step.transition, step.inputs, step.window_id)
                 if isinstance(outcome, Accepted) and (news := _describe_step(step, council)):
                     self._say(news)
-                return self._report_refusal_and_choose_wait(outcome)
+                return await self._report_refusal_and_choose_wait(outcome)
             case TakeIngestionStep():
-                return await self._take_ingestion_step(rules)
+                self._ingesting_for_cycle = council.cycle
+                return await self._take_ingestion_step(snapshot.board)
             case RunSetupTrial(setup):
                 return await self._run_and_record_setup_trial(rules, setup)
+            case WaitForBoardChange() if self._ingesting_for_cycle is not None:
+                self._ingesting_for_cycle = None  # there is time to look for a newer commit
+                return 0.0
             case WaitForBoardChange(_, seconds):
                 longest = self._content.poll_seconds if is_planning else IDLE_SECONDS
                 return longest if seconds is None else min(max(seconds, 0.01), longest)
@@ -156,7 +176,7 @@ class CouncilDriver:
         if meta.get("Formation"):
             try:
                 if failure := await self._add_brief(self._board, meta["Brief"], snapshot.board.tasks):
-                    return self._report_refusal_and_choose_wait(failure)
+                    return await self._report_refusal_and_choose_wait(failure)
             except ValueError as error:
                 advice = f"Add one: swoosh task add --project {self._board.project} 'TITLE'"
                 text = sanitize_text(f"the brief has no usable task: {error}")
@@ -170,32 +190,37 @@ class CouncilDriver:
     async def _is_newest_commit_ingested(self, snapshot: FullBoardSnapshot, council: BoardCouncil) -> bool:
         """Return whether the newest commit of the project's branch is the commit that was ingested last.
 
-        The branch is read again in each cycle, after each merge that the log records, and at the polling interval.
+        The branch is read again in each cycle. While the project rests, it is also read after each merge that the log
+        records, and at the polling interval.
         """
-        board, now = snapshot.board, self._clock.monotonic()
+        board, now, newest = snapshot.board, self._clock.monotonic(), self._newest
         context = council.cycle, snapshot.queue.commit, board.totals.finished, board.rules.base, board.rules.delivery
-        newest = self._newest
-        if newest is None or newest.context != context or now >= newest.read_at + self._content.poll_seconds:
-            newest = self._newest = _CachedNewestCommit(
-                await self._content.find_start_commit_address(board.rules), now, context
-            )
-        if tuple(council.sources) != (newest.source,) and newest.read_at != now:  # another driver may know a newer one
-            newest = self._newest = _CachedNewestCommit(
-                await self._content.find_start_commit_address(board.rules), now, context
-            )
+        if newest and tuple(council.sources) == (newest.source,):  # otherwise another driver may know a newer one
+            is_fresh = newest.context == context and now < newest.read_at + self._content.poll_seconds
+            if is_fresh or self._ingesting_for_cycle == council.cycle:
+                return True
+        source = await self._content.find_start_commit_address(board.rules)
+        newest = self._newest = _CachedNewestCommit(source, now, context, tuple(board.in_state(TaskState.ACCEPTED)))
         return tuple(council.sources) == (newest.source,)
 
-    async def _take_ingestion_step(self, rules: TaskRules) -> float:
+    async def _take_ingestion_step(self, board: BoardSnapshot) -> float:
         state = await self._board.client.state(self._board.project, projection=ingestion.INGESTION_REGIONS)
         assert state is not None, "the project has a board"
-        newest = self._newest.source if self._newest else await self._content.find_start_commit_address(rules)
-        step = await ingestion.prepare_ingestion_step(state, self._content, newest)
+        newest = self._newest.source if self._newest else await self._content.find_start_commit_address(board.rules)
+        ignored = self._approved_without_policy_role
+        held = {name: task for name, task in board.tasks.items() if task.holds and name not in ignored}
+        step = await ingestion.prepare_ingestion_step(state, self._content, newest, held)
         # Other steps of the project do not matter, but another driver's step in the same region does.
-        region = "Policy" if step.transition == "INGESTION_REJECTED" else "Ingestion"
+        region = "Policy" if step.transition in ("INGESTION_REJECTED", "POLICY_FINDINGS_APPROVED") else "Ingestion"
         outcome = await self._board.client.propose(
             step.transition, project=self._board.project, inputs=step.inputs, decided_on=state.hash_of(region)
         )
-        return self._report_refusal_and_choose_wait(outcome)
+        if isinstance(outcome, Refused) and "task" in step.inputs and outcome.code in _FINAL_REFUSALS:
+            ignored.add(step.inputs["task"])
+        for each in step.following if isinstance(outcome, Accepted) else ():
+            # Findings that do not arrive are found again after the release.
+            await self._propose_transition(each.transition, each.inputs)
+        return await self._report_refusal_and_choose_wait(outcome)
 
     async def _explain_quarantine(self) -> None:
         """If the project is quarantined, tell the user where suspected secrets were found, and how to release the
@@ -204,7 +229,8 @@ class CouncilDriver:
         project = self._board.project
         state = await self._board.client.state(project, projection=["Policy"])
         if state and (policy := state.projection["Policy"])["Phase"] == "QUARANTINED":
-            places = format_name_list([to_one_line(each["Location"]) for each in policy["Findings"]], _LISTED_NAMES_MAX)
+            findings = (*policy["Findings"], *policy.get("FurtherFindings", ()))
+            places = format_name_list([to_one_line(each["Location"]) for each in findings], _LISTED_NAMES_MAX)
             self._report_problem_if_new(
                 f"The project is quarantined, and no agent runs: {to_one_line(policy['Rationale'])}, at {places}. "
                 "If that "
@@ -227,7 +253,7 @@ class CouncilDriver:
         )
         if not isinstance(outcome, Accepted):  # a trial is too expensive to repeat at every change of the board
             await self._clock.sleep(ERROR_SECONDS)
-        return self._report_refusal_and_choose_wait(outcome)
+        return await self._report_refusal_and_choose_wait(outcome)
 
     # --- steps and problems -------------------------------------------------------------------------------------------
 
@@ -236,17 +262,25 @@ class CouncilDriver:
             transition, project=self._board.project, inputs=inputs, window_id=window_id, on_stale="resubmit"
         )
 
-    def _report_refusal_and_choose_wait(self, outcome: Outcome) -> float:
+    async def _report_refusal_and_choose_wait(self, outcome: Outcome) -> float:
         """Return how many seconds to wait after a step with this ``outcome``.
 
-        Tell the user if the step was refused for a reason that a retry will not fix.
+        Tell the user if the step was refused for a reason that a retry will not fix, or if refusals have lasted.
         """
         if isinstance(outcome, Accepted):
+            self._refused_since = None
             return 0.0
-        if isinstance(outcome, Refused) and outcome.code in (Code.NOT_AUTHORISED, Code.INPUTS_INVALID):
-            self._report_problem_if_new(f"The council cannot go on: {explain_unaccepted_step(outcome)}")
-            return ERROR_SECONDS
-        return RETRY_SECONDS
+        if not isinstance(outcome, Refused):
+            return RETRY_SECONDS
+        now = self._clock.monotonic()
+        self._refused_since = now if self._refused_since is None else self._refused_since
+        is_lasting = now >= self._refused_since + LASTING_REFUSAL_SECONDS
+        if not is_lasting and outcome.code not in (Code.NOT_AUTHORISED, Code.INPUTS_INVALID):
+            return RETRY_SECONDS
+        text = sanitize_text(f"the council cannot go on: {explain_unaccepted_step(outcome)}")[: limits.TEXT_CHARS_MAX]
+        await self._print_and_record_warning(MergeWarning(MergerProblem.STEP_REFUSED, text, "SWOOSH tries again."))
+        await self._clock.sleep(ERROR_SECONDS)  # the warning itself changes the board
+        return 0.0
 
     async def _report_repository_error(self, error: Exception) -> None:
         text = sanitize_text(f"the council cannot use the repository: {error}")[: limits.TEXT_CHARS_MAX]
@@ -261,13 +295,14 @@ class CouncilDriver:
             await self._board.warn(warning)
 
     async def _clear_resolved_warnings(self, snapshot: FullBoardSnapshot) -> None:
-        """Clear the board's warnings about an unusable brief or an unavailable repository, if their cause is gone.
+        """Clear the driver's warnings on the board, if their cause is gone.
 
         Call this only when no work in the repository is pending.
         """
         for each in snapshot.queue.warnings or ():
             is_brief_replaced = each.code == MergerProblem.BRIEF_UNUSABLE and snapshot.board.tasks
-            if is_brief_replaced or each.code == MergerProblem.CONTENT_UNAVAILABLE:
+            is_refusal_over = each.code == MergerProblem.STEP_REFUSED and self._refused_since is None
+            if is_brief_replaced or is_refusal_over or each.code == MergerProblem.CONTENT_UNAVAILABLE:
                 await self._board.clear_warning(each)
                 self._last_problem = None
 
@@ -284,14 +319,13 @@ def _describe_step(step: Propose, council: BoardCouncil) -> str | None:
         case "EXECUTION_BEGUN":
             roles = format_name_list([seat.role for seat in council.seats if seat.principal], limits.ROLES_MAX)
             return f"The content is pinned, the environment is ready, and the council is elected: {roles}."
-        case "CYCLE_PLAN_LOCKED":
+        case "CYCLE_PLAN_LOCKED" if step.inputs["tasks"]:
             return (
                 f"Cycle {step.inputs['cycle']} begins, "
                 f"with {format_name_list(list(step.inputs['tasks']), _LISTED_NAMES_MAX)}."
             )
-        case "CYCLE_WORK_ACCEPTED":
-            tasks = [each["task"] for each in step.inputs["submissions"]]
-            names = f": {format_name_list(tasks, _LISTED_NAMES_MAX)}" if tasks else ""
-            return f"Cycle {council.cycle} accepts {format_count_with_noun(len(tasks), 'task')}{names}."
+        case "CYCLE_WORK_ACCEPTED" if tasks := [each["task"] for each in step.inputs["submissions"]]:
+            names = format_name_list(tasks, _LISTED_NAMES_MAX)
+            return f"Cycle {council.cycle} accepts {format_count_with_noun(len(tasks), 'task')}: {names}."
         case _:
             return None

@@ -42,7 +42,7 @@ from cluster.agents.policy.attempts.permissions import format_denied_command_adv
 from cluster.agents.policy.commits.message_body import format_commit_body
 from cluster.agents.policy.ecosystems.source_files import list_previously_ignored_sources, list_still_missing_sources
 from cluster.agents.policy.refusals import explain_unaccepted_step, is_refused_by_old_statechart
-from cluster.agents.policy.scheduling import scheduler
+from cluster.agents.policy.scheduling import members, scheduler
 from cluster.agents.policy.submissions.findings import format_finding
 from cluster.agents.policy.submissions.gate_rules import fit_notes_to_board_limits
 from cluster.agents.policy.tasks.unmerged_dependencies import (
@@ -192,8 +192,11 @@ class TaskAttempt:
         queue, rules = (await self._connection.read_snapshot()).queue, self.board.rules
         bases = (*self._list_earlier_base_commits(), *(queue.following.replaced if queue.following else ()))
         history = self._collect_pull_request_history()
+        start = None if self.earlier_bases else members.find_planned_start_commit(self.board, self.name)
         self.workspace = await self._connection.call_with_retries(
-            lambda: self._repository.open(self._agent, self.name, self.number, rules, queue.discarded, history, bases)
+            lambda: self._repository.open(
+                self._agent, self.name, self.number, rules, queue.discarded, history, bases, start
+            )
         )
         self.wrote = True
         self.summary = self.summary or (self.workspace.resumed and self.task.earlier_summary) or ""

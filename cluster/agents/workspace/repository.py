@@ -84,6 +84,7 @@ class GitRepository:
         discarded: Sequence[str] = (),
         history: PullRequestHistory | None = None,
         bases: Sequence[str] = (),
+        start: str | None = None,
     ) -> GitWorkspace:
         """Create a workspace for an attempt, with the earlier work on the task."""
         await self._publish_work_from_other_workspaces(task)
@@ -91,6 +92,8 @@ class GitRepository:
             *list_attempt_start_branches(rules), *build_task_branch_patterns(task)
         )
         base = await self._choose_start_commit(tips, rules)
+        if start and start != base and await self._branches.has_ancestor(base, start):
+            base = start
         own, kept = format_task_branch_name(task), build_task_branch_patterns(task)[1].removesuffix("*")
         work = {name: commit for name, commit in tips.items() if name == own or name.startswith(kept)}
         work = await self._include_unpushed_work(

@@ -13,11 +13,13 @@ from swoosh.regions.retired import (  # noqa: F401
     board_until_6,
     control_until_2,
     council_until_6,
+    cycles_until_7,
     environment_until_3,
     execution_until_6,
     execution_until_7,
     ingestion_until_2,
     lifecycle_until_5,
     policy_until_3,
+    policy_until_7,
     registry_until_5,
 )

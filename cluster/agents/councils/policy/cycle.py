@@ -1,12 +1,13 @@
 """Decides the next step in the life cycle of a project whose council works on the task board.
 
 The statechart's guards say when a phase may end. This module also waits while members will still claim or review a
-task, which only the scheduler knows. A plan is locked only if its cycle has work to do, so an idle project takes no
-steps.
+task, which only the scheduler knows. It ends a phase at once if that frees other work; whatever still runs joins the
+next cycle. A plan is locked only if its cycle has work to do, so an idle project takes no steps.
 """
 
 from __future__ import annotations
 
+from collections.abc import Container
 from dataclasses import dataclass
 from typing import Any
 
@@ -24,6 +25,8 @@ SETUP_RETRY_MS = 10 * 60_000
 """Sets how long to wait before a failed setup command is tried again, since it may have failed only because the
 network was down.
 """
+CLAIM_WAIT_MS = 10_000
+"""Limits how long WORK holds up other work so that an idle member can claim a planned task first."""
 MEMBER_WAIT_SECONDS_MAX = 30.0
 """Limits how long the driver waits before it reads the board again, because no step announces that a member has
 become absent or that a day has ended.
@@ -63,11 +66,12 @@ class WaitForBoardChange:
 
 
 def decide_cycle_step(
-    snapshot: FullBoardSnapshot, *, is_content_current: bool
+    snapshot: FullBoardSnapshot, *, is_content_current: bool, merged_later: Container[str] = ()
 ) -> Propose | TakeIngestionStep | RunSetupTrial | WaitForBoardChange:
     """Decide what the council's project does next.
 
-    ``is_content_current`` says whether the ingested commit is still the newest commit of the branch.
+    ``is_content_current`` says whether the ingested commit is new enough for a plan. ``merged_later`` has the tasks
+    that were merged after that commit was chosen.
     """
     council = snapshot.board.council
     if council is None:
@@ -81,9 +85,11 @@ def decide_cycle_step(
     if council.plan is None:
         if not (council.is_ingested and is_content_current):
             return TakeIngestionStep()
-        return _decide_preparation_step(snapshot.board, council) or _decide_whether_to_lock_plan(snapshot, council)
+        return _decide_preparation_step(snapshot.board, council) or _decide_whether_to_lock_plan(
+            snapshot, council, merged_later
+        )
     if council.phase == "REVERB":
-        return _decide_cycle_end(snapshot.board, council)
+        return _decide_cycle_end(snapshot, council)
     if council.has_new_members:
         return Propose("CYCLE_INTERRUPTED", {})
     if not council.has_pins:
@@ -124,11 +130,13 @@ def _decide_preparation_step(
     return None
 
 
-def _decide_whether_to_lock_plan(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Propose | WaitForBoardChange:
+def _decide_whether_to_lock_plan(
+    snapshot: FullBoardSnapshot, council: BoardCouncil, merged_later: Container[str]
+) -> Propose | WaitForBoardChange:
     """Decide whether to lock the cycle's plan now.
 
-    The plan includes the tasks that are running, are submitted or can begin. If there are too many, the tasks that
-    cannot make progress now are left out first.
+    The plan includes the tasks that are running, are submitted or can begin on the ingested commit. If there are too
+    many, the tasks that cannot make progress now are left out first.
     """
     board, tasks = snapshot.board, snapshot.board.tasks
     begun = [
@@ -137,11 +145,14 @@ def _decide_whether_to_lock_plan(snapshot: FullBoardSnapshot, council: BoardCoun
         if council.can_include_in_plan(tasks[name], tasks)
     ]
     moving = [name for name in begun if _can_task_progress(snapshot, council, tasks[name])]
-    claimable = _list_member_claimable_tasks(snapshot, council)
+    too_early = {name for name in board.ready if any(each in merged_later for each in tasks[name].after)}
+    claimable = [name for name in _list_member_claimable_tasks(snapshot, council) if name not in too_early]
     if not (moving or claimable or council.list_work_missing_from_cycle_submission(tasks)):
         return WaitForBoardChange("a task that can begin", MEMBER_WAIT_SECONDS_MAX if board.unfinished else None)
     ready = [
-        name for name in sort_by_start_order(tasks, board.ready) if council.can_include_in_plan(tasks[name], tasks)
+        name
+        for name in sort_by_start_order(tasks, board.ready)
+        if name not in too_early and council.can_include_in_plan(tasks[name], tasks)
     ]
     planned = list(dict.fromkeys((*moving, *claimable, *begun, *ready)))[: limits.PLANNED_TASKS_MAX]
     inputs = {**_build_pinned_hash_inputs(council), "cycle": council.cycle, "tasks": planned}
@@ -150,12 +161,18 @@ def _decide_whether_to_lock_plan(snapshot: FullBoardSnapshot, council: BoardCoun
 
 def _decide_work_phase_end(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Propose | WaitForBoardChange:
     tasks = snapshot.board.tasks
-    left = sum(is_task_running(task) for _, task in council.list_planned_tasks(tasks))
-    obstacles = (
-        council.find_claim_obstacle(name, tasks[name]) for name in _list_member_claimable_tasks(snapshot, council)
-    )
-    left += sum(each in (None, ClaimObstacle.WINDOW) for each in obstacles)
-    if left and not council.is_past_deadline:
+    planned = [task for _, task in council.list_planned_tasks(tasks)]
+    obstacles = {
+        name: council.find_claim_obstacle(name, tasks[name]) for name in _list_member_claimable_tasks(snapshot, council)
+    }
+    left = sum(map(is_task_running, planned)) + sum(each in (None, ClaimObstacle.WINDOW) for each in obstacles.values())
+    if council.plan and council.list_tasks_held_up_by_phase(tasks, snapshot.board.rules, obstacles):
+        changed_ms = max([council.plan.locked_ms, *(task.since_ms for task in planned)])
+        wait_ms = min(changed_ms + CLAIM_WAIT_MS, council.deadline_ms) - council.now_ms
+        claimable = (name for name, obstacle in obstacles.items() if obstacle is None)
+        if wait_ms > 0 and council.select_tasks_with_idle_worker(claimable, tasks):
+            return WaitForBoardChange("the claims of idle members", wait_ms / 1000)
+    elif left and not council.is_past_deadline:
         return _build_wait_until_deadline(council, f"the work on {format_count_with_noun(left, 'task')}")
     return _propose_if_window_open(council.openings["review"], "the review window", "CYCLE_REVIEW_OPENED", {})
 
@@ -163,19 +180,26 @@ def _decide_work_phase_end(snapshot: FullBoardSnapshot, council: BoardCouncil) -
 def _decide_review_phase_end(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Propose | WaitForBoardChange:
     board, planned = snapshot.board, council.list_planned_tasks(snapshot.board.tasks)
     left = sum(_is_awaiting_member_review(snapshot, council, task) for _, task in planned)
-    if left and not council.is_past_deadline:
+    if left and not _must_phase_end(snapshot, council):
         return _build_wait_until_deadline(council, f"verdicts on {format_count_with_noun(left, 'task')}")
     approved = ((name, task) for name, task in planned if council.is_submission_approved(task, board.rules))
     inputs = {"submissions": [{"task": name, "commit": task.commit or task.evidence} for name, task in approved]}
     return _propose_if_window_open(council.openings["reverb"], "the reverb window", "CYCLE_WORK_ACCEPTED", inputs)
 
 
-def _decide_cycle_end(board: BoardSnapshot, council: BoardCouncil) -> Propose | WaitForBoardChange:
-    if (merging := council.list_tasks_awaiting_merger(board.tasks)) and not council.is_past_deadline:
+def _decide_cycle_end(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Propose | WaitForBoardChange:
+    board = snapshot.board
+    if (merging := council.list_tasks_awaiting_merger(board.tasks)) and not _must_phase_end(snapshot, council):
         return _build_wait_until_deadline(council, f"the merge of {format_count_with_noun(len(merging), 'task')}")
     if council.list_work_missing_from_cycle_submission(board.tasks):
         return _propose_if_window_open(council.openings["reverb"], "the reverb window", "CYCLE_SUBMITTED", {})
     return _propose_if_window_open(council.next_window, "the next window", "CYCLE_ENDED", {})
+
+
+def _must_phase_end(snapshot: FullBoardSnapshot, council: BoardCouncil) -> bool:
+    """Return whether the phase is past its deadline, or holds up other work."""
+    board, claimable = snapshot.board, _list_member_claimable_tasks(snapshot, council)
+    return council.is_past_deadline or bool(council.list_tasks_held_up_by_phase(board.tasks, board.rules, claimable))
 
 
 def _list_member_claimable_tasks(snapshot: FullBoardSnapshot, council: BoardCouncil) -> list[str]:

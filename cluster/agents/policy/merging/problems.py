@@ -90,6 +90,8 @@ class MergerProblem(StrEnum):
     """A council's driver cannot read the repository."""
     BRIEF_UNUSABLE = "brief_unusable"
     """No task can be derived from the Design Brief with which a council was requested."""
+    STEP_REFUSED = "step_refused"
+    """The cluster keeps refusing the next step of a council."""
 
 
 HEADINGS_BY_PROBLEM: dict[str, NoticeHeading] = {
@@ -106,6 +108,7 @@ HEADINGS_BY_PROBLEM: dict[str, NoticeHeading] = {
     MergerProblem.CONTENT_UNAVAILABLE: NoticeHeading(
         "Repository", "The council cannot use the repository", after_ms=NOTICE_GRACE_PERIOD_MS
     ),
+    MergerProblem.STEP_REFUSED: NoticeHeading("Council", "The council cannot go on"),
     MergerProblem.BRIEF_UNUSABLE: NoticeHeading("Brief", "The brief has no usable task"),
     MergerProblem.FORGE_UNAVAILABLE: NoticeHeading(
         "Forge", "Pull requests are not followed", after_ms=NOTICE_GRACE_PERIOD_MS

@@ -72,6 +72,19 @@ def may_member_claim_task(board: BoardSnapshot, principal: str, name: str) -> bo
     return any(seat.principal == principal for seat in council.list_preferred_workers(task))
 
 
+def find_planned_start_commit(board: BoardSnapshot, name: str) -> str | None:
+    """Return the commit that a council has ingested for its plan, if the claimed task ``name`` is to begin on it.
+
+    A later attempt begins on the newest commit. So does a task that builds on work which the plan's commit lacks.
+    """
+    council, task = board.council, board.tasks[name]
+    if council is None or council.plan is None or len(council.sources) != 1 or task.goal or task.claims > 1:
+        return None
+    needed = (board.tasks[each] for each in task.after)
+    is_contained = all(each.is_finished and each.since_ms <= council.plan.locked_ms for each in needed)
+    return council.sources[0].rpartition("@")[2] if is_contained else None
+
+
 def _choose_verifier(council: BoardCouncil) -> CouncilSeat | None:
     """Choose among the members that can verify now: the tester, else another member, else the planner."""
     able = (

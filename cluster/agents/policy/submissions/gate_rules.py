@@ -62,6 +62,7 @@ _SKIPPED_TEST_PATTERN = re.compile(
     r"\b(?:mark\.(?:skip|xfail)|(?:pytest|unittest)\.(?:skip|xfail)|(?:it|test|describe)\.(?:skip|only)\b|t\.Skip)"
     r"|#\[ignore|@Disabled"
 )
+SECRET_HOLD_PREFIX = "it adds what looks like a secret"
 _PLACEHOLDER_SECRET_PATTERN = re.compile(
     r"example|sample|dummy|fake|mock|test|placeholder|your|change.?me|redacted|xxxxx|000000|123456|abcdef"
     r"|eyJzdWIiOiIxMjM0NTY3ODkw",  # the token that every introduction to JWT shows
@@ -342,7 +343,7 @@ def _find_reasons_for_human_approval(changes: Sequence[FileChange], project: Gat
     )
     for each in changes:
         if rules := {secret.rule for secret in each.lines.secrets if secret.value not in project.known_secrets}:
-            yield f"it adds what looks like a secret ({', '.join(sorted(rules))}) to {to_short_line(each.path)}"
+            yield f"{SECRET_HOLD_PREFIX} ({', '.join(sorted(rules))}) to {to_short_line(each.path)}"
 
 
 def adds_very_large_file(change: FileChange) -> bool:

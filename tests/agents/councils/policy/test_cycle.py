@@ -2,8 +2,15 @@
 
 import pytest
 
-from cluster.agents.councils.policy.cycle import SETUP_RETRY_MS, RunSetupTrial, TakeIngestionStep, WaitForBoardChange
-from cluster.agents.policy.scheduling import scheduler
+from cluster.agents.councils.policy.cycle import (
+    CLAIM_WAIT_MS,
+    SETUP_RETRY_MS,
+    RunSetupTrial,
+    TakeIngestionStep,
+    WaitForBoardChange,
+    decide_cycle_step,
+)
+from cluster.agents.policy.scheduling import members, scheduler
 from swoosh import limits, submission, wal
 from swoosh.state import DEFAULT_PHASE_DURATION_MS, DeliveredWork
 from tests.helpers.board_council import BoardCouncilStory, commit_of, story_with
@@ -32,10 +39,10 @@ def test_independent_tasks_take_one_cycle_and_a_dependent_one_the_next():
     assert story.advance() == []
     finish(story, "db")
     assert story.advance() == TO_REVERB
-    story.merge("api")
+    story.merge("db")
     assert story.advance() == []
     assert not scheduler.is_automatic_work_exhausted(story.board)
-    story.merge("db")
+    story.merge("api")
     assert story.advance() == ["CYCLE_SUBMITTED", "CYCLE_ENDED", "CYCLE_PLAN_LOCKED"]
     assert story.council.plan.tasks == ("ui",)
     assert [each.task for each in story.regions.results.ended[0].delivered] == ["api", "db"]
@@ -84,6 +91,9 @@ HOLD_UPS = {
     "has an absent member": lambda story: story.announce("carol", lease_ms=0),
     "has a member at its limit": lambda story: story.announce("carol", available=False),
     "runs at the deadline": lambda story: (story.claim("carol", "slow"), story.solo.tick(DEFAULT_PHASE_DURATION_MS)),
+    "still runs": lambda story: story.claim("carol", "slow"),
+    "is in review": lambda story: story.submit("carol", "slow"),
+    "is not claimed by its idle member": lambda story: story.solo.tick(CLAIM_WAIT_MS),
     "waits for paused agents": lambda story: story.does("op", "AGENTS_PAUSED"),
 }
 
@@ -92,12 +102,56 @@ HOLD_UPS = {
 def test_no_task_holds_up_the_rest(hold_up):
     story = story_with("api build", "slow test")
     finish(story, "api")
-    assert story.advance() == []
+    assert story.advance() == [], "an idle member claims first"
     HOLD_UPS[hold_up](story)
+    assert story.advance()[:2] == TO_REVERB
+    assert story.board.tasks["api"].state == "ACCEPTED"
+
+
+def test_a_chain_of_tasks_passes_a_slow_one():
+    story = story_with("api build", "slow test")
+    story.add("ui", "build", after=["api"])
+    story.claim("carol", "slow")
+    finish(story, "api")
     assert story.advance() == TO_REVERB
     story.merge("api")
-    again = ["CYCLE_PLAN_LOCKED"] if hold_up in ("was rejected", "runs at the deadline") else []
-    assert story.advance() == ["CYCLE_SUBMITTED", "CYCLE_ENDED", *again]
+    assert story.advance() == ["CYCLE_SUBMITTED", "CYCLE_ENDED", "CYCLE_PLAN_LOCKED"]
+    assert story.claimable_by("bob") == ["ui"]
+    assert story.board.tasks["slow"].state == "CLAIMED"
+
+
+def test_a_rejected_task_turns_the_cycle_only_once_its_member_is_idle():
+    story = story_with("api build", "db build")
+    story.submit("bob", "api")
+    story.claim("bob", "db")
+    story.judge("alice", "api", "reject")
+    assert story.advance() == []
+    story.submit("bob", "db")
+    assert story.advance() == [*TO_REVERB, "CYCLE_ENDED", "CYCLE_PLAN_LOCKED"]
+    assert story.claimable_by("bob") == ["api"]
+
+
+def test_a_plan_leaves_out_a_task_whose_dependency_the_ingested_commit_lacks():
+    story = story_with("api build", "slow test")
+    story.add("ui", after=["api"])
+    story.claim("carol", "slow")
+    finish(story, "api")
+    story.advance()
+    story.merge("api")
+    while (due := story.decide()).transition != "CYCLE_PLAN_LOCKED":
+        story.solo.propose(due.transition, window=due.window_id)
+    assert due.inputs["tasks"] == ["slow", "ui"]
+    assert decide_cycle_step(story.snapshot, is_content_current=True, merged_later={"api"}).inputs["tasks"] == ["slow"]
+
+
+def test_only_a_first_attempt_begins_on_the_ingested_commit():
+    story = story_with("api build")
+    story.submit("bob", "api")
+    assert story.council.sources[0].endswith(members.find_planned_start_commit(story.board, "api"))
+    story.judge("alice", "api", "reject")
+    story.advance()
+    story.claim("bob", "api")
+    assert members.find_planned_start_commit(story.board, "api") is None
 
 
 def test_a_delayed_merge_holds_no_cycle_and_is_submitted_by_a_later_one():
