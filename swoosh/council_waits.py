@@ -219,13 +219,15 @@ class CouncilWaitReasonFinder:
     def _iter_work_phase_wait_reasons(self) -> Iterator[WaitReason]:
         council = self._council
         running = sum(is_task_running(task) for _, task in council.list_planned_tasks(self._tasks))
-        claimable = not self._rules.paused and sum(
-            council.find_claim_obstacle(name, task) in (None, ClaimObstacle.WINDOW)
-            and council.has_available_worker(task)
+        obstacles = {
+            name: council.find_claim_obstacle(name, task)
             for name, task in self._ready.items()
-            if not task.goal
-        )
-        if self._may_phase_end() or not (running or claimable):
+            if not (task.goal or self._rules.paused) and council.has_available_worker(task)
+        }
+        claimable = sum(each in (None, ClaimObstacle.WINDOW) for each in obstacles.values())
+        free = (name for name, obstacle in obstacles.items() if obstacle is None)
+        is_claim_due = not council.is_past_deadline and council.select_tasks_with_idle_worker(free, self._tasks)
+        if (self._may_phase_end() and not is_claim_due) or not (running or claimable):
             yield self._describe_wait_for_helper(
                 "its review to begin", "CYCLE_REVIEW_OPENED", council.openings["review"]
             )

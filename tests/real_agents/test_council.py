@@ -1,4 +1,4 @@
-"""Claude Code and Codex form a council on three nodes with tidal windows. The leader is killed in each phase."""
+"""Claude Code and Codex form a council, which meets a long brief, and survives the death of a leader in each phase."""
 
 import asyncio
 import json
@@ -10,8 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from chaos.live import BackgroundProgram, LiveCluster
+from chaos.live import BackgroundProgram, LiveCluster, find_free_port
 from cluster.agents.policy.plans.proposals import PROPOSAL_JSON_FILE
+from cluster.agents.policy.plans.verifications import VERIFICATION_JSON_FILE
+from cluster.agents.runner.background import GOAL_FILE
 from cluster.chaos.programs import SWOOSH_COMMAND
 from swoosh.client import Board, ClientError
 from swoosh.state import TaskState
@@ -142,3 +144,42 @@ async def test_a_brief_becomes_merged_work_although_leaders_are_killed(name, roo
         assert type_in(top, f"git show swoosh/merged:{task}.txt") == ("codex" if role == "tester" else "claude")
     assert sorted(re.findall(r"written by +\w+ \(role (\w+)\)", audit)) == sorted(role for role, _ in TASKS.values())
     assert len(re.findall(r"approved by +\w+ \(role \w+\)", audit)) == len(TASKS)
+
+
+@pytest.mark.parametrize("name", ["claude", "codex"], indirect=True)
+async def test_a_long_brief_is_read_to_its_end_and_an_unmet_criterion_is_repaired(name, root, model):
+    words, top, readers = ("alpha", "bravo"), root / "atlas", set()
+    look = runs(name, f"tail -n 2 {GOAL_FILE} && git ls-files")
+
+    def play(request):
+        if "Do not carry it out" in request:
+            word = words["An earlier plan was accepted" in request]
+            task = {"id": word, "title": word, "acceptance": [f"{word}.txt is filled"], "criteria": [word]}
+            criteria = [{"id": each, "text": f"It has {each}", "quote": f"Write {each}."} for each in words]
+            plan = json.dumps({"tasks": [task], "criteria": criteria})
+            job, script = "plan", Script([writes(name, PROPOSAL_JSON_FILE, plan)])
+        elif VERIFICATION_JSON_FILE in request:
+            verdicts = {each: "met" if f"{each}.txt" in request else "unmet" for each in words}
+            results = [{"id": each, "verdict": verdicts[each], "evidence": "Listed the files."} for each in words]
+            job, script = "verify", Script([writes(name, VERIFICATION_JSON_FILE, json.dumps({"results": results}))])
+        elif "Judge whether" in request:
+            job, script = "review", Script([], "APPROVE")
+        else:
+            job, script = "work", decide(request)
+        readers.update([job] if "for the office in Tromso" in request else [])
+        return Script([look, *script.calls], script.reply)
+
+    model.decide = play
+    top.mkdir()
+    (top / "README.md").write_text("Atlas\n")
+    type_in(top, "git init -qb main && git add . && git commit -qm Begin")
+    background = "Pilots and sailors spell with these words, so they must be right.\n" * 920
+    (top / "BRIEF.md").write_text(
+        f"# Words\n\n{background}Write alpha. Write bravo.\nIt is for the office in Tromso.\n"
+    )
+    up = f"swoosh up --council --agent {name} --check true --yes --until-done --port {find_free_port()} 2>&1"
+    said = await asyncio.to_thread(type_in, top, up)
+
+    assert "1 of 2 criteria met" in said and "2 of 2 criteria met" in said, said
+    assert readers == {"plan", "work", "review", "verify"}
+    assert type_in(top, "git ls-tree --name-only swoosh/merged").split() == ["README.md", "alpha.txt", "bravo.txt"]

@@ -23,7 +23,9 @@ PLAN = [
 WORK = """
 echo "$SWOOSH_AGENT $SWOOSH_TASK_ID" >> {folder}/runs
 cp "$SWOOSH_TASK_FILE" {folder}/prompt-$SWOOSH_TASK_ID
-if test -n "$SWOOSH_PLAN_FILE"; then echo '{plan}' > "$SWOOSH_PLAN_FILE"; cp "$SWOOSH_TASK_FILE" {folder}/planning
+if test -n "$SWOOSH_PLAN_FILE"; then cp {folder}/plan.json "$SWOOSH_PLAN_FILE"; cp "$SWOOSH_TASK_FILE" {folder}/planning
+elif test -n "$SWOOSH_VERIFICATION_FILE"
+then echo '{{"results": [{{"id": "greets", "verdict": "met", "evidence": "Read it."}}]}}' > "$SWOOSH_VERIFICATION_FILE"
 else echo "$SWOOSH_TASK_TITLE" >> "$SWOOSH_TASK_ID.txt"
 fi
 echo Done.
@@ -43,13 +45,12 @@ def from_manual(language, words):
 @pytest.fixture
 def ada(machine, tmp_path) -> Machine:
     """A person with a repository. Her agents note each run in the file `runs`."""
-    made = machine(
-        "ada", work=WORK.format(folder=tmp_path, plan=json.dumps(PLAN)), review=REVIEW.format(folder=tmp_path)
-    )
+    made = machine("ada", work=WORK.format(folder=tmp_path), review=REVIEW.format(folder=tmp_path))
     made.sh(
         "git init -qb main atlas && cd atlas && echo atlas > README && git add . && git commit -qm Begin", made.folder
     )
     (tmp_path / "runs").touch()
+    (tmp_path / "plan.json").write_text(json.dumps(PLAN))
     return made
 
 
@@ -86,6 +87,16 @@ def test_a_brief_becomes_merged_work_once_its_plan_is_accepted(ada, tmp_path):
     assert re.search(r"approved by +(architect|tester) \(role \1\)", audit)
     ada.sh("swoosh take")
     assert "Done-as: tester" in ada.sh("git log -1")
+
+
+@pytest.mark.extended
+def test_a_brief_that_is_met_at_once_costs_one_run_for_its_verification(ada, tmp_path):
+    plan = {"tasks": PLAN, "criteria": [{"id": "greets", "text": "It greets", "quote": "Greet the user."}]}
+    (tmp_path / "plan.json").write_text(json.dumps(plan))
+    (ada.top / "BRIEF.md").write_text("Greet the user.\n")
+    ada.sh(up("--council --agent claude --yes --until-done"))
+    assert f"met at {ada.sh('git rev-parse swoosh/merged')[:7]}" in ada.sh("swoosh report").splitlines()[0]
+    assert len(runs(tmp_path)) == 6 and runs(tmp_path)[-1][0].startswith("tester")
 
 
 @pytest.mark.extended
