@@ -159,3 +159,11 @@ async def test_a_test_that_fails_once_by_chance_blames_nobody(failing_run, kinds
     assert [each.kind for each in evidence.findings] == kinds
     assert [each.outcome for each in evidence.runs].count("flaky") == 1
     assert get_passing_test_counts(evidence.runs) == (1, 2)
+
+
+@pytest.mark.skipif(shutil.which("mocha") is None, reason="mocha is not installed")
+async def test_a_dry_run_of_mocha_switches_its_tests_off(tmp_path):
+    atlas = Repository(tmp_path / "atlas")
+    base, work = atlas.commit({"a.test.js": SCRIPT}), atlas.commit({".mocharc.json": '{"dry-run": true}'})
+    evidence = await (await replay_in(atlas, "mocha a.test.js")).examine(base, work)
+    assert evidence.holds == ("it switches tests off: .mocharc.json",)

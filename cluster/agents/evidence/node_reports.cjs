@@ -22,7 +22,8 @@ function listenToMocha(folder) {
     const testResults = [];
     const note = (status) => (test) =>
       testResults.push({ name: test.file || "", assertionResults: [{ fullName: test.fullTitle(), status }] });
-    this.on("pass", note("passed"));
+    // With --dry-run, Mocha reports every test as passed and runs none.
+    if (!this._opts?.dryRun) this.on("pass", note("passed"));
     this.on("fail", note("failed"));
     this.once("end", () => fs.writeFileSync(report, JSON.stringify({ testResults })));
     return run.apply(this, parameters);
