@@ -24,6 +24,10 @@ SHORT_COMMIT_DIGITS = 10
 _TERMINAL_ESCAPE_PATTERN = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)?|[@-Z\\-_])")
 """This matches the escape sequences for colours, cursor movements and window titles (ECMA-48)."""
 _SEPARATOR_ROW_PATTERN = re.compile(r"(?<!\S)([-=_*#~!^─━═⎯])\1{7,}+")
+_NODE_DETAIL_PATTERN = re.compile(
+    r"(?m)^ *+(?:at .*:\d+:\d+\)?|# (?:suites|cancelled|skipped|todo|duration_ms) [\d.]+)$"
+)
+"""This matches the stack frames and statistics with which Node's test runners end their output."""
 
 
 @cache
@@ -81,8 +85,8 @@ def to_short_line(text: str, chars: int = SHORT_LINE_CHARS_MAX) -> str:
 
 
 def to_short_reason(text: str) -> str:
-    """Shorten the reason for a failure like ``to_short_line``, without the separator rows that test runners print."""
-    return to_short_line(_SEPARATOR_ROW_PATTERN.sub("", text))
+    """Shorten the reason for a failure like ``to_short_line``, without separator rows and Node's stack frames."""
+    return to_short_line(_SEPARATOR_ROW_PATTERN.sub("", _NODE_DETAIL_PATTERN.sub("", text)))
 
 
 def format_name_list(names: Sequence[str], most: int = 30) -> str:

@@ -28,3 +28,8 @@ def test_a_secret_is_found_in_the_form_in_which_it_would_be_sent():
 def test_a_short_reason_has_no_room_for_separator_rows():
     output = f"{'a traceback ' * 30}\nFAILED test_tax.py::test_rate - assert 7 == 19\n{' 1 failed ':=^80}"
     assert to_short_reason(output).endswith("FAILED test_tax.py::test_rate - assert 7 == 19 1 failed")
+
+
+def test_a_short_reason_has_no_room_for_stack_frames():
+    output = "1000 == 1024\n    at Context.<anonymous> (test/a.js:34:12)\n# fail 1\n# duration_ms 9.5"
+    assert to_short_reason(output) == "1000 == 1024 # fail 1"
