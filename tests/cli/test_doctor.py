@@ -11,6 +11,7 @@ from cluster.agents.git.command import GitError
 from cluster.agents.home import ClusterMembershipFile, RepositoryHome, find_repository_home
 from cluster.agents.local import doctor, node_ports
 from swoosh.client import Key
+from tests.helpers.gits import Repository
 from tests.helpers.terminal import swoosh, typed
 from tests.helpers.workspaces import User
 
@@ -143,3 +144,11 @@ def test_the_check_is_shown_but_not_run(machine):
     (machine.bin / "sh").symlink_to("/bin/sh")
     machine.sh(r"printf 'test:\n\tfalse\n' >Makefile; git add .; git commit -qm Test")
     assert machine.examined()["check"].startswith("ok: `make test`, found in Makefile")
+
+
+async def test_a_package_that_the_check_may_leave_out_is_a_warning(tmp_path):
+    atlas = Repository(tmp_path / "atlas")
+    commit = atlas.commit({"Makefile": "test:\n\ttrue\n", "client/package.json": "{", "client/sum.test.js": ""})
+    found = await doctor._check_test_command(await find_repository_home(atlas.path), commit)
+    assert found.level is doctor.DoctorSeverity.WARNING
+    assert "`make test` may leave out the tests in client. " in found.text

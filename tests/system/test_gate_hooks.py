@@ -4,13 +4,15 @@ import shutil
 
 import pytest
 
-from cluster.agents.interfaces import GateRefusal, SetupFailed, Submission
+from cluster.agents.interfaces import GateRefusal, SetupFailed, SetupFailureUnexplained, Submission
+from cluster.agents.policy.ecosystems.javascript import NPM
 from cluster.agents.policy.submissions.gate_rules import LARGE_FILE_BYTES
 from cluster.agents.workspace import gate_hooks
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.state import TaskRules
 from tests.helpers.gating import ADA, NO_UNTIDY, Story
 from tests.helpers.needs import needs_linux
+from tests.helpers.scripted_claude import script
 
 
 @pytest.fixture
@@ -91,6 +93,17 @@ async def test_hooks_get_the_tools_that_the_setup_installs(story):
     assert "With this work, " in await story.refused("echo unknown >> packages", setup=setup)
     with pytest.raises(SetupFailed, match="no network"):
         await story.gate("touch new", setup="echo no network; exit 1")
+
+
+async def test_a_refusal_stands_if_the_setup_then_fails_with_the_same_dependencies(story, monkeypatch):
+    script(story.folder / "bin" / "npm", "test ! -e broken.js")
+    monkeypatch.setenv("PATH", str(story.folder / "bin"), prepend=":")
+    story.base = story.atlas.commit({"package.json": "{}"})
+    story.atlas.hook("test ! -e broken.js || { echo syntax error; exit 1; }")
+    reason = await story.refused("touch broken.js", setup=NPM.setup.command)
+    assert "syntax error" in reason and "With this work" not in reason
+    with pytest.raises(SetupFailureUnexplained):
+        await story.gate("touch broken.js package-lock.json", setup=NPM.setup.command)
 
 
 async def test_a_hook_has_a_time_limit(story, monkeypatch):

@@ -23,6 +23,7 @@ from swoosh.state import (
     Budget,
     Check,
     Choice,
+    Finding,
     LineComment,
     MergeQueue,
     MergeWarning,
@@ -444,3 +445,9 @@ def test_what_the_forge_has_merged_is_not_called_unchecked():
     assert [(each.text, each.tone) for each in view("task", of, task="a").card.badges] == [
         ("Merged at the forge", "neutral")
     ]
+
+
+def test_merged_work_that_the_check_does_not_cover_has_a_badge():
+    of = source({"a": task("MERGED", findings=(Finding("not_covered", ("web/a.js",)),))}, TaskRules(check="make test"))
+    badges = [(each.text, each.tone) for each in view("task", of, task="a").card.badges]
+    assert ("Not covered by the check", "warning") in badges
