@@ -48,7 +48,11 @@ async def find_check_candidates(home: RepositoryHome, commit: str) -> CheckCandi
     read = await repository.read_blobs(blobs.values()) if blobs else []
     contents = {path: data.decode(errors="replace") for path, data in zip(blobs, read, strict=True)}
     files = ProjectFiles({path for _, _, path in entries}, contents)
-    detected = detect_check_commands(files, lambda program: shutil.which(program) is not None)
+    detected = detect_check_commands(files, _is_installed)
     commands = {each.command for each in detected}
-    suggested = [each for each in find_suggested_checks(files) if each.command not in commands]
+    suggested = [each for each in find_suggested_checks(files, _is_installed) if each.command not in commands]
     return CheckCandidates(detected, suggested[:SUGGESTIONS_MAX])
+
+
+def _is_installed(program: str) -> bool:
+    return shutil.which(program) is not None

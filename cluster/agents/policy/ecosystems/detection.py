@@ -115,11 +115,16 @@ def _list_check_commands(
     in_folders = _detect_in_folders(files, is_installed, tested, separate)
     if not in_folders:
         return at_top
-    combined = _combine_checks([*at_top[:1], *(each.check for each in in_folders)])
+    combined = [_combine_checks([*at_top[:1], *(each.check for each in in_folders)])]
+    usable_at_top = [each for each in at_top if not each.missing]
+    usable = [each.check for each in in_folders if not each.check.missing]
+    if combined[0].missing and usable and (usable_at_top or not at_top):
+        rest = _combine_checks([*usable_at_top[:1], *usable])
+        unusable = tuple(each.check.source for each in in_folders if each.check.missing)
+        combined.append(replace(rest, omitted_suites=rest.omitted_suites + unusable))
     omitted = tuple(each.check.source for each in in_folders if each.has_other_language)
     partial = [replace(each, omitted_suites=each.omitted_suites + omitted) for each in at_top]
-    fits = max(len(combined.command), len(combined.setup or "")) <= _COMMAND_CHARS_MAX
-    return [combined, *partial] if fits else partial
+    return [each for each in combined if max(len(each.command), len(each.setup or "")) <= _COMMAND_CHARS_MAX] + partial
 
 
 def choose_setup_for_command(command: str, files: ProjectFiles) -> str | None:

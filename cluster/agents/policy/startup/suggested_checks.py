@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 import yaml
@@ -18,7 +18,7 @@ import yaml
 from cluster.agents.policy.ecosystems.detection import choose_setup_for_command
 from cluster.agents.policy.ecosystems.model import ProjectFiles
 from cluster.agents.policy.ecosystems.packages import find_unconfirmed_packages, list_packages_with_tests
-from cluster.agents.policy.ecosystems.table import LANGUAGES
+from cluster.agents.policy.ecosystems.table import ECOSYSTEMS, LANGUAGES
 from cluster.agents.policy.paths import matches_path_patterns
 from cluster.agents.policy.text import sanitize_text
 from swoosh import limits
@@ -51,18 +51,20 @@ _SHELL_LANGUAGES = ("", "sh", "bash", "shell", "zsh", "console")
 class SuggestedCheck:
     """Holds a command from the file ``source`` that may run the tests, and the ``setup`` that installs packages.
 
-    The packages in ``unconfirmed`` have tests, which the command is not known to run.
+    The packages in ``unconfirmed`` have tests, which the command is not known to run. ``missing`` lists the
+    package managers and build tools that it starts, but that are not installed.
     """
 
     command: str
     source: str
     setup: str | None = None
     unconfirmed: tuple[str, ...] = ()
+    missing: tuple[str, ...] = ()
 
     @property
     def needs_editing(self) -> bool:
         """Return whether the command is only shown, and not offered."""
-        return self.has_placeholders or self.does_more_than_test
+        return self.has_placeholders or self.does_more_than_test or bool(self.missing)
 
     @property
     def does_more_than_test(self) -> bool:
@@ -85,7 +87,7 @@ def may_name_test_commands(path: str) -> bool:
     return matches_path_patterns((*_INSTRUCTION_FILES, *_CI_FILES), path)
 
 
-def find_suggested_checks(files: ProjectFiles) -> list[SuggestedCheck]:
+def find_suggested_checks(files: ProjectFiles, is_installed: Callable[[str], bool]) -> list[SuggestedCheck]:
     """Return the commands that may run the project's tests, the most likely first."""
     sources = dict[str, str]()
     for path in sorted(filter(may_name_test_commands, files.contents)):
@@ -103,11 +105,22 @@ def find_suggested_checks(files: ProjectFiles) -> list[SuggestedCheck]:
     packages = list_packages_with_tests(files) if sources else []
     found = [
         SuggestedCheck(
-            each, path, choose_setup_for_command(each, files), tuple(find_unconfirmed_packages(each, packages, files))
+            each,
+            path,
+            choose_setup_for_command(each, files),
+            tuple(find_unconfirmed_packages(each, packages, files)),
+            tuple(name for name in _list_started_tools(each) if not is_installed(name)),
         )
         for each, path in sources.items()
     ]
     return sorted(found, key=lambda each: (not _mentions(each.command, _TEST_WORDS), each.needs_editing))
+
+
+def _list_started_tools(command: str) -> list[str]:
+    """List the known tools that start a part of ``command``, unless an earlier part names and so may install them."""
+    tools = {each.program for each in ECOSYSTEMS}
+    starts = re.finditer(r"(?:^|&& )(\w+)(?!\S)", re.sub(r"^cd \S+ && ", "", command))
+    return [each[1] for each in starts if each[1] in tools and each[1] not in each.string[: each.start()]]
 
 
 def _join_ci_step(script: str, folder: str) -> str:

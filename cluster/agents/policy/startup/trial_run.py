@@ -66,7 +66,9 @@ def explain_missing_check(detected: Sequence[DetectedCheckCommand], failure: str
 
 def describe_suggested_check(suggested: SuggestedCheck) -> str:
     """Tell the user how to choose a command that the project's files name."""
-    advice = "Fill in its variables, whose values are unknown" if suggested.has_placeholders else "To use it"
+    advice = f"Install {format_name_list(suggested.missing)} to use it" if suggested.missing else "To use it"
+    if suggested.has_placeholders:
+        advice = "Fill in its variables, whose values are unknown"
     if suggested.does_more_than_test:
         advice = "Remove what must not run on this machine"
     return f"{to_short_line(suggested.source)} names a command that may run the tests. {advice}: {suggested.options}"

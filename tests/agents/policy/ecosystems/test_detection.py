@@ -242,3 +242,10 @@ def test_nothing_is_made_up(files):
 )
 def test_only_a_copied_local_package_makes_the_setup_depend_on_all_files(line, is_copied):
     assert POETRY.setup.builds(ProjectFiles(["pyproject.toml"], {"pyproject.toml": line})) == is_copied
+
+
+@pytest.mark.parametrize(("top", "start"), [({}, ""), ({"Cargo.toml": ""}, "cargo test && ")])
+def test_a_missing_tool_leaves_out_only_its_own_package(top, start):
+    whole, rest, *_ = all_found_in({**top, "api/go.mod": "", "web/package.json": JEST}, missing=["go"])
+    assert whole.missing == ("go",) and not rest.missing
+    assert (rest.command, rest.omitted_suites) == (f"{start}(cd web && npm test)", ("api/go.mod",))

@@ -7,6 +7,7 @@ import pytest
 
 from cluster.agents.policy.ecosystems.model import ProjectFiles
 from cluster.agents.policy.startup.suggested_checks import find_suggested_checks
+from cluster.agents.policy.startup.trial_run import describe_suggested_check
 
 WORKFLOW = """
 jobs:
@@ -29,8 +30,8 @@ jobs:
 """
 
 
-def suggested(files):
-    return find_suggested_checks(ProjectFiles(files, files))
+def suggested(files, missing=()):
+    return find_suggested_checks(ProjectFiles(files, files), lambda program: program not in missing)
 
 
 def test_a_matrix_is_filled_in_if_known_and_steps_with_secrets_or_publishing_are_left_out():
@@ -85,3 +86,9 @@ def test_a_suggested_step_ends_as_it_does_in_ci(script, code):
 def test_a_step_that_also_publishes_is_shown_whole_and_not_offered():
     found = suggest_step("npm test\nnpm publish")
     assert found.command == "npm test && npm publish" and found.needs_editing
+
+
+def test_a_command_whose_tool_is_missing_comes_last_and_is_not_offered():
+    first, last = suggested({"AGENTS.md": "`cd dotnet && dotnet test` and `mvn test`"}, missing=["dotnet"])
+    assert first.command == "mvn test" and not first.needs_editing
+    assert last.needs_editing and "Install dotnet to use it: " in describe_suggested_check(last)
