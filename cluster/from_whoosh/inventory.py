@@ -81,7 +81,10 @@ class MigrationSystemData(NamedTuple):
     left: Sequence[LeftRow]
 
     def select_tasks_to_copy(self, statuses: Mapping[str, str]) -> MigrationSystemData:
-        """Translate the tasks' statuses by ``statuses``, and leave out the cancelled and the unknown ones."""
+        """Translate the tasks' statuses by ``statuses``, and leave out the cancelled and the unknown ones.
+
+        Also leave out a claimed task without an agent. Its copy would be open, so a second agent would do it.
+        """
         projects, left = {}, list(self.left)
         for name, project in self.projects.items():
             tasks = []
@@ -91,6 +94,9 @@ class MigrationSystemData(NamedTuple):
                     left.append(LeftRow(RowKind.TASKS, task.id, legacy.explain_unknown_status(status)))
                 elif status == "cancelled":
                     left.append(LeftRow(RowKind.TASKS, task.id, "it is cancelled", is_wanted=False))
+                elif legacy.STATE_BY_WHOOSH_STATUS.get(status) == "CLAIMED" and not task.agent:
+                    reason = "it is claimed, but its agent was not found; import again when it is completed or open"
+                    left.append(LeftRow(RowKind.TASKS, task.id, reason))
                 else:
                     tasks.append(task._replace(status=status))
             projects[name] = project._replace(tasks=tasks)

@@ -5,6 +5,7 @@ The comparison and the import read WHOOSH's responses only through this module.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import cache
 from typing import Any, NamedTuple
@@ -104,6 +105,7 @@ def explain_unknown_status(status: str) -> str:
     return f"the status {status[:40]!r} is unknown; say what it means in whoosh.task_statuses of every node"
 
 
+_ISSUE_URL_PATTERN = re.compile(r"(?P<repository>https?://\S+)/issues/(?P<number>[0-9]+)")
 TASK_ID_FIELDS = ("id", "task_id")
 PROJECT_ID_FIELDS = ("id", "project_id", "council_id")
 """Lists the fields of WHOOSH's documents that may hold the id of a project or council."""
@@ -125,21 +127,42 @@ def get_unmodified_id_field(document: Mapping[str, Any], *names: str) -> str:
 
 def get_repository(document: Mapping[str, Any]) -> str:
     """Return the repository of WHOOSH's project, council or task, as a URL if the document shows one."""
-    nested = lenient.get_object_field(document, "repository")
-    named = lenient.get_first_text_field(document, "repository_url", "repo_url", "repository")
-    named = named or lenient.get_first_text_field(nested, "clone_url", "html_url", "full_name")
+    named = _get_named_repository(document)
     of_issue = normalize_issue_address(get_issue_address(document)).rpartition("/issues/")[0]
     return of_issue if not named or (":" not in named and is_same_repository(named, of_issue)) else named
 
 
+def _get_named_repository(document: Mapping[str, Any]) -> str:
+    nested = lenient.get_object_field(document, "repository")
+    named = lenient.get_first_text_field(document, "repository_url", "repo_url", "repository")
+    return named or lenient.get_first_text_field(nested, "clone_url", "html_url", "full_name")
+
+
 def get_issue_address(document: Mapping[str, Any]) -> str:
-    """Return the URL of the issue from which WHOOSH has made a task or a project."""
-    return lenient.get_first_text_field(document, "issue_url", "gitea_issue_url", "html_url")
+    """Return the URL of the issue from which WHOOSH has made a task or a project.
+
+    WHOOSH has not published the name of this field. Under an unknown name, a URL counts if it is the only one whose
+    repository and issue number the document also gives.
+    """
+    if named := lenient.get_first_text_field(document, "issue_url", "gitea_issue_url", "html_url"):
+        return named
+    values = {normalize_issue_address(str(each)) for each in document.values() if isinstance(each, str | int)}
+    found = [
+        url[0]
+        for url in map(_ISSUE_URL_PATTERN.fullmatch, values)
+        if url and url["number"] in values and is_same_repository(url["repository"], _get_named_repository(document))
+    ]
+    return found[0] if len(found) == 1 else ""
+
+
+def get_council_id(project: Mapping[str, Any]) -> str:
+    """Return the id of the council that belongs to a row of the list of projects."""
+    return get_unmodified_id_field(project, "council_id", *PROJECT_ID_FIELDS)
 
 
 def format_council_path(project: Mapping[str, Any]) -> str:
     """Return the path of the council that belongs to a row of the list of projects."""
-    return f"/api/v1/councils/{quote(get_unmodified_id_field(project, 'council_id', *PROJECT_ID_FIELDS), safe='')}"
+    return f"/api/v1/councils/{quote(get_council_id(project), safe='')}"
 
 
 async def read_council_artifacts(read: DocumentReader, project: Mapping[str, Any]) -> list[dict[str, Any]]:

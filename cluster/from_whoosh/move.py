@@ -251,10 +251,8 @@ def _plan_task_steps(pair: _ProjectInBothSystems, to: TaskDestination) -> Iterat
             yield from _plan_claim_and_result_steps(pair.name, task, matches[task.id])
         elif to is not TaskDestination.BRIEF or pair.held.is_for_repository:
             body = {**place, **_build_ingest_body(task, own, numbers)}
-            lacks_agent = task.state == "CLAIMED" and not task.agent
-            becomes = "an open task, because its row names no agent" if lacks_agent else "a task"
             yield MigrationStep(
-                pair.name, what, becomes, _build_post_request("/api/v1/tasks/ingest", body), task, RowKind.TASKS
+                pair.name, what, "a task", _build_post_request("/api/v1/tasks/ingest", body), task, RowKind.TASKS
             )
         elif task.state != "DONE":
             yield MigrationStep(

@@ -11,7 +11,8 @@ from typing import Any, Literal
 import msgspec
 from aiohttp import web
 
-from cluster.from_whoosh import accounting, inventory, mesh, move, parts
+from cluster.from_whoosh import accounting, inventory, lists, mesh, move, parts
+from cluster.from_whoosh.accounting import format_names
 from cluster.from_whoosh.inventory import MigrationSystemData, RowKind
 from cluster.from_whoosh.legacy import DocumentReader, WhooshReadError
 from cluster.from_whoosh.record import WhooshComparisonResults
@@ -22,6 +23,7 @@ from cluster.http.whoosh.unserved import UNSERVED_ROUTES
 from cluster.network.repositories import normalize_repository_address
 from cluster.node.node import Node
 from cluster.node.task_index import ANY_STATUS
+from cluster.providers import lenient
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from cluster.runtime.clock import Clock, run_with_timeout
 from swoosh import settings
@@ -31,9 +33,9 @@ from swoosh.state import as_project
 DATA_TIMEOUT_SECONDS = 3.5
 """Limits the time for comparing WHOOSH's data with the cluster's, since a client waits five seconds for a response."""
 INGESTION_OVERDUE_MS = 60_000
-NAMES_SHOWN_MAX = 10
 _IMPORT_COMMAND = "`swoosh whoosh import`"
 _PEERS_ADVICE = "save WHOOSH's GET /api/v1/bootstrap-peers in a file, and name it in whoosh.bootstrap_peers"
+_REPOSITORY_FIELDS = ("repository_url", "clone_url", "html_url", "url", "full_name")
 _SERVED_ROUTES = frozenset((route.method, route.path) for route in build_whoosh_routes())
 _SETTINGS_FOR_CHORUS = (
     ("council_plan", settings.PLAN_FROM_BRIEF, "A council gets no tasks unless its repository has a BRIEF.md"),
@@ -58,7 +60,7 @@ def find_traffic_risks(traffic: Sequence[NodeTraffic], members: Collection[str])
     if silent := set(members) - {each.node for each in traffic}:
         yield RetirementRisk(
             "unchecked",
-            f"The calls on {_format_names(silent)} are unknown",
+            f"The calls on {format_names(silent)} are unknown",
             "start or upgrade these nodes, with whoosh.legacy_url",
         )
     for route, calls in sum_tables(each.only_whoosh for each in traffic):
@@ -122,7 +124,7 @@ def find_configuration_risks(node: Node) -> Iterator[RetirementRisk]:
     if unchecked := set(unreachable) - {move.UNKNOWN_AGENT}:
         yield RetirementRisk(
             "setting",
-            f"The health of {_format_names(unchecked)} cannot be checked, "
+            f"The health of {format_names(unchecked)} cannot be checked, "
             f"so {whoosh.agent_seconds:,} s without a POST end their claims",
             "let them name their `endpoint`, or make sure that whoosh.agent_seconds exceeds their longest task",
         )
@@ -133,7 +135,7 @@ def find_comparison_risks(record: WhooshComparisonResults) -> Iterator[Retiremen
     if unexplained := [each for each in record.examples if each.kind != "missing_there" and not each.cause]:
         yield RetirementRisk(
             "work",
-            f"WHOOSH has changed {_format_names({each.project for each in unexplained})} in a way that no request "
+            f"WHOOSH has changed {format_names({each.project for each in unexplained})} in a way that no request "
             f"through the nodes explains, last at {format_timestamp(unexplained[-1].at_ms)}",
             "see `swoosh shadow report`; point every caller at the nodes, and if WHOOSH polls Gitea, add the webhook",
         )
@@ -146,19 +148,30 @@ async def find_data_risks(
 ) -> list[RetirementRisk]:
     """Compare WHOOSH's present data with the cluster's, and return the risks."""
     node, risks = app[NODE_APP_KEY], list[RetirementRisk]()
+    repositories = set[str]()
+
+    async def check_repositories() -> None:
+        rows = await lists.read_all_pages(read, "repositories")
+        repositories.update(lenient.get_first_text_field(row, *_REPOSITORY_FIELDS) for row in rows)
+        if "" in repositories:
+            raise WhooshReadError("no address was found in a row of /api/v1/repositories")
 
     async def check_work() -> None:
         ours, stalled = await _read_own_data(app)
         if stalled:
             advice = "make sure that the helper runs, and that its git can read their repositories"
-            risks.append(RetirementRisk("helper", f"Nothing was ingested for {_format_names(stalled)}", advice))
+            risks.append(RetirementRisk("helper", f"Nothing was ingested for {format_names(stalled)}", advice))
         theirs = await inventory.read_lists(read, node.clock)
-        risks.extend(_find_repositories_without_webhook(theirs, traffic))
-        theirs = await inventory.add_councils(
-            read, theirs, theirs.projects.keys() - inventory.match_projects(theirs, ours).keys()
-        )
+        for project in theirs.projects.values():
+            repositories.update([project.repository], (each.repository for each in project.tasks))
+        imported = inventory.match_projects(theirs, ours).keys()
+        theirs = await inventory.add_councils(read, theirs, theirs.projects.keys() - imported)
         theirs = theirs.select_tasks_to_copy(node.config.whoosh.status_meanings)
         risks.extend([each async for each in _find_missing_work(theirs, ours, node.clock)])
+        risks.extend(RetirementRisk("work", *each) for each in accounting.find_task_omissions(theirs))
+        # This comes last, because its two requests for each project may use up the time.
+        omissions = accounting.find_council_omissions(read, await inventory.add_councils(read, theirs, imported))
+        risks.extend([RetirementRisk("work", *each) async for each in omissions])
 
     async def check_mesh() -> None:
         if mesh.knows_less(agents.build_bootstrap_peers_view(node), await read("/api/v1/bootstrap-peers") or {}):
@@ -167,6 +180,7 @@ async def find_data_risks(
     deadline = node.clock.monotonic() + DATA_TIMEOUT_SECONDS
     for subject, check, advice in (
         ("peers", check_mesh, _PEERS_ADVICE),
+        ("repositories", check_repositories, "make sure yourself that each monitored one has a webhook"),
         ("projects and tasks", check_work, f"run {_IMPORT_COMMAND} with --dry-run"),
     ):
         try:
@@ -174,7 +188,7 @@ async def find_data_risks(
         except (WhooshReadError, TimeoutError) as error:
             problem = f"WHOOSH's {subject} are unknown: {str(error) or 'reading them takes too long'}"
             risks.append(RetirementRisk("unchecked", problem, f"check whoosh.legacy_token, or {advice}"))
-    return risks
+    return [*risks, *_find_repositories_without_webhook(repositories, traffic)]
 
 
 async def _read_own_data(app: web.Application) -> tuple[MigrationSystemData, list[str]]:
@@ -219,30 +233,19 @@ async def _find_missing_work(
             missing.add(step.label)
     if missing:
         yield RetirementRisk(
-            "work", f"WHOOSH has work that SWOOSH lacks: {_format_names(missing)}", f"run {_IMPORT_COMMAND}"
+            "work", f"WHOOSH has work that SWOOSH lacks: {format_names(missing)}", f"run {_IMPORT_COMMAND}"
         )
     for reason, names in accounting.group_names_by_reason(row for row in theirs.left if row.is_wanted).items():
         problem, _, advice = reason.rpartition("; ")
-        yield RetirementRisk("work", f"The import leaves {_format_names(names)}: {problem}", advice)
+        yield RetirementRisk("work", f"The import leaves {format_names(names)}: {problem}", advice)
 
 
-def _find_repositories_without_webhook(
-    theirs: MigrationSystemData, traffic: Sequence[NodeTraffic]
-) -> Iterator[RetirementRisk]:
-    addresses = {each.repository for project in theirs.projects.values() for each in project.tasks}
-    addresses |= {project.repository for project in theirs.projects.values()}
+def _find_repositories_without_webhook(addresses: set[str], traffic: Sequence[NodeTraffic]) -> Iterator[RetirementRisk]:
     hooked = {name for each in traffic for address in each.webhooks for name in (address, address.partition("/")[2])}
     if silent := set(map(normalize_repository_address, addresses - {""})) - hooked:
         silent -= {each.partition("/")[2] for each in silent}  # the same repositories without their host
         yield RetirementRisk(
             "webhook",
-            f"No webhook has arrived for {_format_names(silent)}, and nodes do not poll for issues",
+            f"No webhook has arrived for {format_names(silent)}, and nodes do not poll for issues",
             "point Gitea's webhook at the nodes' /webhooks/gitea, and test its delivery or edit an issue",
         )
-
-
-def _format_names(names: Collection[str]) -> str:
-    more = len(names) - NAMES_SHOWN_MAX
-    return ", ".join(name[:120] for name in sorted(names)[:NAMES_SHOWN_MAX]) + (
-        f" and {more:,} more" if more > 0 else ""
-    )

@@ -28,7 +28,7 @@ ROUTES_MAX, REPOSITORIES_MAX = 50, 5_000
 KEY_CHARS_MAX = 400
 OTHER_CALLS = "further calls that did not fit into this list"
 _ID_SEGMENT_PATTERN = re.compile(
-    r"(/(?:councils|projects|tasks|teams|agents))/[^/]+(?=/)|/(?!v\d+(?:/|$))[^/\d]*\d[^/]*"
+    r"(/(?:councils|projects|tasks|teams|agents|roles))/[^/]+(?=/)|/(?!v\d+(?:/|$))[^/\d]*\d[^/]*"
 )
 """Matches a segment of a path that is probably an id: it follows the name of a collection, or has a digit."""
 

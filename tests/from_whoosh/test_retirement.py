@@ -7,7 +7,7 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from cluster.from_whoosh import retirement, traffic
+from cluster.from_whoosh import legacy, retirement, traffic
 from cluster.http import members
 from cluster.http.whoosh import adapter, build_whoosh_routes
 from cluster.http.whoosh.unserved import UNSERVED_ROUTES
@@ -102,6 +102,7 @@ async def test_the_import_accounts_for_every_row(site):
     assert [each.partition(":")[0] for each in await site.risks("work")] == [
         "The import leaves row 5",
         "The import leaves d",
+        "No issue was found in the tasks a, b, so a webhook would add them again",
     ]
 
 
@@ -111,9 +112,35 @@ async def test_a_list_that_is_not_understood_is_never_taken_for_empty(site):
     assert "unknown shape" in (await site.risks("unchecked"))[-1]
 
 
-async def test_an_issue_stays_one_task_whichever_project_its_repository_gets(site):
+async def test_a_claim_that_is_not_understood_is_not_offered_again_and_a_lost_result_is_named(site):
+    site.documents["tasks"] = [task("1", "claimed", worker="ada")]
+    assert "left 1: it is claimed" in await site.run("whoosh", "import", site.url)
+    assert (await site.get("tasks"))["total"] == 0
+    site.documents["tasks"] = [task("1", "completed", outcome="A map."), task("2", "completed", result="A globe.")]
+    output = await site.run("whoosh", "import", site.url)
+    assert (await site.get("tasks?status=completed"))["total"] == 2
+    [risk] = await site.risks("work")
+    assert risk == "No result was found in the completed tasks 1" and risk in output
+
+
+async def test_a_monitored_repository_without_work_needs_a_webhook_too(site):
+    site.documents["repositories"] = [{"full_name": "chorus/atlas"}, {"where": "chorus/lyra"}]
+    assert "for chorus/atlas," in (await site.risks("webhook"))[0]
+    assert "repositories are unknown" in (await site.risks("unchecked"))[-1]
+    await site.deliver(Issue("gitea", "mona", "bzzz-task").opened())
+    assert await site.risks("webhook") == []
+
+
+@pytest.mark.parametrize("paths", [["atlas/issues/3"], ["lyra/issues/1"], ["atlas/issues/1", "atlas/issues/2"]])
+def test_a_link_that_may_be_to_another_issue_is_not_the_address_of_a_task(paths):
+    links = {path: f"https://gitea.example/chorus/{path}" for path in paths}
+    assert legacy.get_issue_address(task("a", number=1, parent=2, **links)) == ""
+
+
+@pytest.mark.parametrize("field", ["issue_url", "origin"])
+async def test_an_issue_stays_one_task_whichever_project_its_repository_gets(site, field):
     event = Issue("gitea", "mona", "bzzz-task").opened()
-    site.documents["tasks"] = [task("a", issue_url=event["issue"]["html_url"])]
+    site.documents["tasks"] = [task("a", position="12", **{field: event["issue"]["html_url"]})]
     assert "gitea.example/chorus/atlas" in (await site.risks("webhook"))[0]
     assert (await site.deliver(event)).body["task_id"].endswith(".issue-12")
     assert await site.risks("webhook") == await site.risks("work") == []
@@ -135,14 +162,14 @@ async def test_a_brief_stays_one_project_and_a_formed_council_does_not_begin_aga
         "councils/c3": {"project_brief": "A globe.", "status": "forming"},
     }
     output = await site.run("whoosh", "import", site.url)
-    assert "projects: WHOOSH lists 3; 2 copied, 1 already there" in output and "artifacts: 1 left" in output
-    assert "members: none found at WHOOSH's GET /api/v1/councils/c1" in output
+    assert "projects: WHOOSH lists 3; 2 copied, 1 already there" in output
     assert [was_council_formed_by_whoosh(site.desk.machine.project(name).regions.meta) for name in "13"] == [
         True,
         False,
     ]
     assert "imported from WHOOSH as 1" in (await site.deliver(old.labelled("mona"))).text
-    assert await site.risks("work") == []
+    omissions = ["No members were found in the councils c1, c2", "The artifacts of the councils c1 are not imported"]
+    assert await site.risks("work") == omissions and all(each in output for each in omissions)
 
 
 async def test_the_mesh_stays_with_whoosh_until_its_peers_are_configured(site):
@@ -157,12 +184,17 @@ async def test_the_mesh_stays_with_whoosh_until_its_peers_are_configured(site):
 @pytest.mark.parametrize("mode", ["shadow", "swoosh"])
 async def test_each_route_that_only_whoosh_answers_is_counted(site, mode):
     site.switch(mode)
-    for path in ("councils/atlas/personas", "councils/lyra/personas", "councils/atlas/artifacts", "scaling"):
+    for path in (
+        "councils/a/roles/lead/personas",
+        "councils/b/roles/tpm/personas",
+        "councils/atlas/artifacts",
+        "scaling",
+    ):
         assert (await site.ask.post(f"/api/v1/{path}", {}, checked=False)).status == 200
     await site.get("nobody-has-this")
     await site.ask.get("/api/bzzz/active-repos", checked=False)
     output = await site.run("rollout", "status")
-    assert "Only WHOOSH has answered POST /api/v1/councils/{id}/personas (calls: 2, last at 2" in output
+    assert "Only WHOOSH has answered POST /api/v1/councils/{id}/roles/{id}/personas (calls: 2, last at 2" in output
     assert "use your container scheduler" in output and "nor forward GET /api/bzzz/active-repos" in output
     assert len(await site.risks("route")) == 4
 

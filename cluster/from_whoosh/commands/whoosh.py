@@ -158,25 +158,15 @@ async def _copy_missing_data(
 
 
 async def _read_whoosh(whoosh: DocumentReader, cluster: DocumentReader) -> MigrationSystemData:
-    """Read the data to import, and warn of the councils' members and artifacts that will be missing."""
-    from cluster.from_whoosh import inventory, legacy, move
+    """Read the data to import, and warn of what its councils and tasks will lack."""
+    from cluster.from_whoosh import accounting, inventory, move
 
     data = await inventory.read_data_for_migration(whoosh)
-    for project in data.projects.values():
-        if project.is_for_repository:
-            continue
-        path = legacy.format_council_path(project.council)
-        if not project.regions.council.claims and not project.is_forming:
-            print_message(
-                f"members: none found at WHOOSH's GET {path}; if it has any, they must claim their roles again"
-            )
-        artifacts = await legacy.read_council_artifacts(whoosh, project.council)
-        if count := sum(each.get("kind") != "task" for each in artifacts):
-            print_message(
-                f"artifacts: {count:,} left, because they are not imported; save WHOOSH's GET {path}/artifacts"
-            )
     rollout = await cluster("/rollout") if data.listed.get(inventory.RowKind.TASKS) else None
     data = data.select_tasks_to_copy((rollout or {}).get("task_statuses", {}))
+    of_councils = [each async for each in accounting.find_council_omissions(whoosh, data)]
+    for problem, advice in (*of_councils, *accounting.find_task_omissions(data)):
+        print_message(replace_unprintable(f"{problem}; {advice}"))
     return move.set_formation_deadlines(data, SystemClock().wall_us() // 1000)
 
 
