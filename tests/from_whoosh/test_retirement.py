@@ -123,6 +123,23 @@ async def test_a_claim_that_is_not_understood_is_not_offered_again_and_a_lost_re
     assert risk == "No result was found in the completed tasks 1" and risk in output
 
 
+@pytest.mark.parametrize(
+    ("fields", "kept"),
+    [
+        ({"work": {"map": "ucxl://a"}}, '{"work": {"map": "ucxl://a"}}'),
+        ({"work": "x", "result": "A map."}, "A map."),
+        ({}, None),
+    ],
+)
+async def test_a_result_under_an_unknown_name_is_kept(site, fields, kept):
+    name = (await site.deliver(Issue("gitea", "mona", "bzzz-task").opened())).body["task_id"]
+    await site.ask.post(f"/api/v1/tasks/{name}/claim", {"agent_id": "ada"})
+    await site.ask.post(f"/api/v1/tasks/{name}/complete", {"agent_id": "ada", "request_id": "r1", **fields})
+    done = await site.get(f"tasks/{name}")
+    assert (done["status"], done["result"]) == ("completed", kept)
+    assert not kept or done["evidence"] == legacy.hash_result_text(kept)
+
+
 async def test_a_monitored_repository_without_work_needs_a_webhook_too(site):
     site.documents["repositories"] = [{"full_name": "chorus/atlas"}, {"where": "chorus/lyra"}]
     assert "for chorus/atlas," in (await site.risks("webhook"))[0]

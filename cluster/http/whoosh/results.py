@@ -18,6 +18,11 @@ from swoosh import limits
 from swoosh.hashing import digest
 
 _RESULT, _REASON = ("result", "summary", "output"), ("error", "reason", "message")
+_ARTIFACT_FIELDS = ("artifacts", "ucxl_address", "evidence")
+_ENVELOPE_FIELDS = frozenset(
+    {"agent_id", "agent", "id", "agent_name", "task_id", "status", "success", "error"}
+    | {"version", "schema_version", "request_id"}
+)
 _SECRET_FOUND_WARNING = "only its hash is kept, because it seems to contain a secret; change that secret"
 _ESCAPE_PATTERN = re.compile(r"\\+(?:u001b\[[0-9;?]*[A-Za-z]|u[0-9a-f]{4}|[bfnrt])?")
 """Matches an escaped character in JSON, or a terminal's control sequence."""
@@ -65,6 +70,9 @@ def parse_task_result(said: Mapping[str, Any], scanner: Scanner) -> ReportedTask
         warnings.append(f"status: not known, so it counts as {how.name.lower()}; send completed, failed or released")
     if how is ReportedTaskOutcome.COMPLETED and said.get("error"):
         warnings.append('error: not kept, because the task counts as completed; for a failure, send "status": "failed"')
+    if unknown := _select_unknown_result_fields(said):
+        warnings.append("result: missing, so the unknown fields count as the result; send result or artifacts")
+        said = {**said, "result": unknown}
     field, text = _find_first_text_field(
         said, _RESULT if how is ReportedTaskOutcome.COMPLETED else (*_REASON, *_RESULT)
     )
@@ -100,6 +108,8 @@ def choose_result_reference(said: Mapping[str, Any]) -> str:
     The reference is the first artifact address that is short enough to be stored. If there is no such address, the
     reference is the hash of the result's text or of the first artifact.
     """
+    if unknown := _select_unknown_result_fields(said):
+        said = {"result": unknown}
     artifact_objects = lenient.get_object_list_field(said, "artifacts")
     listed = [
         *lenient.get_text_list_field(said, "artifacts")[:1],
@@ -112,6 +122,20 @@ def choose_result_reference(said: Mapping[str, Any]) -> str:
     given = [each for each in listed if each]
     fitting = (each for each in given if len(each) <= limits.ADDRESS_CHARS_MAX)
     return next(fitting, None) or _hash_result_text(_find_first_text_field(said, _RESULT)[1] or next(iter(given), ""))
+
+
+def _select_unknown_result_fields(said: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields that may hold the result of completed work, if no known field has it.
+
+    WHOOSH has not published this request's body, and its agents do not read warnings, so their work would be lost.
+    """
+    if parse_task_outcome(said) is not ReportedTaskOutcome.COMPLETED or any(map(said.get, _RESULT + _ARTIFACT_FIELDS)):
+        return {}
+    return {
+        name: value
+        for name, value in sorted(said.items())
+        if name not in _ENVELOPE_FIELDS and value and isinstance(value, str | dict | list)
+    }
 
 
 def _read_status_field(said: Mapping[str, Any]) -> str:
