@@ -166,7 +166,7 @@ class TrialRunner:
             self.say(reason)
         unchecked = await self._continue_without_check(rules, outcome, commit, own)
         lines = f"{format_no_check_warning(rules)}. {reason}", *map(describe_suggested_check, suggested)
-        suggestion = next((each.options for each in suggested if not each.needs_editing), None)
+        suggestion = next((each.options for each in suggested if not each.needs_preparation), None)
         return RulesAfterTrialRun(unchecked.rules, ("\n".join(lines), *unchecked.warnings), suggestion)
 
     async def _find_candidates(self, commit: str, own: str) -> CheckCandidates:
@@ -230,7 +230,7 @@ class TrialRunner:
     ) -> _TrialOutcome | None:
         """Try each suggestion to which the user agrees, and return the outcome of the first that works, if any."""
         for each in suggested:
-            if each.needs_editing:
+            if each.needs_preparation:
                 self.say(describe_suggested_check(each))
             elif await confirm(format_suggestion_question(each)):
                 tried = _apply_check(each, rules)

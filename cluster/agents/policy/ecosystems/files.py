@@ -14,7 +14,7 @@ from cluster.agents.policy.ecosystems.model import Ecosystem, ProjectFiles, pref
 from cluster.agents.policy.ecosystems.table import ECOSYSTEMS, LANGUAGES, TASK_RUNNER_FILES
 
 TEST_FILE_PATTERNS = (
-    *("test", "tests", "spec", "test_*", "*_test.*", "*_spec.*", "*.test.*", "*.spec.*", "*Test.*"),
+    *("test", "tests", "spec", "test_*", "*_test.*", "*_spec.*", "*.test.*", "*.spec.*", "*Test.*", "*.t"),
     *(pattern for each in LANGUAGES for pattern in each.tests),
 )
 TEST_DATA_PATTERNS = ("testdata", "test-data", "fixtures", "__fixtures__", "__snapshots__", "*.snap", "*.golden")

@@ -21,6 +21,12 @@ from cluster.agents.policy.paths import matches_path_patterns
 FOREIGN_FOLDERS = (*known.TEST_DATA_PATTERNS, "vendor", "third_party", "node_modules")
 MODULE_LIST_FILES = ("pom.xml", "settings.gradle", "settings.gradle.kts", "build.sbt", "*.sln")
 """These files name the modules that their build tool tests together."""
+_PACKAGE_MANIFESTS = (
+    *known.MANIFEST_FILE_PATTERNS,
+    *("cpanfile", "Makefile.PL", "Build.PL", "dist.ini", "pubspec.yaml", "DESCRIPTION", "Project.toml", "rebar.config"),
+    *("gleam.toml", "deps.edn", "project.clj", "elm.json", "*.nimble", "shard.yml", "*.rockspec"),
+)
+"""These include the manifests of tools whose test command SWOOSH does not know, so that it can name their packages."""
 _MODULE_MANIFESTS = ("pom.xml", "build.gradle*", "build.sbt", "*.[cf]sproj")
 _ALL_MODULES_PATTERN = re.compile(
     r"(?m)\b(?:mvnw?|gradlew?|sbt|dotnet)(?: --batch-mode| -\w)* (?:test|verify) *(?:&|$)"
@@ -33,7 +39,7 @@ _ALL_WORKSPACES_PATTERN = re.compile(
 
 def find_package_folders(paths: Collection[str]) -> set[str]:
     """Return the folders that have a manifest, and the top level, which is the empty string."""
-    return {"", *(dirname(x) for x in paths if matches_path_patterns(known.MANIFEST_FILE_PATTERNS, basename(x)))}
+    return {"", *(dirname(x) for x in paths if matches_path_patterns(_PACKAGE_MANIFESTS, basename(x)))}
 
 
 def find_own_package(path: str, packages: Container[str]) -> str:

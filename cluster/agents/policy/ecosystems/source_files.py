@@ -10,7 +10,7 @@ from swoosh.state import BoardTask, FindingKind
 
 _SOURCE_EXTENSIONS = """
     py pyx js jsx mjs cjs ts tsx mts cts vue svelte css scss rs go c cc cpp cxx h hpp java kt scala cs fs rb php swift
-    ex exs hs ml zig lua dart pl sh sql proto
+    ex exs hs ml zig lua dart pl pm t sh sql proto r R jl erl gleam clj cljs cljc groovy elm nim cr m mm
 """
 _DOTTED_SOURCE_EXTENSIONS = tuple(f".{each}" for each in _SOURCE_EXTENSIONS.split())
 _BUILD_FOLDERS = ("build", "_build", "build-*", "cmake-build*", "dist", "out", "obj", "target", "coverage", "vendor")

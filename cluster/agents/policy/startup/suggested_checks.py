@@ -62,7 +62,7 @@ class SuggestedCheck:
     missing: tuple[str, ...] = ()
 
     @property
-    def needs_editing(self) -> bool:
+    def needs_preparation(self) -> bool:
         """Return whether the command is only shown, and not offered."""
         return self.has_placeholders or self.does_more_than_test or bool(self.missing)
 
@@ -113,7 +113,7 @@ def find_suggested_checks(files: ProjectFiles, is_installed: Callable[[str], boo
         )
         for each, path in sources.items()
     ]
-    return sorted(found, key=lambda each: (not _mentions(each.command, _TEST_WORDS), each.needs_editing))
+    return sorted(found, key=lambda each: (not _mentions(each.command, _TEST_WORDS), each.needs_preparation))
 
 
 def _list_started_tools(command: str) -> list[str]:

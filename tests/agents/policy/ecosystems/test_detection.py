@@ -249,3 +249,8 @@ def test_a_missing_tool_leaves_out_only_its_own_package(top, start):
     whole, rest, *_ = all_found_in({**top, "api/go.mod": "", "web/package.json": JEST}, missing=["go"])
     assert whole.missing == ("go",) and not rest.missing
     assert (rest.command, rest.omitted_suites) == (f"{start}(cd web && npm test)", ("api/go.mod",))
+
+
+def test_a_package_of_an_unknown_tool_is_named():
+    others = dict.fromkeys(("perl/cpanfile", "perl/t/sum.t", "app/pubspec.yaml", "app/test/sum_test.dart"), "")
+    assert found_in({"package.json": JEST, **others}).unconfirmed == ("app", "perl")

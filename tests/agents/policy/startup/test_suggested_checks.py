@@ -85,10 +85,10 @@ def test_a_suggested_step_ends_as_it_does_in_ci(script, code):
 
 def test_a_step_that_also_publishes_is_shown_whole_and_not_offered():
     found = suggest_step("npm test\nnpm publish")
-    assert found.command == "npm test && npm publish" and found.needs_editing
+    assert found.command == "npm test && npm publish" and found.needs_preparation
 
 
 def test_a_command_whose_tool_is_missing_comes_last_and_is_not_offered():
     first, last = suggested({"AGENTS.md": "`cd dotnet && dotnet test` and `mvn test`"}, missing=["dotnet"])
-    assert first.command == "mvn test" and not first.needs_editing
-    assert last.needs_editing and "Install dotnet to use it: " in describe_suggested_check(last)
+    assert first.command == "mvn test" and not first.needs_preparation
+    assert last.needs_preparation and "Install dotnet to use it: " in describe_suggested_check(last)
