@@ -32,7 +32,7 @@ from swoosh.briefs import has_brief_ended
 from swoosh.client import Board, ClientError
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
-from swoosh.state import TaskState
+from swoosh.state import BoardTask, TaskState
 from swoosh.text import decode_text_file, describe_read_error
 
 POLL_SECONDS, QUIET_SECONDS, RETRY_SECONDS = 1.0, 10.0, 15.0
@@ -160,6 +160,10 @@ class BriefSync:
                 say(f"The brief in {self.name} has changed. Its tasks that have not begun wait for a new plan.")
         elif isinstance(goal := reading.parse_design_brief(text, self.name, auto_accept=self.auto_accept), NewGoal):
             say(reading.describe_reading(text, self.name))
+            if current and _has_text_of(seen.tasks[current], goal):
+                goal = replace(goal, name=current)
+            elif current and self._before and goal.id in seen.tasks:  # the user has gone back to an earlier text
+                goal = replace(goal, name=f"{goal.id}-{len(seen.tasks)}")
             say(describe_goal_status(goal.id, await add_goal_if_missing(board, replace(goal, file=self.name))))
         elif not self._follows_tasks:
             raise ValueError(f"it now lists tasks. To run them, start again with --brief {self.name}")
@@ -168,8 +172,7 @@ class BriefSync:
 
     async def _revise(self, board: Board, seen: BoardSnapshot, name: str, goal: NewGoal) -> bool:
         """Make ``goal`` the next revision of the brief ``name``, and return whether it differs from the last."""
-        old = seen.tasks[name]
-        if is_new := not has_same_words(f"{old.title}\n{old.text}", f"{goal.title}\n{goal.text}"):
+        if is_new := not _has_text_of(seen.tasks[name], goal):
             require_step_accepted(await board.revise_brief(name, goal.title, goal.text, auto_accept=goal.auto_accept))
         return is_new
 
@@ -189,6 +192,10 @@ class BriefSync:
             outcome = await board.add_brief(goal.id, goal.title, goal.text, file=self.name, checklist=True)
             if not is_refused_by_old_statechart(outcome):
                 require_step_accepted(outcome)
+
+
+def _has_text_of(task: BoardTask, goal: NewGoal) -> bool:
+    return has_same_words(f"{task.title}\n{task.text}", f"{goal.title}\n{goal.text}")
 
 
 def _read_text(snapshot: PlanSnapshot) -> str:

@@ -153,6 +153,21 @@ async def test_an_edit_is_a_revision_and_after_the_end_a_new_brief(user):
     assert user.revisions == [2, 1]
 
 
+async def test_going_back_to_the_first_text_of_an_ended_brief_is_a_new_brief(user):
+    await user.starts("Write CSV.\n")
+    user.board.story.does("op", "TASK_DROPPED", task=next(iter(user.board.tasks)), reason="enough")
+    await user.starts(PROSE)
+    assert user.revisions == [2, 1]
+
+
+@pytest.mark.parametrize(
+    "head", ["---\nid: 7\ntitle: 'Export'\n---", "<!--\nA form\n-->\n# Export", "===\nExport\n==="]
+)
+def test_a_brief_that_begins_with_markup_gets_a_title_and_loses_nothing(head):
+    goal = NewGoal.from_text(text := f"{head}\nWrite XML.")
+    assert (goal.title, goal.text) == ("Export", text)
+
+
 async def test_a_tick_a_missing_file_and_an_unusable_text_are_no_revision(user):
     assert await user.starts(PROSE.replace("[ ]", "[x]")) == ""
     assert "may have 65,536" in await user.starts("word " * 20_000)

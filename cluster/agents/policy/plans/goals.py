@@ -24,6 +24,8 @@ from swoosh.text import replace_unprintable
 PRIORITY_NAMES = ("urgent", "high", "normal", "low", "lowest")
 """This holds the name of each priority, indexed by its number."""
 _TITLE_CHARS, _ID_WORDS_CHARS, _ID_DIGITS = 200, 30, 4
+_STATED_TITLE_PATTERN = re.compile(r"""(?m)^(?:title:|#+) +["']?(\w.*?)["']?$""")
+_LINE_WITH_WORD_PATTERN = re.compile(r"(\w.*)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,17 +33,20 @@ class NewGoal:
     """Holds a goal that a person has written, which an agent will break down into tasks.
 
     With ``auto_accept``, those tasks are added without a person's approval.
-    ``file`` is the brief that it was read from.
+    ``file`` is the brief that it was read from. ``name`` replaces the id that is derived from title and text.
     """
 
     title: str
     text: str = ""
     auto_accept: bool = False
     file: str | None = None
+    name: str | None = None
 
     @classmethod
     def from_text(cls, written: str, *, auto_accept: bool = False) -> NewGoal:
         """Build a goal from a text whose first line is the title.
+
+        If that line has no word, as with front matter, the title comes from a later line.
 
         Raises:
             ValueError: The text is empty or too long.
@@ -58,7 +63,12 @@ class NewGoal:
         title = to_one_line(re.sub(r"\A#+ +", "", first))
         if len(title) > _TITLE_CHARS:
             return cls(f"{title[: _TITLE_CHARS - 1]}…", whole, auto_accept)
-        return cls(title, rest.strip(), auto_accept)
+        goal = cls(title, rest.strip(), auto_accept)
+        if _LINE_WITH_WORD_PATTERN.search(title):
+            return goal
+        later = _STATED_TITLE_PATTERN.search(rest) or _LINE_WITH_WORD_PATTERN.search(rest)
+        # The id stays that of earlier releases, so that their goals are not added again.
+        return cls(to_one_line(later[1])[:_TITLE_CHARS], whole, auto_accept, name=goal.id) if later else goal
 
     @property
     def id(self) -> str:
@@ -71,7 +81,7 @@ class NewGoal:
         if len(words) > _ID_WORDS_CHARS:
             words = words[: _ID_WORDS_CHARS + 1].rsplit("-", 1)[0]
         digits = compute_hex_digest("goal", f"{self.title}\n{self.text}".encode())
-        return f"{words}-{digits[:_ID_DIGITS]}"
+        return self.name or f"{words}-{digits[:_ID_DIGITS]}"
 
     def to_task_inputs(self) -> dict[str, Any]:
         """Return the goal in the form that ``Board.add`` takes."""
