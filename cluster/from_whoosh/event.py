@@ -160,7 +160,8 @@ def apply_shadow_event(chart: Chart, name: str, regions: ProjectRegions, event: 
     except InvariantBroken as error:
         return ShadowEventResult(regions, str(error))
     if isinstance(outcome, Refused):
-        return ShadowEventResult(regions, "; ".join(outcome.reasons))
+        refusal = "; ".join(outcome.reasons)
+        return ShadowEventResult(regions, refusal.replace(f"task {_PLACEHOLDER_TASK_ID}", f"task {event.task_name}"))
     assert not isinstance(outcome, Accepted), "a shadow project remembers no keys"
     return ShadowEventResult(
         _rename_task(state.as_project(outcome.project.regions), _PLACEHOLDER_TASK_ID, event.task_name), ""

@@ -164,6 +164,15 @@ async def test_what_only_swoosh_refuses_is_a_difference_with_its_reason(pair: Pa
     assert found.field == HOLDER and found.cause.startswith(f"SWOOSH refuses POST {CLAIMS}: ")
 
 
+async def test_the_reason_for_a_difference_names_the_task_as_whoosh_does(pair: Pair) -> None:
+    await begin(pair)
+    pair.post(*TASK, seconds=2)
+    pair.post("/api/v1/tasks/atlas.7/complete", {"agent_id": "ada"}, copied=False)
+    pair.copy("/api/v1/tasks/atlas.7/complete", {"agent_id": "bob"})
+    found = await pair.rounds()
+    assert "task atlas.7 is CLAIMED by ada" in found[0].cause
+
+
 async def test_300_issues_are_compared_with_their_labels_priorities_and_results(pair: Pair) -> None:
     pair.post(PROJECTS, ATLAS)
     for number in range(300):
