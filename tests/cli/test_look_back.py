@@ -53,7 +53,7 @@ async def test_diff_shows_what_differs_in_the_end_and_who_changed_it(operator: O
 
 async def test_the_time_in_the_log_names_the_state_after_that_step(operator: Operator) -> None:
     class Asked:
-        async def read_past_state(self, project: str, upto: LogMark, deadline: float) -> PastState:
+        async def read_past_state(self, project: str, upto: LogMark, deadline: float, **_) -> PastState:
             places.append(upto)
             return PastState(upto.index, operator.desk.machine.project(project), [])
 

@@ -117,7 +117,7 @@ def test_nginx_accepts_the_configuration_that_copies_requests(tmp_path: Path) ->
 def test_systemd_accepts_each_unit_and_rates_services_as_secure(path: Path, tmp_path: Path) -> None:
     """With a program that exists on this machine; everything else is as shipped."""
     for each in path.parent.glob(f"{path.stem}.*"):
-        text = each.read_text().replace("/opt/swoosh/bin/swoosh", str(Path(sys.executable).parent / "swoosh"))
+        text = each.read_text().replace("/opt/swoosh/bin/swoosh", "/bin/true")
         (tmp_path / each.name.replace("@", "@node-1")).write_text(text)
     unit = tmp_path / path.name.replace("@", "@node-1")
     checked = run("systemd-analyze", "verify", unit)

@@ -26,6 +26,9 @@ class Folder:
         self.folder.mkdir(parents=True)
         self.scratch_folder.mkdir()
 
+    def unlink(self, name):
+        (self.folder / name).unlink(missing_ok=True)
+
     def command(self, words, *, writable=(), hidden=()):
         self.writable = writable
         return PreparedCommand(tuple(words), self.folder, {**os.environ, "PWD": str(self.folder)})

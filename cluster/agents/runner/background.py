@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 
 from cluster.agents.policy.plans.goals import is_title_repeated_in_text
-from cluster.agents.policy.text import format_as_quotation, format_name_list, to_short_line
+from cluster.agents.policy.text import format_as_quotation, format_name_list, to_one_line, to_short_line
 from swoosh import limits
 from swoosh.briefs import get_accepted_text, get_brief
 from swoosh.client.tasks import BoardSnapshot
@@ -86,6 +86,8 @@ def format_whole_goal(goal: BoardTask | None, introduction: str, *, has_files: b
         yield f"{introduction} Read all of it first, in {GOAL_FILE} here. That file is no part of the project."
     else:
         yield f"{introduction}\n{format_as_quotation(_get_goal_text(goal))}"
+    if goal.brief and goal.brief.file and goal.brief.revision > 1:
+        yield f"If this folder has {to_one_line(goal.brief.file)}, that may be an older text, which no longer counts."
     for each in goal.answers or ():
         question, answer = format_as_quotation(each.question), format_as_quotation(each.answer)
         yield f"An agent asked about it:\n{question}\nA person answered:\n{answer}"

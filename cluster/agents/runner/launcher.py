@@ -208,8 +208,10 @@ class AgentProcessExecution:
             return self._redact_run_secrets(run)
         finally:
             writer.close()
-            for name in job.attachments:  # they are no part of the work
-                self._workspace.unlink(name)
+            # Attachments are no part of the work. Those in folders stay, since a folder may be a link by now.
+            for name in job.attachments:
+                if "/" not in name:
+                    self._workspace.unlink(name)
 
     async def _start_or_resume_session(self, prompt: str, *, is_follow_up: bool) -> FinishedAgentRun:
         """Run the agent's program with ``prompt``, and return the result.

@@ -66,7 +66,7 @@ _FILE_NAME_CHARS_MAX = 240
 _WORKSPACE_INSTRUCTIONS = """\
 This folder is a git repository of your own. Leave your work in it, committed or not, and do not push.
 Somebody else will review the work, and then it is merged."""
-_GOAL_FOR_WORKER = "This task is one part of the following goal. Other tasks do the other parts, so do only yours."
+_GOAL_FOR_WORKER = "This task is part of the following goal. Do only this task, and leave any rest to other tasks."
 _GOAL_FOR_REVIEWER = (
     "This task is one part of the following goal. It need not do the other parts, but must keep the goal's constraints."
 )

@@ -73,8 +73,9 @@ async def test_attachments_are_never_written_through_a_link(workspace, tmp_path)
     (workspace.folder / "b.diff").mkdir()
     (workspace.folder / "up").symlink_to(tmp_path)
     about = job(attachments={"a.diff": "1", "b.diff": "2", "up/theirs": "3"})
-    run = await prepare(workspace, sh("cat a.diff b.diff up/theirs"), about).run()
+    run = await prepare(workspace, sh("cat a.diff b.diff up/theirs; rm -r up; ln -s .. up"), about).run()
     assert run.reply == "123" and (tmp_path / "theirs").read_text() == "mine"
+    assert not (workspace.folder / "a.diff").exists()
 
 
 async def test_the_command_inherits_the_lock_of_its_agent(workspace, tmp_path):
