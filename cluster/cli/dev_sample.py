@@ -30,6 +30,8 @@ from swoosh.settings import tidal_schedule
 from swoosh.state import TaskState
 
 SAMPLE_TIDE_MS = 6_000
+_LAST_LINES_SECONDS = 1.5
+"""`swoosh up` gets this time to print the verdict before the closing message."""
 _SAMPLE_FINISHED_MESSAGE = """
 The sample is finished: {merged} merged. The page stays up until Ctrl-C. To see the result, type in another terminal:
 
@@ -89,6 +91,7 @@ class DevSampleProject:
                 if event.transition in ("", "CYCLE_ENDED", "BRIEF_VERIFIED", "TASK_DROPPED") and _is_sample_finished(
                     seen := await board.read()
                 ):
+                    await asyncio.sleep(_LAST_LINES_SECONDS)
                     merged = format_count_with_noun(seen.count_in(TaskState.MERGED), "task")
                     self.say(
                         _SAMPLE_FINISHED_MESSAGE.format(

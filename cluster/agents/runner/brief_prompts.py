@@ -42,7 +42,7 @@ Those criteria and the tasks on the board stay without being repeated. Write onl
 _VERIFICATION_INSTRUCTIONS = f"""\
 This folder has the merged result. Try it against each criterion as a sceptical user would: run it where you can, and
 read the code where you cannot. Comments, documentation and the names of tests prove nothing. Repair nothing and change
-no file of the project, since your verdict is about the commit as it is.
+no file of the project, since your verdict is about the commit as it is. You may add scratch files, which are discarded.
 
 Write your results into the file {VERIFICATION_JSON_FILE} in this folder, with one for every criterion. Its form is:
 
