@@ -106,7 +106,7 @@ async def conduct(target: Path, folder: Path) -> RunVerdict:
         page = await browser.new_page(viewport={"width": WIDTH, "height": HEIGHT}, reduced_motion="reduce")
         up.start()
         try:
-            await asyncio.to_thread(up.wait_for_log_pattern, "Ctrl-C stops", PATIENCE_SECONDS)
+            await asyncio.to_thread(up.wait_for_log_pattern, "Watch it:", PATIENCE_SECONDS)
             home = await find_repository_home(top)
             async with home.read_membership().open_client(home.load_signing_key()) as client:
                 await _take_all(Board(client, home.read_membership().project), Camera(home, page, target))
