@@ -25,8 +25,11 @@ SETUP_RETRY_MS = 10 * 60_000
 """Sets how long to wait before a failed setup command is tried again, since it may have failed only because the
 network was down.
 """
-CLAIM_WAIT_MS = 10_000
-"""Limits how long WORK holds up other work so that an idle member can claim a planned task first."""
+CLAIM_WAIT_MS = 5_000
+"""Idle members get this long to claim the tasks of a new plan, before WORK ends early.
+
+A member may only seem idle, since the members of one `swoosh up` share its `--count`.
+"""
 MEMBER_WAIT_SECONDS_MAX = 30.0
 """Limits how long the driver waits before it reads the board again, because no step announces that a member has
 become absent or that a day has ended.
@@ -167,8 +170,7 @@ def _decide_work_phase_end(snapshot: FullBoardSnapshot, council: BoardCouncil) -
     }
     left = sum(map(is_task_running, planned)) + sum(each in (None, ClaimObstacle.WINDOW) for each in obstacles.values())
     if council.plan and council.list_tasks_held_up_by_phase(tasks, snapshot.board.rules, obstacles):
-        changed_ms = max([council.plan.locked_ms, *(task.since_ms for task in planned)])
-        wait_ms = min(changed_ms + CLAIM_WAIT_MS, council.deadline_ms) - council.now_ms
+        wait_ms = min(council.plan.locked_ms + CLAIM_WAIT_MS, council.deadline_ms) - council.now_ms
         claimable = (name for name, obstacle in obstacles.items() if obstacle is None)
         if wait_ms > 0 and council.select_tasks_with_idle_worker(claimable, tasks):
             return WaitForBoardChange("the claims of idle members", wait_ms / 1000)
