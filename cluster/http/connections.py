@@ -83,7 +83,10 @@ class HttpConnectionHandler(web.RequestHandler):
         """
         is_theirs = isinstance(resp, responses.RoutingError) and _has_unknown_expect_header(request)
         ours = self.handle_error(request) if is_theirs else resp
-        return await super().finish_response(request, ours, start_time)
+        sent, is_reset = await super().finish_response(request, ours, start_time)
+        if request.version < (1, 1) and sent.headers.get("Connection") != "keep-alive":
+            sent.force_close()  # only that ends a body of unknown length in HTTP/1.0, and aiohttp does not do it
+        return sent, is_reset
 
 
 def build_connection_handler_factory(runner: web.AppRunner, **options: Any) -> Callable[[], HttpConnectionHandler]:
