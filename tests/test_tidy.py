@@ -122,6 +122,12 @@ PLACES = (
         advice="call open_port, whose port loses no connection while the process is busy",
     ),
     Place(
+        thing="looking up names",
+        names=rf"(?:socket|{LOOP})\.(?:getaddrinfo|gethostbyname)",
+        homes=("swoosh/client/dns.py",),
+        advice="call resolve_host, which keeps the last good answer",
+    ),
+    Place(
         thing="hashing",
         names="hashlib",
         homes=("swoosh/hashing.py",),
@@ -267,7 +273,7 @@ PLACES = (
         names=r"threading|concurrent|asyncio\.to_thread|.*\.run_in_executor",
         homes=(
             *("cluster/storage/snapshots.py", "cluster/storage/snapshot_install.py", "cluster/storage/syncer.py"),
-            *("cluster/storage/append_file.py", "swoosh/client/sync.py", "swoosh/client/transport.py"),
+            *("cluster/storage/append_file.py", "swoosh/client/sync.py", "swoosh/client/dns.py"),
             "cluster/storage/disk_usage.py",
             *("cluster/telemetry/logs.py", "cluster/runtime/system.py", "cluster/storage/purge.py", CHAOS),
             "cluster/storage/archive.py",

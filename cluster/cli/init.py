@@ -58,7 +58,7 @@ from cluster.security.secret_files import write_private_file
 from cluster.security.tls import PeerName
 from swoosh import canonical
 from swoosh import genesis as genesis_document
-from swoosh.client import Key
+from swoosh.client import Key, dns
 from swoosh.genesis import Genesis, GenesisIdentity
 from swoosh.limits import CLUSTER_SIZES
 from swoosh.principal import NODE_ROLES
@@ -398,6 +398,8 @@ async def _exit_if_cluster_has_started(settings: NodeConfig, clock: Clock) -> No
     peers = PeerHttpClient(settings.load_peer_credentials(), settings.cluster_id, settings.members)
     try:
         for peer in sorted(settings.members.keys() - {settings.node_id}):
+            host, _ = settings.members[peer]
+            await dns.wait_for_first_answer(host)
             try:
                 last = await run_with_timeout(
                     clock, PEER_QUERY_TIMEOUT_SECONDS, LAST_LOG_INDEX_CALL.send_to_peer(peers, peer, "")
@@ -405,7 +407,9 @@ async def _exit_if_cluster_has_started(settings: NodeConfig, clock: Clock) -> No
             except IncompatiblePeerError as error:
                 exit_with_error(f"{error}; cannot tell whether the cluster has started")
             except (UnreachableError, TimeoutError):
-                print_message(f"{peer} does not answer; assuming that it has not started either")
+                print_message(
+                    dns.add_lookup_problem(f"{peer} does not answer; assuming that it has not started either", host)
+                )
                 continue
             if last > 1:
                 exit_with_error(

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from typing import Any, NamedTuple
+from urllib.parse import urlsplit
 
 import click
 
@@ -31,7 +32,7 @@ from cluster.cli.project_status import (
 )
 from cluster.cli.queries import PROJECTS_PER_PAGE, iter_project_rows, resolve_log_position
 from cluster.runtime.clock import SystemClock
-from swoosh.client import Client, ClientError, Policy, Rejected
+from swoosh.client import Client, ClientError, Policy, Rejected, dns
 from swoosh.client.local_reads import LoopbackTransport
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
 from swoosh.wait_reasons import ProjectCondition
@@ -359,6 +360,7 @@ async def _get_once_or_error(
     # Ask only once, so that the report is current and does not wait for a node that is down.
     once = Policy(budget=timeout, attempt=timeout, pause_min=2 * timeout, pause_max=2 * timeout)
     async with Client([endpoint], policy=once, transport=LoopbackTransport(bearer=token)) as client:
+        await dns.wait_for_first_answer(urlsplit(endpoint).hostname or "")
         try:
             report: HealthReport = await client.get(path, **query)
         except ClientError as error:

@@ -39,10 +39,9 @@ from aiohttp.abc import AbstractStreamWriter
 from cluster.network.circuit_breaker import CircuitBreaker
 from cluster.runtime.clock import Clock
 from cluster.security.tls import HTTP_ALPN_PROTOCOL, NodeTlsCredentials, PeerName, create_client_context
-from swoosh.client import transport
+from swoosh.client import dns, transport
 from swoosh.client.retry import parse_retry_after
 from swoosh.client.transport import (
-    build_dns_resolver,
     describe_certificate_error,
     describe_request_error,
     translate_aiohttp_errors,
@@ -63,6 +62,11 @@ PEER_KEEPALIVE_SECONDS = 30.0
 """An idle connection to a peer is kept for this many seconds.
 
 The time is shorter than the peer's own idle timeout, so that no connection is reused while the peer is closing it.
+"""
+PEER_LOOKUP_SECONDS = 0.75
+"""A request waits this long for the first lookup of a peer's name, which then goes on for the next request.
+
+The time is shorter than the callers' timeouts, so that their messages can name DNS as the cause.
 """
 PEER_REPLY_BYTES_MAX = 32 << 20
 OUTSIDE_REPLY_BYTES_MAX = 4 << 20
@@ -102,7 +106,7 @@ class PeerHttpClient:
         connector = aiohttp.TCPConnector(
             ssl=context,
             socket_factory=self._create_tracked_socket,
-            resolver=build_dns_resolver(),
+            resolver=dns.build_dns_resolver(PEER_LOOKUP_SECONDS),
             limit_per_host=CONNECTIONS_PER_PEER,
             keepalive_timeout=PEER_KEEPALIVE_SECONDS,
         )
@@ -152,7 +156,7 @@ class PeerHttpClient:
                 return reply.status, await _read_limited_reply(reply.content, PEER_REPLY_BYTES_MAX)
         except (aiohttp.ClientError, OSError) as error:
             raise UnreachableError(
-                f"{peer} at {_format_host_and_port(host, port)}: {_describe_connection_error(error)}"[:300]
+                f"{peer} at {_format_host_and_port(host, port)}: {_describe_connection_error(host, error)}"[:300]
             ) from None
 
     async def close(self) -> None:
@@ -160,12 +164,14 @@ class PeerHttpClient:
         await self._session.close()
 
 
-def _describe_connection_error(error: Exception) -> str:
-    """Say why a member cannot be reached, as the operating system or TLS reports it."""
+def _describe_connection_error(host: str, error: Exception) -> str:
+    """Say why the member at ``host`` cannot be reached, as DNS, the operating system or TLS reports it."""
+    if isinstance(error, aiohttp.ClientConnectorDNSError):
+        return dns.describe_lookup_error(host, error.os_error)
     if isinstance(error, aiohttp.ClientConnectorCertificateError):
-        return describe_certificate_error(error)
+        return dns.add_lookup_problem(describe_certificate_error(error), host)
     if type(error) is aiohttp.ClientConnectorError and error.os_error.errno:
-        return os.strerror(error.os_error.errno).lower()
+        return dns.add_lookup_problem(os.strerror(error.os_error.errno).lower(), host)
     return f"{type(error).__name__} {describe_request_error(error)}"
 
 
@@ -361,16 +367,11 @@ HostResolver = Callable[[str], Awaitable[list[str]]]
 """Returns the IP addresses of a host. It raises the same errors as `socket.getaddrinfo`."""
 
 
-async def resolve_host_with_system_dns(host: str) -> list[str]:
-    """Return the IP addresses of a host, using this machine's resolver."""
-    return [each["host"] for each in await build_dns_resolver().resolve(host, family=socket.AF_UNSPEC)]
-
-
 class OutboundClient:
     """Sends requests to outside systems, if `OutboundRules` permit them."""
 
     def __init__(
-        self, rules: OutboundRules, send: CallSender, look_up: HostResolver = resolve_host_with_system_dns
+        self, rules: OutboundRules, send: CallSender, look_up: HostResolver = dns.look_up_current_addresses
     ) -> None:
         self._rules, self._send, self._look_up = rules, send, look_up
 
@@ -424,8 +425,9 @@ class OutboundClient:
             why = describe_request_error(error) or (
                 f"no answer within {timeout_seconds:.3g} s" if isinstance(error, TimeoutError) else ""
             )
-            message = f"{call.system} at {extract_host_and_port(call.url)}: {type(error).__name__} {why}"
-            raise UnreachableError(message[:300]) from None
+            address = extract_host_and_port(call.url)
+            message = f"{call.system} at {address}: {type(error).__name__} {why}"
+            raise UnreachableError(dns.add_lookup_problem(message, address.rpartition(":")[0])[:300]) from None
         self._rules.counts[call.system, "answered"] += 1
         if is_busy_reply(reply):
             wait = breaker.record_pause_request(parse_retry_after(reply))
@@ -521,7 +523,7 @@ def _create_client_session(context: ssl.SSLContext | None, per_host: int) -> aio
     return aiohttp.ClientSession(
         connector=aiohttp.TCPConnector(
             ssl=context or True,
-            resolver=build_dns_resolver(),
+            resolver=dns.build_dns_resolver(),
             limit=0,
             limit_per_host=per_host,
             force_close=True,

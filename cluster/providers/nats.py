@@ -21,12 +21,14 @@ import binascii
 import re
 import ssl
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from nats.aio.client import Client
+from nats.aio.client import Client, Srv
 from nats.aio.msg import Msg
 from nats.errors import Error, SecureConnWantedError
 
@@ -34,6 +36,7 @@ from cluster.network.outbound import UnreachableError, extract_host_and_port
 from cluster.providers.broker import BrokerConnection, BrokerCredentials, BrokerMessageCallback
 from cluster.runtime.clock import SystemClock, wait_for_future_or_deadline
 from cluster.security.tls import load_certificate_and_key
+from swoosh.client import dns
 
 CONNECT_STEP_TIMEOUT_SECONDS = 2
 """Each step of connecting to a NATS broker may take this many seconds.
@@ -121,7 +124,9 @@ class _NatsConnection:
     def describe_error(self, error: Exception) -> str:
         """Describe a connection error. Prefer the first cause that nats-py reported, if there is one."""
         cause = self._first_error or error
-        return f"backbeat at {extract_host_and_port(self._url)}: {type(cause).__name__} {cause}"[:300]
+        address = extract_host_and_port(self._url)
+        message = f"backbeat at {address}: {type(cause).__name__} {cause}"
+        return dns.add_lookup_problem(message, address.rpartition(":")[0])[:300]
 
     async def open(self, subjects: Sequence[str], on_message: BrokerMessageCallback) -> None:
         async def deliver(message: Msg) -> None:
@@ -168,6 +173,18 @@ class _RestrictedNatsClient(Client):
     def __init__(self, *, encrypted: bool) -> None:
         super().__init__()
         self._encrypted = encrypted
+
+    async def _connect_to_server(self, s: Srv) -> None:
+        """Connect to the first of the server's addresses that responds. TLS still verifies the server's name."""
+        *others, last = (
+            replace(s, uri=s.uri._replace(netloc=f"[{ip}]:{s.uri.port}" if ":" in ip else f"{ip}:{s.uri.port}"))
+            for ip in await dns.resolve_host(s.uri.hostname or "", CONNECT_STEP_TIMEOUT_SECONDS)
+        )
+        for server in others:
+            with suppress(OSError):
+                await super()._connect_to_server(server)
+                return
+        await super()._connect_to_server(last)
 
     def _connect_command(self) -> bytes:
         if self._encrypted and not self._server_info.get("tls_required"):

@@ -18,14 +18,10 @@ event loop.
 
 import asyncio
 import math
-import socket
 import ssl
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from enum import Enum, StrEnum, auto
-from functools import partial
-from ipaddress import ip_address
 from typing import ParamSpec, TypeVar, cast
 
 import structlog
@@ -39,7 +35,7 @@ from cluster.runtime import exits
 from cluster.runtime.clock import Clock, TimerHandle, wait_for_future_or_deadline
 from cluster.runtime.randomness import Entropy
 from cluster.security.tls import RAFT_ALPN_PROTOCOL, MemberTlsContext, PeerName, PeerNameError, extract_peer_name
-from swoosh.client.transport import build_dns_resolver
+from swoosh.client import dns
 
 LINK_IDLE_TIMEOUT_SECONDS = 2.0
 """A link to a peer is closed after this many seconds of silence.
@@ -48,6 +44,7 @@ Raft sends a message on each link more than once a second.
 """
 IDLE_CHECK_SECONDS = 0.5
 CONNECT_TIMEOUT_SECONDS = 2.0
+"""Each address of a peer gets this many seconds to connect, and so does the lookup of its name before that."""
 REDIAL_SECONDS_MIN = 0.1
 REDIAL_SECONDS_MAX = 1.0
 SEND_BUFFER_BYTES_MAX = 8 << 20
@@ -106,6 +103,7 @@ class PeerTransport(Transport):
         self._open: set[PeerConnection] = set()
         self._announced: dict[str, PeerConnection] = {}
         self._heard = dict.fromkeys(peers, -math.inf)
+        self._last_good_ips: dict[str, str] = {}
 
     # --- start and stop -----------------------------------------------------------------------------------------------
 
@@ -206,45 +204,52 @@ class PeerTransport(Transport):
         return REDIAL_SECONDS_MIN + (ceiling - REDIAL_SECONDS_MIN) * self._entropy.random()
 
     async def _try_connect_to_peer(self, peer: str, link: "PeerConnection") -> str | None:
-        """Open the TCP and TLS connection to ``peer`` for `link`.
+        """Open the TCP and TLS connection to ``peer`` for `link`. Try every address, beginning with the last good one.
 
         Return None on success, and otherwise a description of the error.
         """
         if peer not in self._addresses:
             return "its address is not known; add it to [members] in swoosh.toml"
         host, port = self._addresses[peer]
-        attempt = asyncio.create_task(self._connect_to_first_address(peer, host, port, link))
+        try:
+            ips = await dns.resolve_host(host, CONNECT_TIMEOUT_SECONDS)
+        except (OSError, UnicodeError) as error:  # a name that cannot be encoded is looked up in vain
+            return f"{host}:{port}: {dns.describe_lookup_error(host, error)}"
+        problems = []
+        for ip in sorted(ips, key=lambda ip: ip != self._last_good_ips.get(peer)):
+            problem = await self._try_connect_to_ip(peer, (host, port), ip, link)
+            if problem is None:
+                self._last_good_ips[peer] = ip
+                return None
+            problems.append(problem)
+            if link in self._open or link.closed:  # it connected just as time ran out, and cannot be used twice
+                break
+        return dns.add_lookup_problem("; ".join(sorted(problems)), host)
+
+    async def _try_connect_to_ip(self, peer: str, address: Address, ip: str, link: "PeerConnection") -> str | None:
+        """Connect `link` to one ``ip`` of the peer's ``address``. Return None, or a description of the error."""
+        host, port = address
+        place = f"{host}:{port}" if ip == host else f"{host}:{port} ({ip})"
+        attempt = asyncio.create_task(
+            asyncio.get_running_loop().create_connection(
+                lambda: link, ip, port, ssl=self._context, server_hostname=str(self.me._replace(node=peer))
+            )
+        )
         try:  # a host that is gone never answers, and the kernel would wait for minutes
             await wait_for_future_or_deadline(self.clock, self.clock.monotonic() + CONNECT_TIMEOUT_SECONDS, attempt)
         finally:
             attempt.cancel()
             await asyncio.wait([attempt])
         if attempt.cancelled():
-            return f"{host}:{port} did not answer within {CONNECT_TIMEOUT_SECONDS} s"
+            return f"{place} did not answer within {CONNECT_TIMEOUT_SECONDS} s"
         try:
             attempt.result()
         except ssl.SSLCertVerificationError as error:
             self.refused[LinkRefusalReason.CERTIFICATE] += 1
-            return f"{host}:{port} is not {peer}: {error.verify_message}"
-        except (OSError, UnicodeError) as error:  # a name that cannot be encoded is looked up in vain
-            return f"{host}:{port}: {error}"
+            return f"{place} is not {peer}: {error.verify_message}"
+        except OSError as error:
+            return f"{place}: {error}"
         return None
-
-    async def _connect_to_first_address(self, peer: str, host: str, port: int, link: "PeerConnection") -> None:
-        """Connect to the first of the host's addresses that responds."""
-        connect = partial(
-            asyncio.get_running_loop().create_connection,
-            lambda: link,
-            port=port,
-            ssl=self._context,
-            server_hostname=str(self.me._replace(node=peer)),
-        )
-        *others, last = await _resolve_host(host)
-        for address in others:
-            with suppress(OSError):
-                await connect(address)
-                return
-        await connect(last)
 
     # --- called by links ----------------------------------------------------------------------------------------------
 
@@ -469,18 +474,6 @@ class PeerConnection(asyncio.Protocol):
         self._timer = self._owner.clock.call_later(
             max(LINK_IDLE_TIMEOUT_SECONDS - silence, IDLE_CHECK_SECONDS), self._close_if_silent
         )
-
-
-async def _resolve_host(host: str) -> list[str]:
-    """Return the IP addresses of ``host``.
-
-    The lookup avoids the event loop's thread pool, because disk work in that pool would otherwise wait for an
-    unresponsive name server.
-    """
-    try:
-        return [str(ip_address(host))]
-    except ValueError:
-        return [result["host"] for result in await build_dns_resolver().resolve(host, family=socket.AF_UNSPEC)]
 
 
 def _exit_if_dial_failed(dial: asyncio.Task[None]) -> None:

@@ -26,6 +26,7 @@ from cluster.agents.local import dev_record
 from cluster.runtime.backoff import ExponentialBackoff
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.standins.serving import open_listening_socket, serve_until_stopped
+from swoosh.client.dns import build_dns_resolver
 from swoosh.client.retry import parse_retry_after
 from swoosh.client.transport import build_http_reply
 
@@ -163,7 +164,8 @@ class CoordinatorClient:
         self.habits, self.clock, self._url = habits, clock, coordinator.url.rstrip("/")
         bearer = {"Authorization": f"Bearer {coordinator.token}"} if coordinator.token else {}
         timeout = aiohttp.ClientTimeout(total=habits.patience)
-        self._session = aiohttp.ClientSession(headers=REQUEST_HEADERS | bearer, timeout=timeout)
+        connector = aiohttp.TCPConnector(resolver=build_dns_resolver())
+        self._session = aiohttp.ClientSession(connector=connector, headers=REQUEST_HEADERS | bearer, timeout=timeout)
 
     async def post(self, path: str, document: Mapping[str, Any]) -> CoordinatorResponse | None:
         """Send a POST with retries, each with the same body. Return None if no response came."""

@@ -12,18 +12,17 @@ from __future__ import annotations
 import asyncio
 import os
 import random
-import socket
 import ssl
-import threading
 import time
 import uuid
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
-from functools import partial
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from io import BytesIO
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
+from urllib.parse import urlsplit
 
 from swoosh.client import pins
+from swoosh.client.dns import add_lookup_problem, build_dns_resolver, describe_lookup_error
 from swoosh.old_names import restore_old_names
 
 if TYPE_CHECKING:
@@ -173,6 +172,9 @@ def translate_aiohttp_errors(url: str) -> Iterator[None]:
     """Convert aiohttp's exceptions to ``RequestNotSent`` or ``ResponseLost``, and keep them as the cause."""
     import aiohttp
 
+    def explain(problem: str) -> str:
+        return add_lookup_problem(f"{url}: {problem}", urlsplit(url).hostname or "")
+
     url = format_server_address(url)
     try:
         yield
@@ -183,14 +185,16 @@ def translate_aiohttp_errors(url: str) -> Iterator[None]:
     except aiohttp.ClientConnectorSSLError as error:
         why = getattr(error.os_error, "reason", None) or "no reason given"
         raise RequestNotSent(f"{url}: the TLS handshake failed ({why}); does this port speak plain HTTP?") from error
+    except aiohttp.ClientConnectorDNSError as error:
+        raise RequestNotSent(f"{url}: {describe_lookup_error(error.host, error.os_error)}") from error
     except aiohttp.ClientConnectorError as error:
-        raise RequestNotSent(f"{url}: cannot connect; check the address, and that the server is running") from error
+        raise RequestNotSent(explain("cannot connect; check the address, and that the server is running")) from error
     except aiohttp.ConnectionTimeoutError as error:
-        raise RequestNotSent(f"{url}: no connection within {CONNECT_TIMEOUT_SECONDS:g} s") from error
+        raise RequestNotSent(explain(f"no connection within {CONNECT_TIMEOUT_SECONDS:g} s")) from error
     except aiohttp.InvalidURL as error:
         raise RequestNotSent(f"{error} is not a URL") from error
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
-        raise ResponseLost(f"{url}: {describe_request_error(error) or type(error).__name__}") from (
+        raise ResponseLost(explain(describe_request_error(error) or type(error).__name__)) from (
             None if may_error_quote_response(error) else error
         )
 
@@ -198,50 +202,6 @@ def translate_aiohttp_errors(url: str) -> Iterator[None]:
 def build_http_reply(answer: aiohttp.ClientResponse, body: bytes) -> HttpReply:
     """Build an ``HttpReply`` from an aiohttp response and its body."""
     return HttpReply(answer.status, {name.lower(): value for name, value in answer.headers.items()}, body)
-
-
-class _DaemonThreadDnsLookup:
-    """Resolves host names in daemon threads, so that a slow lookup cannot delay the program's exit.
-
-    A DNS lookup may hang for half a minute, and ``asyncio.run`` would wait for a lookup that runs in the event loop's
-    own threads.
-    """
-
-    def getaddrinfo(self, *asked: Any, **options: Any) -> asyncio.Future[Any]:
-        return _run_in_daemon_thread(partial(socket.getaddrinfo, *asked, **options))
-
-    def getnameinfo(self, *asked: Any) -> asyncio.Future[Any]:
-        return _run_in_daemon_thread(partial(socket.getnameinfo, *asked))
-
-
-def _run_in_daemon_thread(look_up: Callable[[], Any]) -> asyncio.Future[Any]:
-    loop = asyncio.get_running_loop()
-    found: asyncio.Future[Any] = loop.create_future()
-
-    def tell(result: Any, error: Exception | None) -> None:
-        if found.done():  # time ran out
-            return
-        found.set_result(result) if error is None else found.set_exception(error)
-
-    def work() -> None:
-        result, raised = None, None
-        try:
-            result = look_up()
-        except Exception as error:
-            raised = error
-        with suppress(RuntimeError):  # the loop is closed
-            loop.call_soon_threadsafe(tell, result, raised)
-
-    threading.Thread(target=work, name="swoosh-names", daemon=True).start()
-    return found
-
-
-def build_dns_resolver() -> aiohttp.ThreadedResolver:
-    """Build a resolver that does not occupy the event loop's threads, which may have disk work to do."""
-    import aiohttp
-
-    names: Any = _DaemonThreadDnsLookup()
-    return aiohttp.ThreadedResolver(names)
 
 
 def _build_connector() -> aiohttp.TCPConnector:

@@ -20,6 +20,7 @@ from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security import tls
 from cluster.security.tls import PeerName
+from tests.helpers.name_server import NO_SUCH_NAME, serve_names
 from tests.helpers.peer_members import CLUSTER, Impostor, Member, Notes, Papers, hello
 from tests.helpers.raft_group import append
 from tests.raft.conftest import Arrive
@@ -325,6 +326,43 @@ async def test_a_member_whose_name_is_not_resolved_yet_is_tried_again(
     await n2.transport.start()
     await n2.notes.until_seen("connected", "n1")
     assert away == []
+
+
+async def test_a_link_comes_back_while_dns_is_silent(arrive: Arrive) -> None:
+    n1, n2 = await arrive("n1"), await arrive("n2")
+    n2.transport._addresses["n1"] = ("n1.test", n1.port.port)
+    with serve_names(["127.0.0.1"]) as names:
+        await n1.transport.start()
+        await n2.transport.start()
+        await n2.notes.until_seen("connected", "n1")
+        names.answering.clear()
+        n2.transport.close_link("n1")
+        await n2.notes.until_seen("connected", "n1", times=2)
+
+
+async def test_a_silent_address_does_not_hide_the_next_one(arrive: Arrive) -> None:
+    n1, n2 = await arrive("n1"), await arrive("n2")
+    n2.transport._addresses["n1"] = ("n1.test", n1.port.port)
+    try:
+        mute = socket.create_server(("127.0.0.2", n1.port.port))
+    except OSError:
+        pytest.skip("needs a second loopback address")
+    with mute, serve_names(["127.0.0.2", "127.0.0.1"]):
+        await n1.transport.start()
+        await n2.transport.start()
+        await n2.notes.until_seen("connected", "n1")
+
+
+@pytest.mark.parametrize(
+    ("answer", "cause"),
+    [(NO_SUCH_NAME, "the DNS lookup of n1.test failed (no such name)"), (["127.0.0.1"], "(127.0.0.1) is not n1")],
+)
+async def test_a_name_that_leads_nowhere_or_to_another_cluster_is_reported(arrive: Arrive, answer, cause) -> None:
+    n1, n2 = await arrive("n1"), await arrive("n2")
+    n2.transport.me = PeerName("n2", "another-cluster")
+    n2.transport._addresses["n1"] = ("n1.test", n1.port.port)
+    with serve_names(answer):
+        assert cause in str(await n2.transport._try_connect_to_peer("n1", PeerConnection(n2.transport, dialled="n1")))
 
 
 async def test_disk_work_does_not_wait_for_the_name_of_a_member(

@@ -23,6 +23,7 @@ from cluster.network.outbound import UnreachableError
 from cluster.providers.broker import BrokerCredentials
 from cluster.providers.nats import NatsBroker
 from tests.helpers.band import BEATS
+from tests.helpers.name_server import serve_names
 from tests.helpers.needs import needs
 from tests.system.conftest import Start
 
@@ -52,6 +53,16 @@ async def test_a_message_reaches_the_subscribers_until_the_broker_ends(serve: Se
     with pytest.raises(UnreachableError, match=server.address):
         await line.publish(BEATS, b"tock", {})
     await line.close()
+
+
+async def test_a_broker_is_reached_at_its_second_address_and_again_while_dns_is_silent(serve: Serve) -> None:
+    url = f"nats://broker.test:{serve().address.rpartition(':')[2]}"
+    with serve_names(["127.0.0.2", "127.0.0.1"]) as names:
+        for _ in range(2):
+            line = await NatsBroker(BrokerCredentials()).connect(url, (BEATS,), lambda data: None)
+            assert line.disconnect_reason is None
+            await line.close()
+            names.answering.clear()
 
 
 # --- logging in -------------------------------------------------------------------------------------------------------

@@ -14,7 +14,8 @@ from dataclasses import dataclass
 from functools import cache
 from urllib.parse import urlsplit
 
-from swoosh.client.transport import HttpReply, build_dns_resolver, build_http_reply
+from swoosh.client.dns import build_dns_resolver
+from swoosh.client.transport import HttpReply, build_http_reply
 
 REQUEST_SECONDS, CONNECT_SECONDS = 30.0, 10.0
 REPLY_BYTES_MAX = 32 << 20

@@ -20,7 +20,7 @@ type Config struct {
 	Key       ed25519.PrivateKey // signs proposals; reads need none
 	Token     string             // the bearer token, if the nodes require one for reads
 	ClusterID string             // the only cluster to sign for; by default, the one that the nodes report
-	Transport http.RoundTripper  // by default http.DefaultTransport; it must not repeat requests by itself
+	Transport http.RoundTripper  // by default a copy of http.DefaultTransport; it must not repeat requests by itself
 }
 
 // Client calls one cluster, and is safe for concurrent use. Each call retries until its context ends, or for 30
@@ -47,6 +47,9 @@ func New(config Config) (*Client, error) {
 			return nil, fmt.Errorf("swoosh: endpoint %q: expected http://HOST:PORT", endpoint)
 		}
 		transport := config.Transport
+		if transport == nil {
+			transport = defaultTransport()
+		}
 		if pin := pinIn(parsed); pin != "" {
 			if transport, err = pinned(transport, pin); err != nil {
 				return nil, err

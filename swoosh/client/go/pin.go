@@ -20,9 +20,6 @@ func pinIn(endpoint *url.URL) string {
 
 // pinned returns a copy of a transport that trusts only the key with this pin, whatever its certificate says.
 func pinned(base http.RoundTripper, pin string) (http.RoundTripper, error) {
-	if base == nil {
-		base = http.DefaultTransport
-	}
 	transport, ok := base.(*http.Transport)
 	if !ok {
 		return nil, errors.New("swoosh: an endpoint with a pin needs an *http.Transport")

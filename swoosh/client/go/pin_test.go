@@ -40,9 +40,6 @@ func TestOnlyATrustedServerGetsAProposal(t *testing.T) {
 		client := must(New(config))
 		ctx, cancel := context.WithCancel(context.Background())
 		inner := client.http[0].Transport
-		if inner == nil {
-			inner = http.DefaultTransport
-		}
 		client.http[0].Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
 			response, err := inner.RoundTrip(r)
 			if err != nil {

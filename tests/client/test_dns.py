@@ -1,0 +1,98 @@
+"""A program that has looked a name up once keeps working without DNS, and otherwise names DNS as the cause."""
+
+import asyncio
+import socket
+from contextlib import asynccontextmanager
+
+import pytest
+from aiohttp import web
+
+from cluster.agents.forges.transport import ForgeRequest, send_forge_request
+from cluster.cli.inspect import fetch_health_of_endpoints
+from cluster.http.connections import serve_app_on_port
+from cluster.network.outbound import OutboundCall, OutboundHttpTransport
+from swoosh.client import dns
+from swoosh.client.transport import HttpTransport, RequestNotSent, ResponseLost
+from tests.helpers.name_server import NO_SUCH_NAME, serve_names
+
+
+@asynccontextmanager
+async def closing(transport):
+    try:
+        yield transport
+    finally:
+        await transport.close()
+
+
+async def ask_as_sdk(url, seconds=30.0):
+    async with closing(HttpTransport()) as transport:
+        return await transport.request("GET", url, headers={}, body=None, timeout=seconds)
+
+
+async def ask_as_provider(url):
+    async with closing(OutboundHttpTransport()) as transport:
+        return await transport.send(OutboundCall("mcp", "GET", url), 30)
+
+
+async def ask_forge(url):
+    return await send_forge_request(ForgeRequest("GET", url, {}))
+
+
+@pytest.mark.parametrize("ask", [ask_as_sdk, ask_as_provider, ask_forge])
+async def test_new_connections_succeed_while_dns_fails_or_is_silent(ask, monkeypatch):
+    monkeypatch.setenv("no_proxy", "*")
+    async with serve_app_on_port(web.Application(), "127.0.0.1", 0) as port:
+        url = f"http://node.test:{port}/"
+        with serve_names(["127.0.0.2", "127.0.0.1"]) as names:
+            assert (await ask(url)).status == 404
+            names.answer = NO_SUCH_NAME
+            assert (await ask(url)).status == 404
+            names.answering.clear()
+            assert (await ask(url)).status == 404
+
+
+async def test_callers_share_one_slow_lookup_which_outlasts_them():
+    with serve_names(["127.0.0.1"]) as names:
+        names.answering.clear()
+        for _ in range(3):
+            with pytest.raises(socket.gaierror, match="no name server has answered"):
+                await dns.resolve_host("node.test", 0.01)
+        asyncio.get_running_loop().call_soon(names.answering.set)
+        assert (await dns.resolve_host("node.test"), names.lookups) == (["127.0.0.1"], 1)
+
+
+async def test_a_host_that_has_moved_is_found_by_a_slow_lookup():
+    with serve_names(["127.0.0.1"]) as names:
+        await dns.resolve_host("node.test")
+        names.answer = ["127.0.0.2"]
+        names.answering.clear()
+        assert await dns.resolve_host("node.test") == ["127.0.0.1"]
+        assert "last known address was used" in dns.add_lookup_problem("refused", "node.test")
+        names.answering.set()
+        async with asyncio.timeout(30):
+            while await dns.resolve_host("node.test") != ["127.0.0.2"]:
+                await asyncio.sleep(0.01)
+
+
+async def test_discovery_learns_that_a_name_is_gone():
+    with serve_names(["127.0.0.1"]) as names:
+        assert await dns.look_up_current_addresses("agents.test") == ["127.0.0.1"]
+        names.answer = NO_SUCH_NAME
+        with pytest.raises(socket.gaierror):
+            await dns.look_up_current_addresses("agents.test")
+
+
+async def test_status_waits_for_a_lookup_that_takes_longer_than_its_timeout():
+    with serve_names(NO_SUCH_NAME) as names:
+        names.answering.clear()
+        asyncio.get_running_loop().call_later(0.6, names.answering.set)
+        assert "no such name" in str((await fetch_health_of_endpoints(["http://node.test"], 0.3)).silent)
+
+
+async def test_errors_name_dns():
+    with serve_names(NO_SUCH_NAME) as names:
+        with pytest.raises(RequestNotSent, match=r"the DNS lookup of wrong.test failed \(no such name\)"):
+            await ask_as_sdk("http://wrong.test")
+        names.answering.clear()
+        with pytest.raises(ResponseLost, match=r"DNS has not answered for slow\.test"):
+            await ask_as_sdk("http://slow.test", 0.5)
