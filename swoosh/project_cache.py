@@ -27,6 +27,8 @@ ENTRY_OVERHEAD_BYTES = 2_000
 """An entry of a collection, such as a task, takes about this much more memory than its data."""
 MEASUREMENTS_PER_LIMIT = 256
 """Changed projects are measured once their log entries add up to this fraction of the limit, and not at every step."""
+TOO_SMALL_AFTER_RELOADS = 20
+"""The cache is too small if projects were displaced between two steps this often, between calls of ``evict_unused``."""
 
 
 def estimate_memory_bytes(project: Project) -> int:
@@ -70,6 +72,8 @@ class ProjectCache:
         self._unmeasured_bytes = 0
         self._pins = Counter[str]()
         self.loads = 0
+        self._displaced: set[str] = set()
+        self._reloads = self._previous_reloads = 0
         self._size_bytes = 0
         self.on_evicted: list[Callable[[Project], None]] = []
         """Whoever keeps parts of a project must drop them when called."""
@@ -79,6 +83,11 @@ class ProjectCache:
 
     def __contains__(self, project_id: str) -> bool:
         return project_id in self._cached
+
+    @property
+    def is_too_small(self) -> bool:
+        """Return whether projects that take steps keep displacing each other. Reading many projects does not count."""
+        return max(self._reloads, self._previous_reloads) >= TOO_SMALL_AFTER_RELOADS
 
     def get(self, project_id: str) -> Project | None:
         """Return a project if it is cached, and count that as a use."""
@@ -107,6 +116,7 @@ class ProjectCache:
                 if cached is not None:
                     self._remove(cached)
                 cached = self._insert(project, self._changed)
+                self._reloads += project_id in self._displaced
             cached.project, cached.changed_at_index = project, index
             self._unmeasured[project_id], self._newest = cached, project_id
         self._unmeasured_bytes += entry_bytes
@@ -122,6 +132,8 @@ class ProjectCache:
 
     def set_limit(self, limit_bytes: int) -> None:
         """Change the limit, and evict the projects that exceed it."""
+        if limit_bytes > self._limit_bytes:
+            self._displaced, self._reloads, self._previous_reloads = set(), 0, 0
         self._limit_bytes = limit_bytes
         for cached in self._cached.values():
             self._count_bytes(cached, cached.size)
@@ -143,10 +155,13 @@ class ProjectCache:
             oldest = (self._cached[name] for each in lists for name in each.ids if name != self._newest)
             if (cached := next(filter(self._may_evict, oldest), None)) is None:
                 return
+            if cached.listed_in is self._changed:
+                self._displaced.add(cached.project.id)
             self._evict(cached)
 
     def evict_unused(self) -> None:
         """Evict the projects that nobody has used since the previous call."""
+        self._displaced, self._reloads, self._previous_reloads = set(), 0, self._reloads
         for cached in list(self._cached.values()):
             if not cached.was_used and self._may_evict(cached):
                 self._evict(cached)

@@ -294,7 +294,9 @@ async def run_node(
         _exit_if_configured_members_mismatch(settings, node)
         if path is not None:
             node.reload_files_on_change(
-                reload.create_config_file_watch(path, lambda: node.config, node.apply_reloaded_config, clock)
+                reload.create_config_file_watch(
+                    path, lambda: node.config, node.apply_reloaded_config, clock, node.health.set_keys_needing_restart
+                )
             )
         node.reload_files_on_change(_build_signing_key_watch(settings, node, clock))
         if caller_certificate is not None:
@@ -304,6 +306,7 @@ async def run_node(
         _ = node.spawn(member_reports.run())
         node.plugins = [each.Plugin(node, member_reports, sockets, peers) for each in plugins.import_plugin_modules()]
         metrics = Metrics(node.machine.build)
+        metrics.register_process_metrics()
         syncer.on_synced = metrics.record_sync_duration
         make_app = partial(build_public_app, node, metrics, member_reports=member_reports, traces=traces)
         listener = await stack.enter_async_context(_open_public_port(settings, clock, make_app, caller_certificate))

@@ -21,6 +21,7 @@ from cluster.http.request import (
     parse_int_parameter,
     parse_project_parameter,
 )
+from cluster.node.fault_tolerance import MemberLink, compute_fault_tolerance
 from cluster.node.node import Node
 from cluster.providers.outbox import Outbox
 from cluster.providers.provider import CountingProvider
@@ -163,12 +164,21 @@ def collect_outbox_gauges(node: Node) -> dict[str, dict[str, int | float]] | Non
 
 def compute_quorum_status(node: Node) -> QuorumStatus:
     """Compute the status of the quorum as this node sees it."""
-    peers = node.raft.list_peer_statuses()
-    available_members = (not node.raft.is_rejoining) + sum(peer.reachable and peer.counts for peer in peers)
+    peers, broken = node.raft.list_peer_statuses(), list_broken_links(node)
+    available = [peer.id for peer in peers if peer.reachable and peer.counts]
+    if not node.raft.is_rejoining:
+        available.append(node.config.node_id)
     majority = (len(peers) + 1) // 2 + 1
     return QuorumStatus(
-        node.raft.has_quorum_contact(), max(0, available_members - majority), available_members == len(peers) + 1
+        node.raft.has_quorum_contact(),
+        compute_fault_tolerance(available, majority, broken),
+        len(available) == len(peers) + 1 and not broken,
     )
+
+
+def list_broken_links(node: Node) -> list[MemberLink]:
+    """List the links that are down although both their ends run, as far as this node knows."""
+    return node.peer_checks.list_broken_links({peer.id: peer.reachable for peer in node.raft.list_peer_statuses()})
 
 
 def describe_snapshot_transfers(node: Node) -> dict[str, Any]:
@@ -206,6 +216,9 @@ def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
         cached_projects=len(node.machine.cache),
         project_cache_bytes=node.machine.cache.measure_bytes(),
         project_loads=node.machine.cache.loads,
+        is_project_cache_too_small=node.machine.cache.is_too_small,
+        is_restart_due=bool(node.health.keys_needing_restart),
+        broken_links=dict.fromkeys(list_broken_links(node), True),
         scrub_passes=node.scrubber.passes,
         scrub_steps=node.scrubber.steps,
         peers_reachable={peer.id: peer.reachable for peer in peers},

@@ -24,6 +24,7 @@ from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConn
 from cluster.node import election_log
 from cluster.node.cleanup import CleanupProgress
 from cluster.node.election_log import Election
+from cluster.node.fault_tolerance import describe_broken_link
 from cluster.node.node import Node
 from cluster.runtime.clock import run_with_timeout
 from cluster.security.certificates import TrustedAuthorities
@@ -106,7 +107,9 @@ class MemberReportCollector:
         node, cleanup = self._node, self._node.cleanup.progress
         problems = (
             node.health.reason,
+            *(describe_broken_link(link) for link in health.list_broken_links(node) if node.config.node_id in link),
             *_describe_differing_settings(node),
+            *_describe_due_maintenance(node),
             *_describe_provider_problems(node),
             cleanup.problem,
         )
@@ -215,6 +218,14 @@ def _describe_differing_settings(node: Node) -> Iterator[str]:
         yield f"{setting} differs from {' and '.join(others)}"
 
 
+def _describe_due_maintenance(node: Node) -> Iterator[str]:
+    """Yield what an operator should do for this node, although it is not `degraded`."""
+    if keys := node.health.keys_needing_restart:
+        yield f"restart it to apply the change of {', '.join(keys)}"
+    if node.machine.cache.is_too_small:
+        yield "the projects in use do not fit into its cache; raise project_cache_mib"
+
+
 def _describe_provider_problems(node: Node) -> Iterator[str]:
     """Yield the problem of each outside system, if this node is the leader."""
     if health.is_leader(node):
@@ -285,8 +296,11 @@ def _describe_license(node: Node) -> dict[str, Any] | None:
 
 def format_cluster_summary(node: Node, status: str, faults_left: int) -> str:
     """Say in one line that the cluster is healthy, or name its problem and the consequence."""
-    away = [peer.id for peer in node.raft.list_peer_statuses() if not peer.reachable]
-    missing = f"{' and '.join(away)} cannot be reached" if away else ""
+    broken = health.list_broken_links(node)
+    running = {end for link in broken for end in link}
+    away = [peer.id for peer in node.raft.list_peer_statuses() if not peer.reachable and peer.id not in running]
+    unreached = [f"{' and '.join(away)} cannot be reached"] if away else []
+    missing = "; ".join([*unreached, *map(describe_broken_link, broken)])
     if status == "diverged":
         return f"Nothing is accepted: {node.checkpoints.halted}"
     if node.greetings.is_removed:

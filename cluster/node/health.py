@@ -60,6 +60,11 @@ class NodeHealthTracker:
         """Seconds from the start until the node was ready; None before that."""
         self.warnings: list[Callable[[], str | None]] = []
         """Each returns a problem that does not keep the node from serving, such as an expiring certificate, or None."""
+        self.keys_needing_restart: list[str] = []
+
+    def set_keys_needing_restart(self, keys: list[str]) -> None:
+        """Record the keys that have changed in the configuration file, and that only a restart applies."""
+        self.keys_needing_restart = keys
 
     async def wait_until_caught_up(self, started_at: float) -> None:
         """Wait until the node has applied everything that the leader has committed, and report it ready from then on.

@@ -9,12 +9,14 @@ Only members with a Raft link are checked, because a member without a link is al
 response counts as success, including a refusal and the response to a forwarded proposal. So neither overload nor an
 older release that lacks this call makes a member look unreachable. Both the request and the response list the members
 that their sender cannot reach, since a node that nobody can reach learns of that problem only through its own requests.
+The response also lists its sender's Raft links, from which a node learns that a link between running members is broken.
 """
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterable, Callable, Collection, Coroutine, Mapping
 from dataclasses import dataclass
+from itertools import combinations
 from typing import Any
 
 import msgspec
@@ -24,6 +26,7 @@ from msgspec.msgpack import Decoder
 from cluster.config import NodeConfig
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConnections
+from cluster.node.fault_tolerance import MemberLink
 from cluster.node.shared_settings import DIGEST_KEY_BYTES, SettingDigests
 from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.randomness import Entropy
@@ -38,6 +41,8 @@ UNREACHABLE_AFTER_FAILURES = 3
 """A member is unreachable after this many failed checks in a row."""
 PEER_REPORT_VALID_SECONDS = 3 * EVERY_SECONDS
 """A peer reports which members it cannot reach. Such a report is valid for this many seconds."""
+LINK_GRACE_SECONDS = 3.0
+"""When a member comes or goes, all its links have this many seconds to follow before one counts as broken."""
 
 _log = structlog.get_logger(__name__)
 
@@ -57,12 +62,13 @@ class PeerCheckResponse(msgspec.Struct, frozen=True):
     """Holds the response to a peer's check.
 
     It lists the members that the responding node cannot reach, and the settings in which the two nodes differ. It also
-    says whether that node's disk is nearly full, which older releases leave out.
+    says whether that node's disk is nearly full, and to whom it has Raft links. Older releases leave those out.
     """
 
     unreachable: tuple[str, ...]
     differing: tuple[str, ...]
     is_disk_low: bool = False
+    linked: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 PEER_CHECK_CALL = PeerCall[PeerCheckRequest, PeerCheckResponse](
@@ -83,6 +89,8 @@ class _PeerStatus:
     reported_at: float = float("-inf")
     differing: tuple[str, ...] = ()
     is_disk_low: bool = False
+    linked: Collection[str] = ()
+    links_asked_at: float = float("-inf")
 
 
 class PeerConnectivityChecker:
@@ -106,6 +114,7 @@ class PeerConnectivityChecker:
         self._answer_seconds = CHECK_ELECTION_TIMEOUTS * config.timing.election_max
         self._key = entropy.generate_token_bytes(DIGEST_KEY_BYTES)
         self._statuses: dict[str, _PeerStatus] = {}
+        self._link_changed_at: dict[str, float] = {}
         self.set_config(config)
 
     def set_config(self, config: NodeConfig) -> None:
@@ -121,6 +130,7 @@ class PeerConnectivityChecker:
             await self._clock.sleep(RETRY_SECONDS)
 
     def _start_due_checks(self, linked: Collection[str]) -> None:
+        self._link_changed_at |= dict.fromkeys(sorted(self._statuses.keys() ^ linked), self._clock.monotonic())
         self._statuses = {name: self._statuses.get(name) or _PeerStatus() for name in sorted(linked)}
         for name, peer in self._statuses.items():
             if not peer.is_asked and self._clock.monotonic() >= peer.due_at:
@@ -154,6 +164,8 @@ class PeerConnectivityChecker:
         else:
             self._record_peer_report(name, answer.unreachable, answer.differing)
             peer.is_disk_low = answer.is_disk_low
+            if answer.linked is not msgspec.UNSET:
+                peer.linked, peer.links_asked_at = answer.linked, began
         peer.is_asked = False
         peer.due_at = began if peer.failures else began + EVERY_SECONDS
 
@@ -164,7 +176,7 @@ class PeerConnectivityChecker:
         """
         differing = self._digests.find_differing_settings(check.key, check.digests)
         self._record_peer_report(name, check.unreachable, differing)
-        return PeerCheckResponse(tuple(self.unreachable), differing, self._is_disk_low())
+        return PeerCheckResponse(tuple(self.unreachable), differing, self._is_disk_low(), tuple(self._statuses))
 
     def _record_peer_report(self, name: str, unreachable: Collection[str], differing: tuple[str, ...]) -> None:
         if (peer := self._statuses.get(name)) is None:
@@ -178,6 +190,34 @@ class PeerConnectivityChecker:
     def list_members_with_low_disk(self) -> list[str]:
         """Return the other members whose last response has said that their disk is nearly full."""
         return [name for name, peer in self._statuses.items() if peer.is_disk_low and not peer.failures]
+
+    def list_broken_links(self, is_linked: Mapping[str, bool]) -> list[MemberLink]:
+        """List the Raft links that are down although both their ends run.
+
+        ``is_linked`` says for each other member whether this node has a link to it now.
+        """
+        # Leave out a link that has changed since the last round of checks, because its grace time has not begun.
+        is_linked = {name: is_up for name, is_up in is_linked.items() if is_up == (name in self._statuses)}
+        linked = sorted(name for name in is_linked if is_linked[name])
+        broken = [
+            (one, other)
+            for one, other in combinations(linked, 2)
+            if self._collect_link_reports((one, other), (other, one)) == {False}
+        ]
+        for name in is_linked:
+            if name not in linked and True in self._collect_link_reports(*((each, name) for each in linked)):
+                broken.append((min(self._me, name), max(self._me, name)))
+        return sorted(broken)
+
+    def _collect_link_reports(self, *pairs: tuple[str, str]) -> set[bool]:
+        """Return whether the first member of each pair has a link to the second, where it has said so recently."""
+        reports, oldest = set(), self._clock.monotonic() - PEER_REPORT_VALID_SECONDS
+        for reporter, other in pairs:
+            if peer := self._statuses.get(reporter):
+                changed_at = max(self._link_changed_at.get(each, float("-inf")) for each in (reporter, other))
+                if peer.links_asked_at >= max(oldest, changed_at + LINK_GRACE_SECONDS):
+                    reports.add(other in peer.linked)
+        return reports
 
     # --- who can forward to whom --------------------------------------------------------------------------------------
 

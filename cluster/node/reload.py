@@ -17,7 +17,11 @@ _log = structlog.get_logger(__name__)
 
 
 def create_config_file_watch(
-    path: Path, current_config: Callable[[], NodeConfig], reconfigure: Callable[[NodeConfig], bool], clock: Clock
+    path: Path,
+    current_config: Callable[[], NodeConfig],
+    reconfigure: Callable[[NodeConfig], bool],
+    clock: Clock,
+    report_restart_keys: Callable[[list[str]], None] = lambda keys: None,
 ) -> FileWatch:
     """Create a watch that reloads the configuration when its files change.
 
@@ -25,6 +29,7 @@ def create_config_file_watch(
 
     ``current_config`` returns the configuration that the node runs with. ``reconfigure`` applies a reloaded
     configuration (`Node.apply_reloaded_config`), and returns whether it differs from the previous configuration.
+    After each reload, ``report_restart_keys`` gets the changed keys that need a restart.
     """
 
     def reload() -> None:
@@ -33,5 +38,6 @@ def create_config_file_watch(
             _log.info("changed configuration taken")
         if keys := list_keys_needing_restart(current_config().file, written.file):
             _log.warning("configuration", notice=f"restart this node to apply the change of {', '.join(keys)}")
+        report_restart_keys(keys)
 
     return FileWatch(lambda: (path, *current_config().used), reload, clock, what="changed configuration")

@@ -101,6 +101,9 @@ class Gauges(NamedTuple):
     backup_age_s: float = 0.0
     snapshot_check_running_s: float = 0.0
     is_cleanup_pending: bool = False
+    is_project_cache_too_small: bool = False
+    is_restart_due: bool = False
+    broken_links: Mapping[tuple[str, str], bool] = {}
 
 
 class BoardGauges(NamedTuple):
@@ -196,6 +199,10 @@ class Metrics:
     def register_collector(self, pull: MetricSource) -> None:
         """Register a function that provides further metrics whenever the metrics are read."""
         self._registry.register(_CallbackCollector(pull))
+
+    def register_process_metrics(self) -> None:
+        """Add Prometheus' usual `process_` metrics, which exist only on Linux."""
+        prometheus_client.ProcessCollector(registry=self._registry)
 
     def set_gauge_source(self, gauges: Callable[[], Gauges]) -> None:
         """Register ``gauges``, a function that returns the node's current state.
@@ -319,6 +326,9 @@ def _build_node_metrics(now: Gauges) -> Iterator[Metric]:
     yield gauge("swoosh_cached_projects", "Projects in memory", now.cached_projects)
     yield gauge("swoosh_project_cache_bytes", "Estimated memory of the projects in memory", now.project_cache_bytes)
     yield CounterMetricFamily("swoosh_project_loads", "Projects loaded from the store", now.project_loads)
+    too_small = "1 while projects in use keep displacing each other from memory"
+    yield gauge("swoosh_project_cache_too_small", too_small, now.is_project_cache_too_small)
+    yield gauge("swoosh_restart_due", "1 while a change of the configuration waits for a restart", now.is_restart_due)
     yield gauge("swoosh_scrub_passes", "Complete checks of all stored data since the start", now.scrub_passes)
     yield gauge("swoosh_scrub_steps", "Rows and records read in the current check of stored data", now.scrub_steps)
     yield gauge("swoosh_disk_stalled_seconds", "How long the current disk sync has taken, or 0", now.disk_stalled_s)
@@ -334,6 +344,8 @@ def _build_node_metrics(now: Gauges) -> Iterator[Metric]:
     reachable, lag = now.peers_reachable, {peer: now.peers_lag.get(peer, 0) for peer in now.peers_reachable}
     yield _build_metric_family("swoosh_raft_peer_reachable", "1 while the peer is connected", ("peer",), reachable)
     yield _build_metric_family("swoosh_raft_peer_lag", "Log entries that the peer lacks, on the leader", ("peer",), lag)
+    broken = "1 for each link that is down although both its ends run"
+    yield _build_metric_family("swoosh_raft_link_broken", broken, ("member", "peer"), now.broken_links)
     forwardable = "1 while this node could forward proposals to the connected peer"
     yield _build_metric_family("swoosh_peer_forwardable", forwardable, ("peer",), now.peers_forwardable)
     differ = "Connected peers on which this setting has another value than on this node"

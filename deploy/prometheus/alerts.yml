@@ -31,6 +31,13 @@ groups:
         annotations:
           summary: "{{ $labels.peer }} takes part in consensus, but other nodes cannot forward proposals to it."
           runbook: docs/troubleshooting.md#a-node-cannot-be-reached-at-its-address
+      - alert: SwooshLinkBroken
+        expr: max by (job, member, peer) (swoosh_raft_link_broken) > 0
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "The link between {{ $labels.member }} and {{ $labels.peer }} is broken."
+          runbook: docs/troubleshooting.md#a-link-is-broken
       - alert: SwooshNoMajorityToLose
         expr: max by (job) (swoosh_raft_faults_left) < 1 and on (job) count by (job) (swoosh_raft_peer_reachable) > 0
         for: 30s
@@ -143,6 +150,20 @@ groups:
         annotations:
           summary: "{{ $labels.setting }} is not the same on all nodes; `swoosh status` says where it differs."
           runbook: docs/troubleshooting.md#settings-differ
+      - alert: SwooshRestartDue
+        expr: swoosh_restart_due > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} needs a restart to apply its changed configuration."
+          runbook: docs/operations.md#restart
+      - alert: SwooshProjectCacheTooSmall
+        expr: swoosh_project_cache_too_small > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The projects in use do not fit into the cache of {{ $labels.instance }}."
+          runbook: docs/operations.md#memory
       - alert: SwooshBackupOld
         expr: min by (job) (swoosh_backup_age_seconds) > 172800
         labels: {severity: warning}

@@ -20,7 +20,7 @@ def render_metrics_page(chart: Chart) -> str:
     sink = dict.fromkeys(("backlog", "oldest_s", "delivered", "failed", *OUTBOX_HOLD_REASONS), 0)
     values |= {"role": "leader", "peers_reachable": {"peer": True}, "outboxes": {"bubble": sink}}
     values |= {"providers_well": {"name": True}, "providers_counts": {"name": {"what": 1}}}
-    values |= {"disk_used_bytes": {"records": 1}}
+    values |= {"disk_used_bytes": {"records": 1}, "broken_links": {("member", "peer"): True}}
     metrics = Metrics(chart)
     metrics.set_gauge_source(lambda: Gauges(**values))
     for plugin in plugins.import_plugin_modules():
@@ -34,6 +34,7 @@ def render_metrics_page(chart: Chart) -> str:
     return render_page(
         "# Metrics\n",
         "Each node serves these metrics at `GET /metrics`, in the text format of Prometheus.",
+        "On Linux, it also serves the usual `process_` metrics of CPU time, memory and open files.",
         "[Monitoring](../operations.md#monitoring) says which of them need an alert.\n",
         "Names that end in `_total` are counters. The others are gauges, unless they are marked as histograms.",
         "Labels are shown in braces. Every node applies every transition and counts it. So for metrics about",

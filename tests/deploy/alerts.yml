@@ -114,6 +114,9 @@ tests:
       - {series: 'swoosh_certificate_left_seconds{job="swoosh", instance="a"}', values: 86400x200}
       - {series: 'swoosh_ready{job="swoosh", instance="a"}', values: 0x200}
       - {series: 'swoosh_policy_agrees{job="swoosh", instance="a"}', values: 0x200}
+      - {series: 'swoosh_raft_link_broken{job="swoosh", instance="a", member="a", peer="c"}', values: 1x200}
+      - {series: 'swoosh_restart_due{job="swoosh", instance="a"}', values: 1x200}
+      - {series: 'swoosh_project_cache_too_small{job="swoosh", instance="a"}', values: 1x200}
       - {series: 'swoosh_outbound_left_seconds{job="swoosh", instance="a"}', values: 1800x200}
       - {series: 'swoosh_quarantine_total{job="swoosh", instance="a"}', values: 0+1x200}
       - {series: 'swoosh_outbox_oldest_seconds{job="swoosh", instance="a", sink="bubble"}', values: 900x200}
@@ -127,6 +130,9 @@ tests:
           - {labels: '{alertname="SwooshNodeDown"}', value: 1}
           - {labels: '{alertname="SwooshNodeNotReady"}', value: 1}
           - {labels: '{alertname="SwooshPolicyDiffers"}', value: 1}
+          - {labels: '{alertname="SwooshLinkBroken"}', value: 1}
+          - {labels: '{alertname="SwooshRestartDue"}', value: 1}
+          - {labels: '{alertname="SwooshProjectCacheTooSmall"}', value: 1}
           - {labels: '{alertname="SwooshNoMajorityToLose"}', value: 1}
           - {labels: '{alertname="SwooshElectionStorm"}', value: 1}
           - {labels: '{alertname="SwooshNodesDisagree"}', value: 1}

@@ -162,8 +162,12 @@ class Desk:
         self.caller_certificate: Any = None
         self.license, self.elections = LicenseGate(self.machine, self.clock), ElectionLog("n1", self.clock)
         self.peer_checks = SimpleNamespace(
-            unreachable={}, map_settings_to_differing_members=dict, differing_settings=dict
+            unreachable={},
+            map_settings_to_differing_members=dict,
+            differing_settings=dict,
+            list_broken_links=lambda is_linked: [],
         )
+        self.keys_needing_restart: list[str] = []
         self.background: list[asyncio.Task[None]] = []
 
     @property

@@ -93,12 +93,14 @@ def test_the_log_names_the_changed_keys_that_need_a_restart(tmp_path, table, val
     assert swoosh("init", tmp_path / "c", "--nodes", "1").exit_code == 0
     file = tmp_path / "c" / "node-1" / "swoosh.toml"
     running = config.load_config(file)
-    watch = reload.create_config_file_watch(file, lambda: running, lambda _: False, ManualClock())
+    reported = list[list[str]]()
+    watch = reload.create_config_file_watch(file, lambda: running, lambda _: False, ManualClock(), reported.append)
     file.write_text(set_toml_keys(file.read_text() + "[raft]\n", table, values))
     with capture_logs() as logged:
         watch.reload_if_changed()
         watch.reload_if_changed()
     assert watch.reload_problem is None
+    assert reported == [keys]
     assert [each["notice"] for each in logged] == [f"restart this node to apply the change of {key}" for key in keys]
 
 

@@ -66,6 +66,20 @@ async def test_two_projects_that_are_larger_than_the_limit_are_not_loaded_for_ea
     assert solo.stored.cache.loads == before + 3
 
 
+@pytest.mark.parametrize("remedy", [evict_all, lambda machine: machine.cache.set_limit(1 << 30)])
+def test_the_cache_is_too_small_while_working_projects_keep_displacing_each_other(remedy):
+    solo = with_boards(a=1, b=1, c=1)
+    solo.stored.cache.set_limit(0)
+    for solo.project in "abc":
+        solo.toggle(1)
+    before = solo.stored.cache.is_too_small
+    for solo.project in "abc" * 10:
+        solo.toggle(1)
+    during = solo.stored.cache.is_too_small
+    remedy(solo.stored)
+    assert (before, during, solo.stored.cache.is_too_small) == (False, True, False)
+
+
 def test_a_project_that_grows_displaces_others():
     solo = with_boards(a=10, b=10, c=5, d=1)
     solo.stored.cache.set_limit(7 * size_of(solo, "a") // 2)

@@ -10,6 +10,7 @@ import json
 import re
 from collections.abc import AsyncIterator, Callable
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 import aiohttp
@@ -186,6 +187,7 @@ async def test_metrics_have_the_names_of_the_brief(caller: Caller, project: str)
         _, text = await caller.get(node, "/metrics")
         names = {re.split(r"[{ ]", line)[0] for line in text.splitlines() if not line.startswith("#")}
         assert names >= BRIEF_METRICS
+        assert ("process_cpu_seconds_total" in names) == Path("/proc/stat").exists()
         created = re.search(r'swoosh_transition_total\{transition="PROJECT_CREATED"\} (\S+)', text)
         assert created is not None and float(created[1]) >= 1
 
