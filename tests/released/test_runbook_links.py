@@ -42,6 +42,7 @@ LINKS_ADDED_BY_RELEASE = {
         "troubleshooting#settings-differ",
     ),
     "0.9.0": ("recovery#make-backups", "security#tls-for-callers", "security#write-a-policy"),
+    "0.10.0": ("operations#memory", "operations#restart", "troubleshooting#a-link-is-broken"),
 }
 """The links in each release's deploy/prometheus/alerts.yml that no earlier release had. Never remove one."""
 LINKS = [link for links in LINKS_ADDED_BY_RELEASE.values() for link in links]
