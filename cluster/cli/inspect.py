@@ -343,12 +343,16 @@ def merge_member_reports(found: Mapping[str, Mapping[str, HealthReport]]) -> dic
 
     ``found`` maps each responding node to its rows by member.
 
-    Use the response that knows the most members. In each member's row, note which nodes cannot reach that member.
+    Use the response that knows the most members. In each member's row, note which nodes cannot reach that member,
+    and why the first of them cannot.
     """
 
     def trouble(member: str, row: HealthReport) -> str | None:
         away = [node for node, rows in sorted(found.items()) if rows.get(member, row)["role"] == "unknown"]
-        return row.get("trouble") or (f"{' and '.join(away)} cannot reach it" if away else None)
+        if row.get("trouble") or not away:
+            return row.get("trouble") or None
+        why = found[away[0]].get(member, row).get("trouble") or "no reason given"
+        return f"{' and '.join(away)} cannot reach it ({why.removeprefix('cannot be reached: ')})"
 
     widest = max(found.values(), key=lambda rows: sum(row["role"] != "unknown" for row in rows.values()), default={})
     return {member: {**row, "trouble": trouble(member, row)} for member, row in widest.items()}

@@ -36,7 +36,7 @@ def test_a_cut_between_two_members_shows_although_others_reach_both() -> None:
     assert {member: row["trouble"] for member, row in merge_member_reports(found).items()} == {
         "n1": None,
         "n2": None,
-        "n3": "n2 cannot reach it",
+        "n3": "n2 cannot reach it (does not answer)",
     }
     assert merge_member_reports({"n2": found["n2"]})["n3"]["trouble"] == "does not answer"
     assert merge_member_reports({}) == {}
