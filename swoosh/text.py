@@ -103,7 +103,8 @@ def describe_json_error(error: json.JSONDecodeError) -> str:
     closing = text[comma + 1 :].lstrip()[:1]
     if comma >= 0 and closing in ("}", "]") and not text[comma + 1 : error.pos].strip():
         return f"line {text.count(chr(10), 0, comma) + 1}: remove the comma before {closing}"
-    return f"line {error.lineno}: {error.msg[:80]}"
+    column = f" column {error.colno}" if error.msg.endswith(" at") else ""
+    return f"line {error.lineno}: {error.msg[:80]}{column}"
 
 
 def parse_toml(text: str) -> dict[str, Any]:

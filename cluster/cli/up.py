@@ -414,7 +414,9 @@ def _print_dry_run_preview(
     from cluster.agents.local.dry_run import preview_forge_changes, preview_plan_changes
     from cluster.agents.local.up import EXPECTED_ERRORS
 
-    if not (plans or forge.wanted):
+    if brief and brief not in plans:
+        click.echo(f"{brief} lists no tasks, so the council would plan it.")
+    elif not (plans or forge.wanted):
         raise click.UsageError("--dry-run shows how a plan is read; name one with --tasks, or try --forge")
     try:
         if forge.wanted:

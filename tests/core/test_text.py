@@ -38,6 +38,7 @@ def test_other_text_is_refused_with_the_cause(data: bytes, why: str) -> None:
     [
         (text.parse_json, "", "it is empty"),
         (text.parse_json, '{\n  "a": 1,\n}', "line 2: remove the comma before }"),
+        (text.parse_json, '["cut', "line 1: Unterminated string starting at column 2"),
         (text.parse_json, "[1, 2,]", "line 1: remove the comma before ]"),
         (text.parse_json, '{"a": "x",\n b: 1}', "line 2: "),
         (text.parse_json, '{"a": {"b": 1, "b": 2}}', "the field 'b' is there twice"),
@@ -49,7 +50,7 @@ def test_other_text_is_refused_with_the_cause(data: bytes, why: str) -> None:
         (text.parse_toml, "a = " + "[" * 100_000, "it is nested too deeply"),
         (text.parse_toml, "a = " + DIGITS, "a number has too many digits"),
     ],
-    ids=range(12),
+    ids=range(13),
 )
 def test_a_fault_names_its_line_and_cause(parse: Callable[[str], Any], written: str, fault) -> None:
     with pytest.raises(ValueError) as found:

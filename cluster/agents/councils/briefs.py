@@ -51,14 +51,14 @@ def describe_reading(text: str, name: str) -> str:
     tasks = len(list_task_checkboxes(document))
     others = len(document.checkboxes) - tasks
     if tasks:
-        rest = " Those under headings for criteria, constraints or questions are no tasks." * bool(others)
+        rest = " Criteria, constraints, questions and sign-offs are no tasks." * bool(others)
         return (
             f"The checkboxes of {name} are read as tasks, so it is not planned or verified.{rest} "
             'To have it planned, put them under a heading "Acceptance criteria".'
         )
     if others:
         return (
-            f"{name} is planned, since its checkboxes are criteria, constraints or questions. "
+            f"{name} is planned, since its checkboxes are criteria, constraints, questions or sign-offs. "
             "To run one as a task instead, end it with a name in braces, such as {#export}."
         )
     return f"{name} is planned. To list its tasks yourself, write lines like `- [ ] Do this`."

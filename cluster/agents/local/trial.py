@@ -33,6 +33,7 @@ from cluster.agents.policy.startup.suggested_checks import SuggestedCheck
 from cluster.agents.policy.startup.trial_run import (
     NOT_STARTED_WITHOUT_CHECK,
     describe_detected_check,
+    describe_missing_programs,
     describe_suggested_check,
     explain_missing_check,
     format_broken_target_warning,
@@ -42,7 +43,7 @@ from cluster.agents.policy.startup.trial_run import (
     format_suggestion_question,
     list_left_out_test_warnings,
 )
-from cluster.agents.policy.text import format_name_list, sanitize_text, to_short_line
+from cluster.agents.policy.text import sanitize_text, to_short_line
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.together import cancel_and_wait
@@ -208,7 +209,7 @@ class TrialRunner:
         for each in found:
             if each.missing:
                 if each is not found[-1]:
-                    self.say(f"`{each.command}` cannot run, because {format_name_list(each.missing)} is not installed.")
+                    self.say(describe_missing_programs(each))
                 continue
             tried = _apply_check(each, rules)
             if any(outcome.predicts_failure_of(tried) for outcome in failed):

@@ -16,10 +16,18 @@ from swoosh.hashing import digest
 from swoosh.task_ids import slugify
 
 _NON_TASK_HEADING_PATTERN = re.compile(
-    r"[\W\d_]*(?:(?:\w+ )?(?:acceptance criteria|constraints|questions|sign[- ]?offs?)|acceptance(?: checklist)?"
+    r"[\W\d_]*(?:(?:\w+ )?(?:acceptance criteria|constraints|questions|sign[- ]?offs?)"
+    r"|(?:review (?:&|and) )?acceptance(?: checklist| scenarios)?|execution status"
     r"|success criteria|definition of done|non[- ]?goals?|out of scope)(?:[\W_]*|\s*(?:[(:&/,]|and ).*)",
     re.IGNORECASE,
 )
+_LABEL_PATTERN = re.compile(r"\**[\w &-]+[*:]*")
+_DECLARATION_PATTERN = re.compile(
+    r"[\W_]*(?:yes\W+)?I(?:\W(?:ve|m|d)| have| am| would(?: be)?)? "
+    r"(?:agree|confirm|understand|searched|checked|read|willing|interested in|like to (?:work|contribute|submit))\b",
+    re.IGNORECASE,
+)
+"""Matches what issue forms ask their authors to tick, such as "I have searched the existing issues"."""
 _TASK_MARK_PATTERN = re.compile(r"\{(?:#|\w+=)[^{}]*\}\s*$", re.MULTILINE)
 
 
@@ -37,10 +45,15 @@ class InvalidBriefPlan(Exception):
 def is_task_checkbox(box: Checkbox) -> bool:
     """Return whether a brief's checkbox is a task, and not a criterion, constraint, non-goal, question or sign-off.
 
-    The headings above it decide, unless it has a mark in braces such as ``{#name}``, which only tasks have.
+    The headings above it decide, as does a label before its list such as "**Constraints:**". A declaration of the
+    author is a sign-off wherever it stands. Only tasks have a mark in braces, such as ``{#name}``.
     """
-    is_under_other_heading = any(_NON_TASK_HEADING_PATTERN.fullmatch(each.title) for each in box.headings)
-    return not is_under_other_heading or bool(_TASK_MARK_PATTERN.search(box.paragraph))
+    if _TASK_MARK_PATTERN.search(box.paragraph):
+        return True
+    titles = [each.title for each in box.headings]
+    if _LABEL_PATTERN.fullmatch(box.lead_in):
+        titles.append(box.lead_in)
+    return not (any(map(_NON_TASK_HEADING_PATTERN.fullmatch, titles)) or _DECLARATION_PATTERN.match(box.paragraph))
 
 
 def parse_brief_plan(markdown: str) -> Plan:

@@ -54,6 +54,7 @@ class Checkbox:
         paragraph: It is the item's first paragraph, without the checkbox and without comments.
         above: It holds the first lines of the enclosing list items, outermost first.
         body: It holds the indexes of the item's lines after its first paragraph.
+        lead_in: It is the last line of text before the outermost list, under the same heading.
     """
 
     line: int
@@ -65,6 +66,7 @@ class Checkbox:
     body: range
     parent: Checkbox | None
     children: list[Checkbox] = field(default_factory=list)
+    lead_in: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -194,6 +196,7 @@ def _parse_checkboxes(tokens: list[Token], all_headings: list[tuple[MarkdownHead
     """
     headings: tuple[MarkdownHeading, ...] = ()
     introduced: MarkdownHeading | None = None
+    lead_in = ""
     items: list[tuple[str, Checkbox | None]] = []  # of each list item around here: its title, its nearest checkbox
     for position, token in enumerate(tokens):
         if token.type == "list_item_open":
@@ -210,7 +213,9 @@ def _parse_checkboxes(tokens: list[Token], all_headings: list[tuple[MarkdownHead
                 if found and paragraph:
                     above, body = tuple(title for title, _ in items if title), range(block.map[1], item.map[1])
                     line, starred = item.map[0] + 1, bool(found["star"])
-                    box = Checkbox(line, found["symbol"], starred, paragraph, headings, above, body, parent)
+                    box = Checkbox(
+                        line, found["symbol"], starred, paragraph, headings, above, body, parent, [], lead_in
+                    )
                     if parent:
                         parent.children.append(box)
                     yield box
@@ -219,8 +224,11 @@ def _parse_checkboxes(tokens: list[Token], all_headings: list[tuple[MarkdownHead
                 introduced = MarkdownHeading(int(block.tag[1:]), _strip_html_comments(token.content), token.map[0] + 1)
                 headings = (*(each for each in headings if each.level < introduced.level), introduced)
                 all_headings.append(headings)
-            elif introduced:
-                introduced.paragraphs.append(token.content)
+                lead_in = ""
+            elif not items:
+                lead_in = token.content.rpartition("\n")[2]
+                if introduced:
+                    introduced.paragraphs.append(token.content)
 
 
 def _strip_html_comments(text: str) -> str:

@@ -61,10 +61,10 @@ def format_access_prompt_paragraphs(
 
     Also name the ``replaced_settings``, the workspace's settings files that were replaced with the user's versions.
     """
-    if job.plan_file and (workers := _describe_shell_access(shell, tools)):
+    if job.plan_file and (workers := _describe_shell_access(shell, tools, job.check)):
         yield f"Plan no task that needs more than its agent can do. The agents that do the tasks {workers}"
     elif shell is ShellAccess.TOOLS:
-        yield f"You {_describe_shell_access(shell, tools)}"
+        yield f"You {_describe_shell_access(shell, tools, job.check)}"
     if replaced_settings and shell is not ShellAccess.UNKNOWN and not (job.plan_file or job.verification_file):
         advice = (
             "If your task is to change one, begin with what `git show HEAD:FILE` prints. Otherwise leave them alone."
@@ -75,13 +75,14 @@ def format_access_prompt_paragraphs(
         yield f"These settings are here as the user has them, which is no part of the work: {files}. {advice}"
 
 
-def _describe_shell_access(shell: ShellAccess, tools: Sequence[str]) -> str | None:
+def _describe_shell_access(shell: ShellAccess, tools: Sequence[str], check: str) -> str | None:
     match shell:
         case ShellAccess.ANY:
             return "may run any program."
         case ShellAccess.TOOLS:
+            allowed = "the project's check, and commands" if check else "commands"
             return (
-                "may run the project's check, and commands that begin as follows, with no variable set before them. "
+                f"may run {allowed} that begin as follows, with no variable set before them. "
                 f"Others are refused, unless the user's settings allow them.\n{_format_grouped_commands(tools)}"
             )
         case ShellAccess.CHECK:

@@ -4,6 +4,7 @@ import json
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
 from cluster.agents.councils.briefs import add_project_brief, describe_reading, parse_design_brief
 from cluster.agents.home import find_repository_home
@@ -13,6 +14,7 @@ from cluster.agents.local.plan_checkout import GitPlanFiles
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.policy.plans.goals import NewGoal
 from cluster.agents.runner import prompts
+from cluster.cli.up import up
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Board
 from tests.helpers.board_council import commit_of, story_with
@@ -72,6 +74,28 @@ async def test_prose_with_criteria_becomes_one_brief_of_a_stranger():
 def test_only_some_checkboxes_are_tasks(more, tasks):
     assert isinstance(parse_design_brief(PROSE, "BRIEF.md"), NewGoal)
     assert {each.id for each in parse_design_brief(PROSE + more, "BRIEF.md").items} == set(tasks)
+
+
+@pytest.mark.parametrize(
+    "boxes",
+    [
+        "## Review & Acceptance Checklist\n### Content\n- [ ] Clear\n## Execution Status\n- [x] Parsed\n",
+        "### Before you ask\n- [x] I've searched the issues\n- [ ] Yes, I am willing to send a patch\n",
+        "For clerks.\n**Acceptance Criteria:**\n- [ ] Valid\n\n  By the schema.\n- [ ] Small\n",
+    ],
+)
+def test_the_checkboxes_of_templates_do_not_replace_the_brief(boxes):
+    brief = f"# Export\n\nWrite XML.\n\n{boxes}"
+    assert isinstance(parse_design_brief(brief, "BRIEF.md"), NewGoal)
+    for before in ("## Work", "## Work\nConstraints: none."):
+        (task,) = parse_design_brief(f"{brief}\n{before}\n- [ ] I want a parser\n", "BRIEF.md").items
+        assert task.title == "I want a parser"
+
+
+def test_a_dry_run_says_that_prose_would_be_planned(tmp_path):
+    (tmp_path / "BRIEF.md").write_text(PROSE)
+    result = CliRunner().invoke(up, [str(tmp_path), "--council", "--dry-run"])
+    assert result.exit_code == 0 and "would plan it" in result.output
 
 
 async def test_the_open_items_of_a_checklist_become_tasks_that_quote_the_brief():

@@ -7,18 +7,23 @@ import shutil
 import pytest
 
 from cluster.agents.home import find_repository_home
-from cluster.agents.interfaces import SandboxMode
+from cluster.agents.interfaces import AgentIdentity, AgentJob, SandboxMode, ShellAccess
 from cluster.agents.local.check_adoption import CheckAdopter, CheckSuggester
 from cluster.agents.local.trial import TrialRunner
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
+from cluster.agents.policy.attempts.permissions import has_merged_untrusted_work
+from cluster.agents.policy.ecosystems.detection import DetectedCheckCommand
 from cluster.agents.policy.ecosystems.files import list_usual_command_prefixes
 from cluster.agents.policy.plans.new_projects import ECOSYSTEMS_BY_NAME
 from cluster.agents.policy.plans.proposals import parse_agent_proposal
-from cluster.agents.policy.startup.start import ProjectRights, StartupBoardOptions, StartupDecision
+from cluster.agents.policy.rules import BoardRuleOptions
+from cluster.agents.policy.startup.start import ProjectRights, StartupBoardOptions, StartupDecision, decide_startup
+from cluster.agents.policy.startup.trial_run import explain_missing_check, format_missing_programs_error
+from cluster.agents.runner.access import format_access_prompt_paragraphs
 from cluster.agents.workspace.factory import WorkspaceFactory
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.state import TaskRules
+from swoosh.state import AttemptRole, TaskRules
 from tests.helpers.merging import Story, sure
 
 needs_make = pytest.mark.skipif(not shutil.which("make"), reason="make is not installed")
@@ -28,7 +33,7 @@ START = StartupDecision(ProjectRights.COLLEAGUE, StartupBoardOptions(), merges=T
 async def begin(folder, test="test ! -e broken", *, is_helper=False, outside=False):
     """Return a story in which a task with tests is accepted, and its merger."""
     story = Story(folder)
-    await story.rules()
+    await story.rules(target="swoosh/merged")
     sure(await story.board().add([{"id": "skeleton", "title": "Begin", "outside": outside}]))
     await story.work("skeleton", {"Makefile": f"test:\n\ttouch {folder}/ran; {test}\n"})
     home = await find_repository_home(story.atlas.path)
@@ -66,6 +71,32 @@ async def test_nothing_of_an_outsiders_work_is_run(tmp_path):
     assert "--check 'make test'" in warning.advice and not (tmp_path / "ran").exists()
 
 
+@needs_make
+@pytest.mark.parametrize(
+    ("option", "was_turned_off", "outside", "check"),
+    [(None, False, False, "make test"), ("", False, False, ""), (None, True, False, ""), (None, False, True, "")],
+)
+async def test_a_start_adopts_merged_tests_unless_they_are_unwanted_or_an_outsiders(
+    tmp_path, option, was_turned_off, outside, check
+):
+    story, merger = await begin(tmp_path, is_helper=True, outside=outside)
+    await merger.process_pending_work()
+    board = await story.board().read()
+    options = StartupBoardOptions(BoardRuleOptions(check=option))
+    start = decide_startup(options, START.rights, has_agents=True, only_plans=False, wants_no_check=was_turned_off)
+    workspaces = WorkspaceFactory(await find_repository_home(story.atlas.path), story.clock, SandboxMode.OFF)
+    trials = TrialRunner(workspaces, 60, story.say, has_untrusted_work=has_merged_untrusted_work(board.tasks))
+    assert (await trials.complete_and_try_rules(board.rules, start)).rules.check == check
+    assert (tmp_path / "ran").exists() == bool(check)
+
+
+@pytest.mark.parametrize("check", ["", "make test"])
+def test_a_prompt_allows_the_check_only_once_there_is_one(check):
+    job = AgentJob(AttemptRole.WORK, AgentIdentity("ann", "ann"), "basket", "Basket", "", check, "basket.1")
+    (text,) = format_access_prompt_paragraphs(job, ShellAccess.TOOLS, ["git add"], [])
+    assert "git add" in text and ("check" in text) == bool(check)
+
+
 async def test_a_helper_runs_nothing_and_shows_the_step_that_sets_the_check(tmp_path):
     story, merger = await begin(tmp_path, is_helper=True)
     await merger.process_pending_work()
@@ -98,3 +129,10 @@ def test_a_plan_names_the_ecosystem_whose_tests_its_first_task_sets_up():
 def test_plans_and_the_check_add_tools_only_to_a_repository_without_code():
     assert "cargo build" in list_usual_command_prefixes([], check="cargo test")
     assert "cargo build" not in list_usual_command_prefixes(["go.mod"], ["Cargo.toml"], "cargo test")
+
+
+@pytest.mark.parametrize(("missing", "subject"), [(("go",), "go is"), (("go", "uv"), "go, uv are")])
+def test_the_programs_that_a_found_check_lacks_are_named(missing, subject):
+    found = DetectedCheckCommand("make test", "Makefile", missing=missing)
+    assert f"{subject} not installed" in explain_missing_check([found], None)
+    assert f"{subject} not on your PATH" in format_missing_programs_error(found)

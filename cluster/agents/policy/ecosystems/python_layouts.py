@@ -20,6 +20,7 @@ def list_python_layouts(python: str) -> tuple[ProjectLayout, ...]:
         ProjectLayout("Django", django, _find_django_tests, is_preferred=True),
         ProjectLayout("Django with WhiteNoise", f"{collect} && {django}", _find_django_with_local_static_files),
         ProjectLayout("tests.py, or tests inside a package", f"{python} -m pytest {{0}}", _find_tests_beside_code),
+        ProjectLayout("files named `tests_*.py`", f"{python} -m pytest {{0}}", _find_tests_with_plural_prefix),
     )
 
 
@@ -67,6 +68,14 @@ def _find_tests_beside_code(files: ProjectFiles) -> LayoutMatch | None:
     # Pytest collects a file named tests.py only if it is an argument.
     paths = dict.fromkeys(each if each.endswith("tests.py") else each.partition("/")[0] for each in modules)
     return LayoutMatch(modules[0], shlex.join(paths))
+
+
+def _find_tests_with_plural_prefix(files: ProjectFiles) -> LayoutMatch | None:
+    """Find modules that unittest discovers, but that pytest collects only as arguments."""
+    modules = sorted(filter(re.compile(r"tests?/(?:\w+/)*tests_\w+\.py").fullmatch, files.paths))
+    if not modules or _has_top_level_tests(files) or _find_django_tests(files) or _find_tests_beside_code(files):
+        return None
+    return LayoutMatch(modules[0], " ".join(sorted({f"{each.rpartition('/')[0]}/test*.py" for each in modules})))
 
 
 def _has_top_level_tests(files: ProjectFiles) -> bool:

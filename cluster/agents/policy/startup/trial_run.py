@@ -55,12 +55,18 @@ def list_left_out_test_warnings(found: DetectedCheckCommand | SuggestedCheck) ->
         )
 
 
+def describe_missing_programs(found: DetectedCheckCommand) -> str:
+    """Say which programs a detected check needs that are not installed."""
+    verb = "is" if len(found.missing) == 1 else "are"
+    return f"`{found.command}` cannot run, because {format_name_list(found.missing)} {verb} not installed."
+
+
 def explain_missing_check(detected: Sequence[DetectedCheckCommand], failure: str | None) -> str:
     """Say why none of the ``detected`` commands is the check. ``failure`` describes the first that was tried."""
     if failure:
         return failure
     if detected:
-        return f"`{detected[0].command}` cannot run, because {format_name_list(detected[0].missing)} is not installed."
+        return describe_missing_programs(detected[0])
     return "SWOOSH found no test command. Name one with --check 'COMMAND'. Until then, it looks after each merge."
 
 
@@ -85,11 +91,11 @@ def format_suggestion_question(suggested: SuggestedCheck) -> str:
 
 def format_missing_programs_error(found: DetectedCheckCommand) -> str:
     """Format the error that a detected check cannot be tried because programs are not installed."""
+    verb, pronoun = ("is", "it") if len(found.missing) == 1 else ("are", "them")
     return (
         f"this project is tested with `{found.command}`, as {found.source} shows, "
-        f"but {format_name_list(found.missing)} is not "
-        "on your PATH. No agent was started. Install it, name other commands with --check and --setup, or go without "
-        "a check: --check ''"
+        f"but {format_name_list(found.missing)} {verb} not on your PATH. No agent was started. "
+        f"Install {pronoun}, name other commands with --check and --setup, or go without a check: --check ''"
     )
 
 

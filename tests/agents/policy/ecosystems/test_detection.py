@@ -69,6 +69,7 @@ def found_in(files, missing=()):
         ({**DJANGO, "uv.lock": ""}, "uv run python ./manage.py test", "uv sync"),
         ({**DJANGO, "requirements.txt": "pytest-django"}, f"{IN_VENV} shop/tests.py", "-r requirements.txt"),
         ({"requirements.txt": "", "tests.py": "def test_a(): ..."}, f"{IN_VENV} tests.py", "-r requirements.txt"),
+        ({"setup.py": "", "tests/tests_maps.py": ""}, f"{IN_VENV} tests/test*.py", "-e . pytest"),
         ({"setup.py": "", "noxfile.py": "def tests(session): ..."}, ".venv/bin/nox -s tests", "install nox"),
         (WORKSPACES, "npm run --workspaces --if-present test", "npm install"),
         ({"pnpm-lock.yaml": "", "pnpm-workspace.yaml": "packages:\n- 'a'", "a/package.json": JEST}, "pnpm -r", "pnpm"),
