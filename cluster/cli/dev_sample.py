@@ -19,6 +19,7 @@ from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.text import format_count_with_noun
 from cluster.cli import dev_folder
 from cluster.runtime.children import build_swoosh_command, link_own_python
+from cluster.runtime.clock import SystemClock
 from cluster.runtime.together import run_until_first_ends
 from cluster.runtime.watchdog import stop_tree_if_parent_dies
 from cluster.standins.sample import repository
@@ -91,7 +92,7 @@ class DevSampleProject:
                 if event.transition in ("", "CYCLE_ENDED", "BRIEF_VERIFIED", "TASK_DROPPED") and _is_sample_finished(
                     seen := await board.read()
                 ):
-                    await asyncio.sleep(_LAST_LINES_SECONDS)
+                    await SystemClock().sleep(_LAST_LINES_SECONDS)
                     merged = format_count_with_noun(seen.count_in(TaskState.MERGED), "task")
                     self.say(
                         _SAMPLE_FINISHED_MESSAGE.format(
