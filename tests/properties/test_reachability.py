@@ -140,7 +140,8 @@ def edges_of_a_council_on_the_board() -> set[Edge]:
     for entry in story.solo.log:
         before = replay.regions("atlas")
         for record, _ in replay.feed(*entry).records:
-            edges.add((record.transition_name, getattr(before, rows[record.transition_name].region).phase))
+            if row := rows.get(record.transition_name):
+                edges.add((row.name, getattr(before, row.region).phase))
     return edges
 
 
