@@ -16,7 +16,7 @@ from random import Random
 import pytest
 
 from chaos.workload.solo import CHART, Solo, the_chart
-from chaos.workload.steer import agreement, await_window, drive, step
+from chaos.workload.steer import Move, agreement, await_window, drive, step
 from swoosh import wal
 from swoosh.chart import Chart, Transition, load_chart
 from swoosh.outcome import Accepted
@@ -95,6 +95,15 @@ def edges_after_rare_failures():
         yield from (taken(at.solo, random_move(at, rows[name])) for name in names)
 
 
+def edges_of_an_undone_provisioning():
+    """Yield the edges that remove an asset before its creation is confirmed. Walks rarely get there."""
+    at = beginning(0, 1, "always_open")
+    drive(at.solo, lambda r: any(each.state == "REQUESTED" for each in r.environment.assets.values()), seats=1)
+    removal = {"asset": min(at.r.environment.assets), "effect": "removal"}
+    yield taken(at.solo, Move("ENVIRONMENT_EFFECT_REVERT_REQUESTED", removal))
+    yield taken(at.solo, Move("ENVIRONMENT_EFFECT_REVERTED", removal | {"receipt": at.solo.named("receipt")}))
+
+
 def edges_of_a_council_on_the_board() -> set[Edge]:
     """Return the edges of a cycle on the board, with replacements in WORK and REVIEW. Walks never choose the board,
     since their way to the next window needs plans with tasks of their own."""
@@ -163,7 +172,7 @@ def test_every_phase_and_transition_of_the_chart_is_reachable() -> None:
     edges that begin there, the least tried ones first."""
     rows = the_chart().project.transitions
     missed, tries = {(row.name, phase) for row in rows.values() for phase in row.sources}, Counter[Edge]()
-    missed -= {*edges_of_a_council_on_the_board(), *edges_after_rare_failures()}
+    missed -= {*edges_of_a_council_on_the_board(), *edges_after_rare_failures(), *edges_of_an_undone_provisioning()}
     for name in ("EXECUTION_TASK_COMPLETED", "EXECUTION_TASK_COMPLETED_LATE", "EXECUTION_TASK_RELEASED"):
         missed.difference_update(towards(review_with_a_claimed_task(), rows[name]))
     for seed, seats, source in WALKS:
