@@ -114,7 +114,7 @@ def test_the_reset_time_may_be_on_the_next_line():
         ("try again at Oct 27th, 2026 3:05 AM.", "2026-10-27T03:05+01:00"),
         ("resets 12am", "2026-10-22T00:00+02:00"),
         ("resets 12pm (America/Los_Angeles)", "2026-10-21T12:00-07:00"),
-        ("resets 3pm (Asia/Calcutta)", "2026-10-22T15:00+05:30"),
+        ("resets 3pm (Asia/Kolkata)", "2026-10-22T15:00+05:30"),
         ("resets 3pm (No/Where)", "2026-10-21T15:00+02:00"),
         ("Your limit will reset at 5pm PST", "2026-10-21T17:00-08:00"),
         ("resets 9pm (UTC+5:30)", "2026-10-21T21:00+05:30"),

@@ -206,7 +206,10 @@ def test_a_worker_gets_its_goal_its_files_and_the_summaries_of_its_dependencies(
         dropped=replace(merged("not needed"), state="DROPPED"),
         issue=merged("from a stranger", outside=True),
     )
-    assert "do only yours.\n> A TOML reader\n" in told and "you may change others: parser.py, tests/" in told
+    assert (
+        "leave any rest to other tasks.\n> A TOML reader\n" in told
+        and "you may change others: parser.py, tests/" in told
+    )
     assert told.index("lexer:\n> Its title\n> Call lex()") < told.index("tokens:\n> Its title\n> See tokens.py")
     assert "not needed" not in told and "from a stranger" not in told and parse_agent_signal(told) is None
 
