@@ -16,7 +16,7 @@ import msgspec
 from cluster.agents.actions.base import SECRET_REDACTED_NOTICE, require_step_accepted
 from cluster.agents.actions.goals import accept_plan_unseen, add_goal_if_missing
 from cluster.agents.councils import briefs as reading
-from cluster.agents.councils.policy.briefs import find_brief_from_file, has_same_words
+from cluster.agents.councils.policy.briefs import find_brief_from_file, has_same_words, has_text_of
 from cluster.agents.git.command import GitError
 from cluster.agents.local.files import get_synced_brief_path
 from cluster.agents.local.plan_checkout import GitPlanFiles, PlanSnapshot
@@ -32,7 +32,7 @@ from swoosh.briefs import has_brief_ended
 from swoosh.client import Board, ClientError
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
-from swoosh.state import BoardTask, TaskState
+from swoosh.state import TaskState
 from swoosh.text import decode_text_file, describe_read_error
 
 POLL_SECONDS, QUIET_SECONDS, RETRY_SECONDS = 1.0, 10.0, 15.0
@@ -160,7 +160,7 @@ class BriefSync:
                 say(f"The brief in {self.name} has changed. Its tasks that have not begun wait for a new plan.")
         elif isinstance(goal := reading.parse_design_brief(text, self.name, auto_accept=self.auto_accept), NewGoal):
             say(reading.describe_reading(text, self.name))
-            if current and _has_text_of(seen.tasks[current], goal):
+            if current and has_text_of(seen.tasks[current], goal):
                 goal = replace(goal, name=current)
             elif current and self._before and goal.id in seen.tasks:  # the user has gone back to an earlier text
                 goal = replace(goal, name=f"{goal.id}-{len(seen.tasks)}")
@@ -172,7 +172,7 @@ class BriefSync:
 
     async def _revise(self, board: Board, seen: BoardSnapshot, name: str, goal: NewGoal) -> bool:
         """Make ``goal`` the next revision of the brief ``name``, and return whether it differs from the last."""
-        if is_new := not _has_text_of(seen.tasks[name], goal):
+        if is_new := not has_text_of(seen.tasks[name], goal):
             require_step_accepted(await board.revise_brief(name, goal.title, goal.text, auto_accept=goal.auto_accept))
         return is_new
 
@@ -192,10 +192,6 @@ class BriefSync:
             outcome = await board.add_brief(goal.id, goal.title, goal.text, file=self.name, checklist=True)
             if not is_refused_by_old_statechart(outcome):
                 require_step_accepted(outcome)
-
-
-def _has_text_of(task: BoardTask, goal: NewGoal) -> bool:
-    return has_same_words(f"{task.title}\n{task.text}", f"{goal.title}\n{goal.text}")
 
 
 def _read_text(snapshot: PlanSnapshot) -> str:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
+from cluster.agents.policy.plans.goals import NewGoal
+from swoosh.briefs import get_newest_text
 from swoosh.state import BoardTask
 
 _TICK_PATTERN = re.compile(r"(?m)^([> \t]*(?:[-+*]|\d+[.)])[ \t]+)\[[xX]\]")
@@ -19,3 +21,8 @@ def find_brief_from_file(file: str, tasks: Mapping[str, BoardTask]) -> str | Non
 def has_same_words(before: str, now: str) -> bool:
     """Return whether two texts of a brief differ only in ticked checkboxes and white space, which is no revision."""
     return _TICK_PATTERN.sub(r"\1[ ]", before).split() == _TICK_PATTERN.sub(r"\1[ ]", now).split()
+
+
+def has_text_of(task: BoardTask, goal: NewGoal) -> bool:
+    """Return whether the newest revision of the brief ``task`` has the same words as ``goal``."""
+    return has_same_words(get_newest_text(task), f"{goal.title}\n{goal.text}")

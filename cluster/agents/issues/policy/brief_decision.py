@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from enum import Enum, auto
 from graphlib import TopologicalSorter
 
-from cluster.agents.councils.policy.briefs import has_same_words
+from cluster.agents.councils.policy.briefs import has_text_of
 from cluster.agents.forges.policy.handled_events import build_undated_event_entry
 from cluster.agents.issues.policy.decision import ISSUE_GONE_REASON, SteerTask
 from cluster.agents.issues.policy.issue_tasks import CLOSED, REOPENED
@@ -69,7 +69,7 @@ def _has_text(goal: BoardTask, text: str) -> bool:
         written = NewGoal.from_text(text)
     except ValueError:
         return False
-    return has_same_words(briefs.get_newest_text(goal), f"{written.title}\n{written.text}")
+    return has_text_of(goal, written)
 
 
 def decide_close_and_reopen_steps(
