@@ -16,13 +16,13 @@ import ssl
 import time
 import uuid
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from io import BytesIO
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 from urllib.parse import urlsplit
 
 from swoosh.client import pins
-from swoosh.client.dns import add_lookup_problem, build_dns_resolver, describe_lookup_error
+from swoosh.client.dns import add_lookup_problem, build_dns_resolver, describe_lookup_error, resolve_host
 from swoosh.old_names import restore_old_names
 
 if TYPE_CHECKING:
@@ -210,6 +210,21 @@ def _build_connector() -> aiohttp.TCPConnector:
     return aiohttp.TCPConnector(resolver=build_dns_resolver())
 
 
+async def _resolve_server(server: str, timeout: float) -> float:
+    """Look up the name in the URL ``server``, and return what is left of ``timeout``. Raise ``RequestNotSent``.
+
+    If a request timed out during aiohttp's own lookup, aiohttp would not say that nothing was sent.
+    """
+    deadline = time.monotonic() + timeout
+    with suppress(ValueError):  # the request reports an invalid URL
+        if host := urlsplit(server).hostname:
+            try:
+                await resolve_host(host, timeout)
+            except OSError as error:
+                raise RequestNotSent(f"{server}: {describe_lookup_error(host, error)}") from error
+    return max(deadline - time.monotonic(), min(timeout, 0.01))  # to aiohttp, 0 means no limit
+
+
 def _strip_pin_and_select_tls_setting(
     url: str, usual: ssl.SSLContext | bool = True
 ) -> tuple[str, ssl.SSLContext | bool]:
@@ -234,12 +249,16 @@ class HttpTransport:
         self._process = os.getpid()
         self._session: aiohttp.ClientSession | None = None
         self._sessions: AsyncGenerator[aiohttp.ClientSession] | None = None
+        self._resolved_servers: set[str] = set()
 
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
     ) -> HttpReply:
         import aiohttp
 
+        if (server := format_server_address(url)) not in self._resolved_servers:
+            timeout = await _resolve_server(server, timeout)
+            self._resolved_servers.add(server)
         limits = aiohttp.ClientTimeout(total=timeout, sock_connect=min(timeout, CONNECT_TIMEOUT_SECONDS))
         url, tls = _strip_pin_and_select_tls_setting(url, self._tls)
         with translate_aiohttp_errors(url):

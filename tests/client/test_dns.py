@@ -12,7 +12,7 @@ from cluster.cli.inspect import fetch_health_of_endpoints
 from cluster.http.connections import serve_app_on_port
 from cluster.network.outbound import OutboundCall, OutboundHttpTransport
 from swoosh.client import dns
-from swoosh.client.transport import HttpTransport, RequestNotSent, ResponseLost
+from swoosh.client.transport import HttpTransport, RequestNotSent
 from tests.helpers.name_server import NO_SUCH_NAME, serve_names
 
 
@@ -94,5 +94,5 @@ async def test_errors_name_dns():
         with pytest.raises(RequestNotSent, match=r"the DNS lookup of wrong.test failed \(no such name\)"):
             await ask_as_sdk("http://wrong.test")
         names.answering.clear()
-        with pytest.raises(ResponseLost, match=r"DNS has not answered for slow\.test"):
+        with pytest.raises(RequestNotSent, match=r"DNS lookup of slow\.test failed \(no name server has answered"):
             await ask_as_sdk("http://slow.test", 0.5)
