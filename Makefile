@@ -239,6 +239,13 @@ TIMES ?= 10
 failover: $(STAMP) ## Measure what callers behind HAProxy notice of a failover (FAULT=kill or restart, TIMES=)
 	@$(BIN)/python -m chaos failover --fault $(FAULT) --times $(TIMES)
 
+# The option $(2) with the value of the variable $(1), if that is set on the command line.
+given = $(if $(filter command,$(origin $(1))),$(2) $($(1)))
+
+.PHONY: network-faults
+network-faults: $(STAMP) ## Measure what callers notice of silent nodes, links and name servers; needs root and HAProxy (FAULT= TIMES= SECONDS=, OPTIONS=--help)
+	@$(BIN)/python -m chaos network-faults $(call given,FAULT,--fault) $(call given,TIMES,--times) $(call given,SECONDS,--seconds) $(OPTIONS)
+
 .PHONY: member-changes
 member-changes: $(STAMP) ## Go from one to three to five to three real nodes behind HAProxy, and measure how long writes pause
 	@$(BIN)/python -m chaos members

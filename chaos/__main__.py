@@ -42,6 +42,8 @@ from chaos.live import beats, failover, faults, fuzz, growth, rehearsal
 from chaos.live.disk import RUN_PREFIX
 from chaos.live.plans import load, names
 from chaos.live.run import RUN, conduct, judged_again
+from chaos.network_faults import scenario as network_faults
+from chaos.network_faults.faults import FAULTS as NETWORK_FAULTS
 from chaos.output import append, tell
 from chaos.power import scenario as power
 from chaos.power.disk import KINDS
@@ -214,6 +216,16 @@ def _parser() -> argparse.ArgumentParser:
     option = add("failover", lambda o, d: failover.conduct(o.fault, o.times, d), "what do callers notice?")
     option("--fault", choices=failover.FAULTS, default="kill")
     option("--times", type=at_least_one, default=10)
+    option = add(
+        "network-faults",
+        lambda o, d: network_faults.conduct(o.fault, network_faults.Settings(o.times, o.seconds, o.direct), d),
+        "what do callers notice of silent nodes, links and name servers?",
+    )
+    option("--fault", choices=NETWORK_FAULTS, nargs="+", default=[], help="default: all")
+    option("--times", type=at_least_one, default=3)
+    option("--seconds", type=positive, default=4.0, help="how long a fault lasts at least")
+    option("--direct", action="store_true", help="give the callers the three nodes instead of HAProxy")
+    option("--keep", action="store_true", help="keep the directory with logs and stores")
     option = add(
         "growth", lambda o, d: growth.conduct(o.nodes, o.transitions, o.generated, d), "what does a long history cost?"
     )

@@ -3,10 +3,9 @@
 `Namespaces` gives every node a network of its own: a namespace, a virtual cable and a bridge, with the kernel's own
 routes and queues. It needs root. `LinkProxies` works without root, with one loopback TCP proxy per directed link.
 
-Only links between nodes are changed, not those of callers: an isolated node can still be asked, and must give correct
-answers.
+`cut_link` does not change the links of callers: an isolated node can still be asked, and must give correct answers.
 
-Links are cut with routes, since nftables, netem and the device mapper are missing on many machines.
+Links are cut with routes and neighbour entries, since nftables and netem are missing on many machines.
 """
 
 from __future__ import annotations
@@ -15,7 +14,8 @@ import json
 import os
 import signal
 import subprocess
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from cluster.chaos.live_cluster import LiveCluster
@@ -24,6 +24,9 @@ from cluster.chaos.proxies import LinkProxies, read_node_addresses, replace_addr
 
 PREFIX = "swx"
 DAY = 24 * 3600
+OUTSIDE = "outside"
+"""Stands for the machine of every program that is not a node."""
+UNUSED_ETHERNET_ADDRESS = "02:00:00:00:00:01"
 
 
 def rewritten(directory: Path, addresses: dict[str, str]) -> None:
@@ -43,8 +46,9 @@ class Namespaces:
         if os.geteuid():
             raise UnsupportedOnMachine("network namespaces need root")
         sweep()
-        self._subnet = _free_subnet()
-        self.host = f"{self._subnet}.254"
+        subnet = _free_subnet()
+        self._free_addresses = (f"{subnet}.{number}" for number in range(1, 254))
+        self.host = f"{subnet}.254"
         self.bridge = f"{PREFIX}{os.getpid()}"
         """The network device that leads to everything except the nodes."""
         self.hosts: dict[str, str] = {}
@@ -59,25 +63,69 @@ class Namespaces:
     def attach(self, cluster: LiveCluster) -> LiveCluster:
         """Put the nodes on this network, while none is running. Returns the cluster with its new addresses."""
         addresses: dict[str, str] = {}
-        for number, (node, spelled) in enumerate(read_node_addresses(cluster.directory).items(), start=1):
-            host = self.hosts[node] = f"{self._subnet}.{number}"
-            self._plug_in(self._space(node), number, host)
-            addresses |= {address: f"{host}:{address.rpartition(':')[2]}" for address in spelled}
+        commands: dict[str, list[str]] = {}
+        for node, spelled in read_node_addresses(cluster.directory).items():
+            commands[node] = self.add_machine(node)
+            addresses |= {address: f"{self.hosts[node]}:{address.rpartition(':')[2]}" for address in spelled}
         rewritten(cluster.directory, addresses)
         moved = LiveCluster(cluster.directory)
-        for number, node in enumerate(moved.nodes):
-            # Not `ip netns exec`: it copies the mounts too, and a copy keeps a disk without power alive.
-            moved.commands[node] = ["nsenter", f"--net=/run/netns/{self._space(node)}", "--", *_up_for(number * DAY)]
+        moved.commands |= commands
         return moved
 
-    def _plug_in(self, space: str, number: int, host: str) -> None:
-        cable = f"{PREFIX}{os.getpid()}-{number}"
+    def add_machine(self, node: str) -> list[str]:
+        """Create a namespace with a new address. Return the prefix of the commands that run in it."""
+        host = self.hosts[node] = next(self._free_addresses)
+        space, cable = self._space(node), self._cable(node)
         _ip("netns", "add", space)
         _ip("link", "add", cable, "type", "veth", "peer", "name", "eth0", "netns", space)
         _ip("link", "set", cable, "master", self.bridge, "up")
         _ip("-n", space, "addr", "add", f"{host}/24", "dev", "eth0")
         _ip("-n", space, "link", "set", "eth0", "up")
         _ip("-n", space, "link", "set", "lo", "up")
+        # Not `ip netns exec`: it copies the mounts too, and a copy keeps a disk without power alive.
+        return ["nsenter", f"--net=/run/netns/{space}", "--", *_up_for((len(self.hosts) - 1) * DAY)]
+
+    def add_outside_address(self) -> str:
+        """Return a further address like ``host``."""
+        address = next(self._free_addresses)
+        _ip("addr", "add", f"{address}/24", "dev", self.bridge)
+        return address
+
+    def change_address(self, node: str) -> None:
+        """Give a node a new address. Nothing answers at the old one any more."""
+        self.hosts[node] = next(self._free_addresses)
+        _ip("-n", self._space(node), "-4", "addr", "flush", "dev", "eth0")
+        _ip("-n", self._space(node), "addr", "add", f"{self.hosts[node]}/24", "dev", "eth0")
+
+    @contextmanager
+    def drop_packets(self, node: str, *others: str) -> Iterator[None]:
+        """Lose all packets between a node and the ``others``, which may include `OUTSIDE`.
+
+        Unlike with `cut_link`, a sender gets no error: its packets leave, for an Ethernet address that nobody has.
+        """
+        directions = [pair for other in others for pair in ((node, other), (other, node))]
+        for source, target in directions:
+            self._change_neighbour(source, "replace", target, "lladdr", UNUSED_ETHERNET_ADDRESS, "nud", "permanent")
+        try:
+            yield
+        finally:
+            for source, target in directions:
+                with suppress(subprocess.CalledProcessError):  # an overlapping fault has restored it
+                    self._change_neighbour(source, "del", target)
+
+    def _change_neighbour(self, source: str, action: str, target: str, *settings: str) -> None:
+        space, device = ([], self.bridge) if source == OUTSIDE else (["-n", self._space(source)], "eth0")
+        _ip(*space, "neigh", action, self.host if target == OUTSIDE else self.hosts[target], "dev", device, *settings)
+
+    @contextmanager
+    def throttle_link_to(self, node: str, rate_kbit: int) -> Iterator[Callable[[], int]]:
+        """Slow down all that a node receives. Yield a function that counts the bytes which have passed since."""
+        queue = ("dev", self._cable(node), "root")
+        _run("tc", "qdisc", "add", *queue, "tbf", "rate", f"{rate_kbit}kbit", "burst", "4kb", "latency", "200ms")
+        try:
+            yield lambda: int(json.loads(_run("tc", "-s", "-j", "qdisc", "show", *queue))[0]["bytes"])
+        finally:
+            _run("tc", "qdisc", "del", *queue)
 
     async def open(self) -> None:
         """Start to carry traffic."""
@@ -107,6 +155,9 @@ class Namespaces:
                 _ip("netns", "del", self._space(node))
         with suppress(subprocess.CalledProcessError):
             _ip("link", "del", self.bridge)
+
+    def _cable(self, node: str) -> str:
+        return f"{PREFIX}{os.getpid()}-{list(self.hosts).index(node) + 1}"
 
     def _space(self, node: str) -> str:
         return f"{PREFIX}-{os.getpid()}-{node}"
@@ -154,4 +205,4 @@ def _run(*command: str) -> str:
 
 
 Network = Namespaces | LinkProxies
-"""Both can do the same; `Namespaces` says what."""
+"""Both can cut links and throttle nodes; `Namespaces` says how."""

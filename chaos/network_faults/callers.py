@@ -1,0 +1,84 @@
+"""Keeps six callers of the SDK busy, each with its own project, and records every call with its retries as one."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Sequence
+from itertools import count
+from typing import NamedTuple
+
+from cluster.chaos.checker.history import Attempt, Read
+from cluster.chaos.checker.recording import HistoryJournal
+from cluster.chaos.traffic import extract_history_fields
+from swoosh.client import Accepted, Client, ClientError, Key, Policy
+from swoosh.proposal import inputs_hash
+
+PROJECTS = [f"caller-{number}" for number in range(6)]
+WRITES_PER_READ = 8
+
+
+class Call(NamedTuple):
+    """Holds the monotonic times of a call."""
+
+    start: float
+    end: float
+
+
+class BusyCallers:
+    """Writes and reads. With several ``endpoints``, the callers begin at different ones."""
+
+    def __init__(self, endpoints: Sequence[str], key: Key, policy: Policy) -> None:
+        self._endpoints, self._key, self._policy = endpoints, key, policy
+        self.journal = HistoryJournal()
+        self.calls: list[Call] = []
+        self.failures: list[str] = []
+        self.pause_seconds = 0.0
+        """Each caller waits this long between two calls."""
+        self._last_accepted = dict.fromkeys(PROJECTS, 0.0)
+
+    def have_all_written_since(self, moment: float) -> bool:
+        """Return whether each caller has begun a write after ``moment`` that was accepted."""
+        return min(self._last_accepted.values()) > moment
+
+    async def run(self, until: asyncio.Event) -> None:
+        """Call until the event is set."""
+        await asyncio.gather(*(self._run_caller(number, until) for number in range(len(PROJECTS))))
+
+    async def _run_caller(self, number: int, until: asyncio.Event) -> None:
+        project, first = PROJECTS[number], number % len(self._endpoints)
+        endpoints = [*self._endpoints[first:], *self._endpoints[:first]]
+        async with Client(endpoints, key=self._key, policy=self._policy) as client:
+            await self._write(client, project, "create", "PROJECT_CREATED", {"brief": "network faults"})
+            await client.ready(project)
+            for step in count():
+                transition = "CONTROL_RESUMED" if step % 2 else "CONTROL_PAUSED"
+                await self._write(client, project, str(step), transition, {"reason": "network faults"})
+                if step % WRITES_PER_READ == 0:
+                    await self._read(client, project)
+                if until.is_set():
+                    return
+                await asyncio.sleep(self.pause_seconds)
+
+    async def _write(self, client: Client, project: str, step: str, transition: str, inputs: dict[str, str]) -> None:
+        key, start = f"{project}:{step}", time.monotonic()
+        outcome = await client.propose(transition, inputs=inputs, project=project, idem_key=key)
+        self.calls.append(call := Call(start, time.monotonic()))
+        proposal = (project, key, transition, inputs_hash(inputs))
+        self.journal.record_event(Attempt(*proposal, "any", *call, **extract_history_fields(outcome), session=project))
+        if isinstance(outcome, Accepted):
+            self._last_accepted[project] = start
+        else:
+            self.failures.append(f"{transition} in {project}: {outcome}")
+
+    async def _read(self, client: Client, project: str) -> None:
+        start = time.monotonic()
+        try:
+            if state := await client.state(project):
+                read = Read(project, state.node, start, time.monotonic(), state.state_hash, session=project)
+                self.journal.record_event(read)
+            else:
+                self.failures.append(f"a read did not find {project}")
+        except ClientError as error:
+            self.failures.append(f"a read of {project}: {error}")
+        self.calls.append(Call(start, time.monotonic()))

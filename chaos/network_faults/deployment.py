@@ -1,0 +1,105 @@
+"""Deploys three nodes by name, each in its own network namespace, with the shipped HAProxy and two name servers.
+
+It works only within `run_isolated`. Callers, HAProxy and the name servers share the machine that is called `OUTSIDE`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, closing, contextmanager
+from pathlib import Path
+
+from chaos.live.network import OUTSIDE, Namespaces
+from chaos.live.outside import Haproxy
+from chaos.network_faults.isolation import RESOLVER_FILE
+from chaos.network_faults.name_server import NameServer
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.programs import LOOPBACK, run_swoosh_checked
+
+NAMES = {f"node-{number}": f"node-{number}.swoosh.test" for number in (1, 2, 3)}
+PORT = 8101
+NODE_URLS = {node: f"http://{name}:{PORT}" for node, name in NAMES.items()}
+BALANCER_NAME = "swoosh.test"
+
+
+def create_cluster(directory: Path, *options: str) -> LiveCluster:
+    """Create a cluster whose nodes have the `NAMES`. ``options`` are for ``swoosh init``."""
+    addresses = (f"--at={name}:{PORT}" for name in NAMES.values())
+    run_swoosh_checked("init", directory, "--windows", "always_open", *addresses, *options)
+    return LiveCluster(directory)
+
+
+class Deployment:
+    """Holds the parts that can be broken. ``cluster`` observes the nodes by address, whatever DNS says."""
+
+    def __init__(self, directory: Path, *options: str) -> None:
+        self.directory, self.network = directory, Namespaces()
+        self.records = {BALANCER_NAME: LOOPBACK}
+        addresses = [self.network.host, self.network.add_outside_address()]
+        self.name_servers = [NameServer(address, self.records) for address in addresses]
+        RESOLVER_FILE.write_text("".join(f"nameserver {address}\n" for address in addresses))
+        self.cluster = create_cluster(directory / "cluster", *options)
+        for node in NAMES:
+            self.cluster.commands[node] = self.network.add_machine(node)
+            self.publish_address(node)
+        self.balancer = Haproxy.of_nodes(directory, list(NODE_URLS.values()))
+        self.balancer_url = self.balancer.url.replace(LOOPBACK, BALANCER_NAME)
+
+    def publish_address(self, node: str) -> None:
+        """Let a node's name lead to its current address."""
+        self.records[NAMES[node]] = address = self.network.hosts[node]
+        self.cluster.nodes[node] = f"http://{address}:{PORT}"
+
+    async def list_nodes_leader_first(self) -> list[str]:
+        """Wait until all nodes are ready, and list them."""
+        leader = await self.cluster.wait_until_ready()
+        return sorted(NAMES, key=lambda node: node != leader)
+
+    @contextmanager
+    def cut_off(self, node: str) -> Iterator[None]:
+        """Drop the packets between a node and its peers."""
+        with self.network.drop_packets(node, *(NAMES.keys() - {node})):
+            yield
+
+    @contextmanager
+    def silence(self, node: str) -> Iterator[None]:
+        """Drop all packets of a node, as if its machine had died."""
+        with self.network.drop_packets(node, OUTSIDE, *(NAMES.keys() - {node})):
+            yield
+
+    @contextmanager
+    def cut_off_from_callers(self, node: str) -> Iterator[None]:
+        """Drop a node's packets, except those of its peers."""
+        with self.network.drop_packets(node, OUTSIDE):
+            yield
+
+    @contextmanager
+    def freeze(self, node: str) -> Iterator[None]:
+        """Stop a node's process. Its machine still accepts connections and data."""
+        self.cluster.pause_node(node)
+        try:
+            yield
+        finally:
+            self.cluster.resume_node(node)
+
+    @contextmanager
+    def silence_name_servers(self, count: int = 2) -> Iterator[None]:
+        """Let the first ``count`` name servers ignore all queries."""
+        for server in self.name_servers[:count]:
+            server.is_silent = True
+        try:
+            yield
+        finally:
+            for server in self.name_servers:
+                server.is_silent = False
+
+
+@asynccontextmanager
+async def deploy(directory: Path, *options: str) -> AsyncIterator[Deployment]:
+    """Start everything, and wait until the nodes are ready. ``options`` are for ``swoosh init``."""
+    deployment = Deployment(directory, *options)
+    with closing(deployment.cluster), closing(deployment.balancer):
+        deployment.cluster.start()
+        await deployment.cluster.wait_until_ready()
+        deployment.balancer.start()
+        yield deployment
