@@ -7,6 +7,7 @@ decoded message.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
@@ -19,7 +20,7 @@ from cluster.network.peer_calls import PeerCall
 from cluster.network.peer_port import identify_peer
 from cluster.node import forwarder
 from cluster.node.catch_up import FETCH_ENTRIES_CALL, FetchedEntries
-from cluster.node.forwarder import ForwardedItems, TallyRequest
+from cluster.node.forwarder import DeferredForLoad, ForwardedItems, ForwardedResult, TallyRequest
 from cluster.node.greetings import GREETING_CALL, NodeStatusGreeting
 from cluster.node.node import Node
 from cluster.node.peer_checks import PEER_CHECK_CALL, PeerCheckRequest, PeerCheckResponse
@@ -28,9 +29,9 @@ from cluster.providers.hmmm_votes import TallyResult
 from cluster.raft import install
 from cluster.raft.install import SnapshotChunkRequest
 from cluster.storage.snapshot_install import SnapshotOffer
-from swoosh.entry import unpack_items
+from swoosh.entry import Item, unpack_items
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError, Malformed
-from swoosh.outcome import Answer, Code
+from swoosh.outcome import Code
 from swoosh.snapshot import SnapshotManifest
 
 LAST_LOG_INDEX_CALL = PeerCall[str, int]("/peer/log", None, Decoder(int))
@@ -42,18 +43,22 @@ LAST_LOG_INDEX_CALL = PeerCall[str, int]("/peer/log", None, Decoder(int))
 
 async def handle_forwarded_proposals(
     request: web.Request, peer: str, groups: list[ForwardedItems]
-) -> list[list[Answer]]:
+) -> list[ForwardedResult]:
     """Evaluate the proposals that another member has forwarded. A node that is not the leader refuses them."""
     node = request.app[NODE_APP_KEY]
     try:
         asked = [(unpack_items(packed), left_ms, dry_run) for left_ms, dry_run, packed in groups]
     except (*DECODE_OR_DEPTH_ERRORS, CorruptDataError) as error:
         raise Malformed(f"message of {peer}: {error}") from None
-    judge = partial(node.submitter.recheck_and_submit_forwarded, in_turn="in_turn" in request.query)
-    now = node.clock.monotonic()
-    return await asyncio.gather(
-        *(judge(items, now + left_ms / 1000, dry_run=dry_run) for items, left_ms, dry_run in asked)
-    )
+    now, in_turn, may_defer = node.clock.monotonic(), "in_turn" in request.query, "may_defer" in request.query
+
+    async def submit_or_defer(items: Sequence[Item], left_ms: int, dry_run: bool) -> ForwardedResult:
+        if may_defer and (project := node.projects.start_loading_for_proposals(items)) is not None:
+            return DeferredForLoad(project)
+        deadline = now + left_ms / 1000
+        return await node.submitter.recheck_and_submit_forwarded(items, deadline, dry_run=dry_run, in_turn=in_turn)
+
+    return await asyncio.gather(*(submit_or_defer(*call) for call in asked))
 
 
 async def handle_vote_tally_request(request: web.Request, peer: str, ballot: TallyRequest) -> TallyResult:

@@ -4,6 +4,10 @@ The follower combines waiting calls into one message. The leader accepts such me
 and never forwards them again. A message contains the parsed items with the results of the follower's admission checks,
 but not the caller's headers.
 
+A message is answered as a whole, so calls that may wait long at the leader have messages of their own: those of busy
+callers, those that wait for their turn, and those whose project the leader must first load from its store. Only the
+leader knows the last kind. It returns them unevaluated, and the follower sends them again, apart for each project.
+
 An answer of *not admitted* is a promise that nothing was sent. Until the connection asks for a message's body, no part
 of the message has left this node, and the call of a caller that gives up is removed from it. Once the body has been
 sent, a missing answer means "unknown", not "refused".
@@ -13,16 +17,18 @@ from __future__ import annotations
 
 import asyncio
 import heapq
+from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from itertools import count
+from itertools import count, islice
 
+from msgspec import Struct
 from msgspec.msgpack import Decoder
 
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import PeerCall, PeerConnections
-from cluster.proposals.ranks import RoundRobinRanker, extract_item_signer
+from cluster.proposals.ranks import RoundRobinRanker, extract_item_project, extract_item_signer
 from cluster.proposals.wait_estimate import QueueWaitEstimator
 from cluster.providers.hmmm_votes import TallyResult
 from cluster.runtime.clock import Clock, TimerHandle, run_with_timeout, wait_for_future_or_deadline
@@ -44,8 +50,14 @@ The estimate allows for the leader serving its own callers and other nodes as we
 """
 BUSY_MESSAGES, BUSY_ITEMS_MAX = 3, 32
 """The limits for the messages in flight for busy callers, and for the items in each. A caller is busy if it sends a
-large batch, or another call before the last is answered. A message is answered as a whole, so light callers have
-messages of their own."""
+large batch, or another call before the last is answered."""
+BUSY_PROJECT_CALLERS_MIN = 16
+"""While this many callers wait for one project, those that send it one call after another are busy too."""
+LOADING_PROJECTS_MAX = 8
+"""Deferred calls wait at the leader for at most this many projects, which is more than it loads at a time.
+
+Each project occupies a connection.
+"""
 TURN_CALLS_IN_FLIGHT_MAX = 96
 """At most this many forwarded calls with `Prefer: turn` may wait at the leader, because each occupies a connection.
 
@@ -76,16 +88,27 @@ ForwardedItems = tuple[int, bool, bytes]
 and its packed items.
 """
 
+
+class DeferredForLoad(Struct, frozen=True):
+    """Says that the leader has not admitted a call, because it must first load ``project``."""
+
+    project: str
+
+
+ForwardedResult = list[Answer] | DeferredForLoad
+
 TallyRequest = tuple[str, SubmittedVote | None, int]
 """Asks the leader for the votes on a council.
 
 It holds the project, an optional new vote, and the milliseconds until the deadline.
 """
 
-SubmitPeerCall = PeerCall[list[ForwardedItems], list[list[Answer]]]
+SubmitPeerCall = PeerCall[list[ForwardedItems], list[ForwardedResult]]
 SUBMIT_CALL = SubmitPeerCall(
-    "/peer/submit", Decoder(list[ForwardedItems]), Decoder(list[list[Answer]]), MESSAGE_BYTES_MAX
+    "/peer/submit", Decoder(list[ForwardedItems]), Decoder(list[ForwardedResult]), MESSAGE_BYTES_MAX
 )
+SUBMIT_OR_DEFER_CALL = replace(SUBMIT_CALL, path=f"{SUBMIT_CALL.path}?may_defer")
+"""Only this peer call may be answered with `DeferredForLoad`. A leader up to 0.9.0 treats it as `SUBMIT_CALL`."""
 SUBMIT_IN_TURN_CALL = replace(SUBMIT_CALL, path=f"{SUBMIT_CALL.path}?in_turn")
 """This peer call forwards one proposal with `Prefer: turn`, whose answer the leader may delay (proposals/turns.py).
 
@@ -100,11 +123,12 @@ TALLY_VOTES_CALL = PeerCall[TallyRequest, TallyResult](
 class ForwardedCall:
     """Holds the items that one caller wants forwarded to the leader, and the future for their answers.
 
-    `sent` is set once the items may have left this node.
+    `sent` is set while the leader may have the items.
     """
 
     items: Sequence[Item]
     caller: str
+    project: str
     deadline: float
     dry_run: bool
     answers: asyncio.Future[list[Answer]]
@@ -143,6 +167,7 @@ class ForwardedCallQueue:
     ``serve`` is called with the rank of each call that leaves the queue.
     """
 
+    peer_call: SubmitPeerCall
     messages_max: int
     items_max: int
     serve: Callable[[int], None] = lambda rank: None
@@ -213,6 +238,7 @@ class LeaderForwarder:
         call = ForwardedCall(
             items,
             extract_item_signer(items[0]),
+            extract_item_project(items[0]),
             deadline,
             dry_run,
             answers,
@@ -231,7 +257,7 @@ class LeaderForwarder:
         finally:
             timer.cancel()
             call.answers.cancel()  # removes a caller that left from messages not yet sent
-            channel.on_call_finished(call)
+            channel.stop_counting_call(call)
 
     def find_overload_refusal(self, leader: str, caller: str) -> Unavailable | None:
         """Return a refusal if too many calls already wait for ``leader`` to accept another call from ``caller``.
@@ -278,30 +304,47 @@ class LeaderChannel:
         self._peers = peers
         self._clock = clock
         self._ranks, self._numbers = RoundRobinRanker(), count()
-        self._light = ForwardedCallQueue(MESSAGES_IN_FLIGHT_MAX, MESSAGE_ITEMS_MAX)
-        self._busy = ForwardedCallQueue(BUSY_MESSAGES, BUSY_ITEMS_MAX, self._ranks.record_served_rank)
+        self._light = ForwardedCallQueue(SUBMIT_OR_DEFER_CALL, MESSAGES_IN_FLIGHT_MAX, MESSAGE_ITEMS_MAX)
+        self._busy = ForwardedCallQueue(
+            SUBMIT_OR_DEFER_CALL, BUSY_MESSAGES, BUSY_ITEMS_MAX, self._ranks.record_served_rank
+        )
         """Only these calls advance the round. Otherwise one fast caller would make a flood of many keys look light."""
-        self._turns = ForwardedCallQueue(TURN_CALLS_IN_FLIGHT_MAX, 1)
+        self._turns = ForwardedCallQueue(SUBMIT_IN_TURN_CALL, TURN_CALLS_IN_FLIGHT_MAX, 1)
+        self._deferred: dict[str, ForwardedCallQueue] = {}
+        """Holds a queue for each project that the leader is loading, the oldest first."""
         self._is_flush_scheduled = False
         self._fill_timer: TimerHandle | None = None
         self._wait_estimate = QueueWaitEstimator(clock, EXPECTED_SECONDS_PER_CALL)
-        self._unanswered = 0
-        """This leaves out calls with `Prefer: turn`, because their wait depends on their project and not on the
-        load."""
+        self._unanswered: set[ForwardedCall] = set()
+        """This leaves out calls that are deferred or wait for their turn, since their wait depends on their project."""
+        self._callers_by_project: defaultdict[str, Counter[str]] = defaultdict(Counter)
 
     def find_overload_refusal(self, caller: str) -> Unavailable | None:
         """Return a refusal if another call of this caller would wait too long, and otherwise None."""
         return self._wait_estimate.find_overload_refusal(self._estimate_calls_ahead(caller))
 
     def _estimate_calls_ahead(self, caller: str) -> int:
-        return min(self._unanswered, self._ranks.estimate_items_ahead(caller))
+        return min(len(self._unanswered), self._ranks.estimate_items_ahead(caller))
 
-    def on_call_finished(self, call: ForwardedCall) -> None:
-        """Stop counting a call that has been answered, or whose caller has gone."""
-        if not call.in_turn:
-            self._unanswered -= 1
-            self._ranks.remove_waiting_item(call.caller)
-            self._wait_estimate.record_wait(call.since, call.ahead)
+    def _count_call(self, call: ForwardedCall) -> None:
+        call.since, call.ahead = self._clock.monotonic(), self._estimate_calls_ahead(call.caller)
+        self._unanswered.add(call)
+        self._ranks.add_waiting_item(call.caller)
+        self._callers_by_project[call.project][call.caller] += 1
+
+    def stop_counting_call(self, call: ForwardedCall) -> None:
+        """Stop counting a call that has been answered or deferred, or whose caller has gone."""
+        if call not in self._unanswered:
+            return
+        self._unanswered.remove(call)
+        self._ranks.remove_waiting_item(call.caller)
+        self._wait_estimate.record_wait(call.since, call.ahead)
+        callers = self._callers_by_project[call.project]
+        callers[call.caller] -= 1
+        if not callers[call.caller]:
+            del callers[call.caller]
+        if not callers:
+            del self._callers_by_project[call.project]
 
     def enqueue_call(self, call: ForwardedCall) -> None:
         """Queue a call for the leader.
@@ -309,17 +352,15 @@ class LeaderChannel:
         The call is sent together with the other calls that arrive in the same iteration of the event loop, or later
         if other calls are in flight. A call with `Prefer: turn` is sent alone.
         """
-        rank = self._ranks.peek_next_rank(call.caller)
-        is_busy = call.size >= BUSY_ITEMS_MAX or (
-            rank >= self._ranks.current_round and call.caller in self._ranks.waiting
-        )
-        if not call.in_turn:
-            call.since, call.ahead = self._clock.monotonic(), self._estimate_calls_ahead(call.caller)
-            self._unanswered += 1
-            self._ranks.add_waiting_item(call.caller)
         if call.in_turn and self._turns.can_send_message:
-            self._start_message(self._turns, [call], SUBMIT_IN_TURN_CALL)
+            self._start_message(self._turns, [call])
             return
+        rank = self._ranks.peek_next_rank(call.caller)
+        is_project_busy = len(self._callers_by_project.get(call.project, ())) >= BUSY_PROJECT_CALLERS_MIN
+        is_busy = call.size >= BUSY_ITEMS_MAX or (
+            rank >= self._ranks.current_round and (call.caller in self._ranks.waiting or is_project_busy)
+        )
+        self._count_call(call)
         queue = self._busy if is_busy else self._light
         heapq.heappush(queue.waiting, (rank, next(self._numbers), call))
         if not self._is_flush_scheduled:
@@ -328,7 +369,7 @@ class LeaderChannel:
 
     def stop(self) -> None:
         """Answer all calls: those not yet sent as "not admitted", and those in flight as "unknown"."""
-        for queue in (self._light, self._busy, self._turns):
+        for queue in (self._light, self._busy, self._turns, *self._deferred.values()):
             waiting, queue.waiting = queue.waiting, []
             for *_, call in waiting:
                 call.answer_with_failure(self._given_up)
@@ -337,11 +378,12 @@ class LeaderChannel:
 
     def _send_queued_calls(self, *, may_wait: bool = True) -> None:
         self._is_flush_scheduled = False
-        for queue in (self._light, self._busy):
+        self._deferred = {project: each for project, each in self._deferred.items() if each.waiting or each.messages}
+        for queue in (self._light, self._busy, *islice(self._deferred.values(), LOADING_PROJECTS_MAX)):
             while queue.waiting and queue.can_send_message:
                 if may_wait and queue is self._busy and queue.should_wait_for_more_calls:
                     break
-                self._start_message(queue, queue.pop_calls_for_message(), SUBMIT_CALL)
+                self._start_message(queue, queue.pop_calls_for_message())
         is_filling = bool(self._busy.waiting) and self._busy.can_send_message
         if is_filling and self._fill_timer is None:
             send_now = partial(self._send_queued_calls, may_wait=False)
@@ -350,8 +392,8 @@ class LeaderChannel:
             self._fill_timer.cancel()
             self._fill_timer = None
 
-    def _start_message(self, queue: ForwardedCallQueue, calls: list[ForwardedCall], peer_call: SubmitPeerCall) -> None:
-        message = asyncio.ensure_future(self._send_message(calls, peer_call))
+    def _start_message(self, queue: ForwardedCallQueue, calls: list[ForwardedCall]) -> None:
+        message = asyncio.ensure_future(self._send_message(calls, queue.peer_call))
         queue.messages[message] = len(calls)
         message.add_done_callback(partial(self._on_message_done, queue, calls))
 
@@ -368,24 +410,36 @@ class LeaderChannel:
 
     async def _send_message(self, calls: list[ForwardedCall], peer_call: SubmitPeerCall) -> None:
         live: list[ForwardedCall] = []
-        reason = self._given_up
+        unsettled, reason = calls, self._given_up
         request = asyncio.ensure_future(
             peer_call.connect_then_build_and_send(self._peers, self._leader, lambda: self._build_message(calls, live))
         )
         try:
             last = max((call.deadline for call in calls), default=0.0)
             if await wait_for_future_or_deadline(self._clock, last + LATE_ANSWER_SECONDS, request):
-                answers = request.result()
-                if [len(group) for group in answers] != [call.size for call in live]:
-                    raise UnreachableError("the leader's answers do not match the forwarded items")
-                for call, call_answers in zip(live, answers, strict=True):
-                    call.set_answers(call_answers)
+                self._answer_or_defer_calls(live, request.result())
+                unsettled = []
         except UnreachableError as error:
             reason = str(error)
         finally:
             request.cancel()
-            for call in calls:
+            for call in unsettled:
                 call.answer_with_failure(reason)
+
+    def _answer_or_defer_calls(self, calls: list[ForwardedCall], results: list[ForwardedResult]) -> None:
+        """Act on the leader's result for each call of a message. Raise UnreachableError if the results do not fit."""
+        if len(results) != len(calls) or any(
+            isinstance(result, list) and len(result) != call.size for call, result in zip(calls, results, strict=True)
+        ):
+            raise UnreachableError("the leader's answers do not match the forwarded items")
+        for call, result in zip(calls, results, strict=True):
+            if isinstance(result, DeferredForLoad):
+                call.sent = False
+                self.stop_counting_call(call)
+                queue = self._deferred.setdefault(result.project, ForwardedCallQueue(SUBMIT_CALL, 1, MESSAGE_ITEMS_MAX))
+                heapq.heappush(queue.waiting, (0, next(self._numbers), call))
+            else:
+                call.set_answers(result)
 
     def _build_message(self, calls: list[ForwardedCall], live: list[ForwardedCall]) -> list[ForwardedItems]:
         """Build the message for the leader, just before its first byte is sent.

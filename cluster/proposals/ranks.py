@@ -16,26 +16,37 @@ import msgspec
 from swoosh.entry import Item, SignedBatchItem
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.principal import normalise
+from swoosh.proposal import DEFAULT_PROJECT
 
 REMEMBERED_CALLERS_MAX = 1_024
 """Once more than this many callers are known, the callers that were not served in the last round are forgotten."""
 
 
-class _QueuedItemSignerFields(msgspec.Struct):
+class _QueuedItemFields(msgspec.Struct):
     signer: str = ""
     provider: str = ""
+    project: str = DEFAULT_PROJECT
 
 
-_decoder = msgspec.json.Decoder(_QueuedItemSignerFields)
+_decoder = msgspec.json.Decoder(_QueuedItemFields)
 
 
 def extract_item_signer(item: Item) -> str:
     """Return the principal that signed an item, or an empty string if the item cannot be decoded."""
-    try:
-        sent = _decoder.decode(item.proposals[0].sent if isinstance(item, SignedBatchItem) else item.sent)
-    except DECODE_OR_DEPTH_ERRORS:  # another node sent it; the reducer says what is wrong
-        return ""
+    sent = _decode_fields(item)
     return normalise(sent.signer or sent.provider)
+
+
+def extract_item_project(item: Item) -> str:
+    """Return the project that an item names. For a batch, return that of its first proposal."""
+    return _decode_fields(item).project
+
+
+def _decode_fields(item: Item) -> _QueuedItemFields:
+    try:
+        return _decoder.decode(item.proposals[0].sent if isinstance(item, SignedBatchItem) else item.sent)
+    except DECODE_OR_DEPTH_ERRORS:  # another node sent it; the reducer says what is wrong
+        return _QueuedItemFields()
 
 
 class RoundRobinRanker:

@@ -62,6 +62,17 @@ class ProjectLoader:
         loading = self._spawn(self._load_all(project_ids, self._proposal_slots))
         return await wait_for_future_or_deadline(self._clock, deadline, loading)
 
+    def start_loading_for_proposals(self, items: Iterable[Item]) -> str | None:
+        """Start to load the first project that ``items`` lack, and return a project for which they would still wait.
+
+        Return None if there is none. One small project is loaded at once.
+        """
+        unloaded = iter(dict.fromkeys(self.find_unloaded(items)))
+        first = next(unloaded, None)
+        if first is None or self._start_or_join_load(first, self._proposal_slots) is not None:
+            return first
+        return next(unloaded, None)
+
     def find_unloaded(self, items: Iterable[Item | Note]) -> list[str]:
         """Return the ids of the projects that must be loaded before ``items`` can be evaluated."""
         return list(filter(self._machine.needs_loading, _iter_project_ids(items)))
@@ -92,12 +103,17 @@ class ProjectLoader:
         for number, project_id in enumerate(dict.fromkeys(project_ids)):
             if number:
                 await self._clock.sleep(0)
-            if (load := self._loads.get(project_id) or self._start_load(project_id)) is None:
+            if (load := self._start_or_join_load(project_id, slots)) is None:
                 continue
-            if slots not in load.queued_for:
-                load.queued_for.append(slots)
-                _ = self._spawn(self._finish_load(project_id, load, slots))
             self._machine.add_loaded_project(await asyncio.shield(load.result))  # another load may have displaced it
+
+    def _start_or_join_load(self, project_id: str, slots: asyncio.Semaphore) -> _RunningLoad | None:
+        """Let a project's load go on in one of ``slots``. Return None if it is finished already."""
+        load = self._loads.get(project_id) or self._start_load(project_id)
+        if load is not None and slots not in load.queued_for:
+            load.queued_for.append(slots)
+            _ = self._spawn(self._finish_load(project_id, load, slots))
+        return load
 
     def _start_load(self, project_id: str) -> _RunningLoad | None:
         """Begin to load a project. Return None if one slice was enough, so that it need not wait its turn."""

@@ -17,13 +17,16 @@ from cluster.node.forwarder import (
     EXPECTED_SECONDS_PER_CALL,
     FORMER_LEADER_WAIT_SECONDS,
     LATE_ANSWER_SECONDS,
+    LOADING_PROJECTS_MAX,
     MESSAGE_BYTES_MAX,
     MESSAGE_FILL_SECONDS_MAX,
     MESSAGE_ITEMS_MAX,
     MESSAGES_IN_FLIGHT_MAX,
     SUBMIT_CALL,
-    SUBMIT_IN_TURN_CALL,
+    SUBMIT_OR_DEFER_CALL,
     TALLY_VOTES_CALL,
+    TURN_CALLS_IN_FLIGHT_MAX,
+    DeferredForLoad,
     LeaderForwarder,
 )
 from cluster.proposals.ranks import extract_item_signer
@@ -31,7 +34,7 @@ from cluster.proposals.wait_estimate import WAIT_SECONDS_MAX
 from cluster.providers.hmmm_votes import Tally
 from cluster.runtime.clock import ManualClock, SystemClock
 from swoosh import limits
-from swoosh.entry import Item, ProposalItem, SignedBatchItem, count_proposals_and_facts, unpack_items
+from swoosh.entry import Item, ProposalItem, SignedBatchItem, count_proposals_and_facts, pack_items, unpack_items
 from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable
 from swoosh.quorum import SubmittedVote
 from tests.helpers.desk import KEYS, Desk
@@ -64,12 +67,8 @@ class Line:
         self._came = asyncio.Event()
 
     async def send(self, peer: str, path: str, body: AsyncIterable[bytes] | None) -> tuple[int, bytes]:
-        assert (
-            peer == "n2"
-            and path in (SUBMIT_CALL.path, SUBMIT_IN_TURN_CALL.path, TALLY_VOTES_CALL.path)
-            and body is not None
-        )
-        post = Post(body)
+        assert peer == "n2" and path.startswith((SUBMIT_CALL.path, TALLY_VOTES_CALL.path)) and body is not None
+        post = Post(path, body)
         self.posts.append(post)
         self._came.set()
         return await post.reply
@@ -93,8 +92,8 @@ class Line:
 class Post:
     """One message. It is only built when `take` reads it."""
 
-    def __init__(self, body: AsyncIterable[bytes]) -> None:
-        self._body = body
+    def __init__(self, path: str, body: AsyncIterable[bytes]) -> None:
+        self.path, self._body = path, body
         self.reply: asyncio.Future[tuple[int, bytes]] = asyncio.get_running_loop().create_future()
         self.groups: list[tuple[int, bool, list[Item]]] = []
 
@@ -328,6 +327,54 @@ async def test_callers_with_one_call_each_leave_messages_for_one_with_many(
     await asyncio.gather(*calls)
 
 
+async def test_a_flood_of_many_keys_on_one_project_shares_no_message_with_another_project(line, forwarder, clock):
+    def flood():
+        return [submit(forwarder, by(f"agent {number}", 0)) for number in range(200)]
+
+    first = flood()
+    (await line.taken()).answer()
+    await asyncio.gather(*first)
+    again = flood()
+    await wake(clock)
+    for post in line.posts[1:3]:
+        signers, sent = [json.loads(each)["signer"] for [each] in await post.take()], len(line.posts)
+        post.answer()
+        await settle()
+        again += [submit(forwarder, by(signer, 0)) for signer in signers]
+        other = submit(forwarder, by("other", 1))
+        await wake(clock)
+        own = line.posts[-1]
+        assert len(line.posts) > sent and await own.take() == [[by("other", 1).sent]]
+        own.answer()
+        assert isinstance((await other)[0], Accepted)
+    forwarder.stop()
+    await asyncio.gather(*again)
+
+
+async def test_a_flood_that_prefers_turns_is_busy_once_it_is_sent_as_ordinary_calls(line, forwarder, clock):
+    calls = [forwarder.submit("n2", [by("flood", 0)], 60, in_turn=True) for _ in range(2 * TURN_CALLS_IN_FLIGHT_MAX)]
+    answers = asyncio.gather(*calls, forwarder.submit("n2", [by("other", 1)], 60))
+    light = await line.came(TURN_CALLS_IN_FLIGHT_MAX + 1)
+    assert await light.take() == [[by("flood", 0).sent], [by("other", 1).sent]]
+    forwarder.stop()
+    await answers
+
+
+async def test_deferred_calls_are_sent_again_in_a_message_for_each_project(line, forwarder, clock):
+    projects = [0, *range(LOADING_PROJECTS_MAX + 2)]
+    calls = [submit(forwarder, by(f"key {number}", project)) for number, project in enumerate(projects)]
+    (await line.taken()).answer_with([DeferredForLoad(f"p{project}") for project in projects])
+    await wake(clock)
+    assert [post.path for post in line.posts] == [SUBMIT_OR_DEFER_CALL.path] + [SUBMIT_CALL.path] * LOADING_PROJECTS_MAX
+    assert await line.posts[1].take() == [[by("key 0", 0).sent], [by("key 1", 0).sent]]
+    line.posts[1].answer()
+    assert [type(answer) for call in calls[:2] for answer in await call] == [Accepted] * 2
+    await line.taken(LOADING_PROJECTS_MAX + 2)
+    forwarder.stop()
+    *_, sent_again, still_queued = map(verdicts, await asyncio.gather(*calls[2:]))
+    assert (sent_again, still_queued) == ([(Code.OUTCOME_UNKNOWN, True)], [(Code.NO_LEADER, False)])
+
+
 async def test_no_connection_means_not_admitted(line: Line, forwarder: LeaderForwarder) -> None:
     call = submit(forwarder, item("a"), item("b"))
     (await line.came()).break_off()
@@ -514,6 +561,15 @@ async def test_callers_that_wait_for_their_turn_do_not_hold_up_others(papers: Pa
         assert not any(each.done() for each in waiting)
         turn.set()
         assert await asyncio.gather(*waiting) == [[accepted(b"a")]] * 20 and leader.turns == 20
+
+
+async def test_a_leader_defers_nothing_for_a_follower_of_an_earlier_release(papers, monkeypatch):
+    leader, message = Leader(), [(20_000, False, pack_items([item("a")]))]
+    monkeypatch.setattr(leader.projects, "start_loading_for_proposals", lambda items: "old")
+    async with reached(leader, papers) as way:
+        assert await SUBMIT_OR_DEFER_CALL.send_to_peer(way, "n2", message) == [DeferredForLoad("old")]
+        assert await SUBMIT_CALL.send_to_peer(way, "n2", message) == [[accepted(b"a")]]
+    assert len(leader.asked) == 1
 
 
 async def test_nothing_is_sent_to_a_leader_with_another_certificate(papers: Papers, tmp_path: Path) -> None:

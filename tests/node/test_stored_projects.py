@@ -5,6 +5,7 @@ import pytest
 from chaos.workload.solo import TERM
 from cluster.node import node as node_module
 from cluster.node.automatic_proposals import AutomaticProposer
+from cluster.node.forwarder import BUSY_MESSAGES, MESSAGE_FILL_SECONDS_MAX, MESSAGES_IN_FLIGHT_MAX
 from cluster.node.parts import NodeIntervals
 from cluster.providers.provider import LeaderTermContext
 from cluster.providers.remover import ExpiredDataRemover
@@ -118,6 +119,27 @@ def test_slow_loads_hold_up_no_other_project_and_cause_no_election(monkeypatch):
         assert all(host.raft.applied_index < index for host in group.live() if host is not leader), "they still load"
         group.converge()
         assert {host.raft.term for host in group.live()} == {term}
+
+
+@pytest.mark.parametrize("earlier_messages", [0, MESSAGES_IN_FLIGHT_MAX + BUSY_MESSAGES])
+def test_a_forwarded_step_does_not_wait_while_the_leader_loads_another_project(monkeypatch, earlier_messages):
+    with Group(1, pace=NodeIntervals(loaded_rows_per_slice=1)) as group:
+        leader = group.leading()
+        follower = next(name for name in group.names if name != leader.name)
+        accepted(group.propose(leader.name, group.create("old")))
+        group.run_until(lambda: leader.node.machine.project("old").seq > 1)  # it boots
+        group.converge()
+        step, busy = group.load(follower, "old"), leader.node.machine.project("default")
+        slow_down_loads(leader.node, monkeypatch)
+        leader.node.machine.add_loaded_project(busy)
+        waiting = []
+        for _ in range(earlier_messages):
+            waiting.append(group.ask(follower, step))
+            group.run(2 * MESSAGE_FILL_SECONDS_MAX)
+        waiting += [group.ask(follower, step) for _ in range(2)]  # the last shares a message with the other step
+        accepted(group.propose(follower, group.load(follower)))
+        assert leader.node.machine.needs_loading("old")
+        assert sum(not accepted(*group.answers(each)).duplicate for each in waiting) == 1
 
 
 def test_an_unused_project_leaves_memory(monkeypatch):

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 
 from chaos.workload.solo import Solo, the_chart
-from cluster.node.forwarder import SUBMIT_CALL, LeaderChannel
+from cluster.node.forwarder import SUBMIT_OR_DEFER_CALL, LeaderChannel
 from cluster.proposals.turns import TURN_TIMEOUT_SECONDS, TurnScheduler, may_need_turn
 from cluster.runtime.clock import ManualClock
 from swoosh.entry import Item
@@ -51,9 +51,9 @@ def test_callers_of_one_project_are_accepted_equally_often_through_all_nodes(gro
 def test_steps_that_name_no_state_share_ordinary_messages_which_any_release_reads(group, leader, monkeypatch):
     messages, start = [], LeaderChannel._start_message
 
-    def record(channel, queue, calls, peer_call):
-        messages.append((peer_call, len(calls)))
-        start(channel, queue, calls, peer_call)
+    def record(channel, queue, calls):
+        messages.append((queue.peer_call, len(calls)))
+        start(channel, queue, calls)
 
     monkeypatch.setattr(LeaderChannel, "_start_message", record)
     follower = next(group.host(name) for name in group.names if group.host(name) is not leader)
@@ -64,7 +64,7 @@ def test_steps_that_name_no_state_share_ordinary_messages_which_any_release_read
     group.run_until(lambda: all(each.done() for each in asked))
     assert all(isinstance(each.result()[0], Accepted) for each in asked)
     # The first comes from a caller that is not busy yet.
-    assert messages == [(SUBMIT_CALL, 1), (SUBMIT_CALL, AGENTS - 1)]
+    assert messages == [(SUBMIT_OR_DEFER_CALL, 1), (SUBMIT_OR_DEFER_CALL, AGENTS - 1)]
 
 
 def test_a_step_that_can_be_stale_keeps_its_claim_to_a_turn():

@@ -213,3 +213,16 @@ async def test_an_entrys_projects_are_loaded_ahead_of_readers_and_stay_until_it_
     loader.release_entry()
     cache.trim()
     assert loader.find_unloaded(items) == ["a", "b"]
+
+
+async def test_proposals_wait_for_a_large_project_or_several_but_not_for_a_small_one():
+    solo = with_boards(large=200, a=1, b=1, c=1)
+    loader = ProjectLoader(solo.stored, CLOCK)
+
+    def start(*names):
+        steps = [solo.item(solo.document("CONTROL_PAUSED", {"reason": "so"}, project=name)) for name in names]
+        return loader.start_loading_for_proposals(steps)
+
+    assert [start("large"), start("a", "a"), start("a", "b", "c")] == ["large", None, "c"]
+    await loader.load("large")
+    assert start("large", "a") is None
