@@ -649,10 +649,11 @@ paths:
     get:
       tags: [health]
       operationId: ready
-      summary: "Readiness probe, which passes if the node has caught up with the leader, can forward to it, and is in contact with a majority"
+      summary: "Readiness probe, which passes while the node keeps up with the leader, can forward to it, and is in contact with a majority"
       security: [{}]
       parameters:
-        - {name: max_lag, in: query, schema: {type: integer, minimum: 0}, description: "How many log entries the node may be behind"}
+        - {name: max_lag, in: query, schema: {type: integer, minimum: 0}, description: "How many log entries the node may be behind the leader"}
+        - {name: X-Swoosh-Cluster, in: header, schema: {type: string}, description: "Fail unless the node belongs to the cluster with this id. `/leader` and `/follower` read it too"}
       responses: *probe
     head: {tags: [health], operationId: headReady, security: [{}], responses: *probe}
     options: *options

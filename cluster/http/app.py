@@ -119,6 +119,7 @@ def build_public_app(
     whoosh.set_up_indexes_and_locks(app, node)
     app[SHORT_WAIT_LIMITER] = ShortWaitLimiter(limits.answer)
     key_readers.enable_key_token_reads(app, node)
+    node.contact.on_unavailable.append(watchers.wake_all_readers)
     node.on_leader.append(lambda: watchers.on_leader_changed(node.raft.leader))
     metrics.set_gauge_source(lambda: health.collect_node_gauges(node, watchers=watchers.open_count))
     app.on_shutdown.append(watchers.end_all_streams)

@@ -42,6 +42,8 @@ except PackageNotFoundError:  # run from a source tree that was never installed
 
 PROBE_PATHS = ("/health/live", "/health/ready", "/leader", "/follower")
 """Load balancers poll these paths."""
+CLUSTER_HEADER = "X-Swoosh-Cluster"
+"""The liveness probe names the node's cluster in this header. The other probes fail if their request names another."""
 
 
 class QuorumStatus(NamedTuple):
@@ -320,41 +322,48 @@ def _build_project_health_fields(node: Node, project: ProjectOutline | None) -> 
 @routes.get("/health/live")
 async def get_liveness_probe(request: web.Request) -> web.Response:
     """Respond with 200 as long as the process is running."""
-    return responses.build_health_probe_response(True, "live")
+    response = responses.build_health_probe_response(True, "live")
+    response.headers[CLUSTER_HEADER] = request.app[NODE_APP_KEY].machine.cluster_id
+    return response
 
 
 @routes.get("/health/ready")
 async def get_readiness_probe(request: web.Request) -> web.Response:
-    """Respond with 200 if the node has caught up, is in contact with a majority, can forward to the leader, and is
-    at most `max_lag` entries behind its commit index.
-    """
-    node = request.app[NODE_APP_KEY]
-    lag = node.raft.commit_index - node.raft.applied_index
+    """Respond with 200 if a request would succeed now, and the node is at most `max_lag` entries behind the leader."""
+    lag = request.app[NODE_APP_KEY].raft.entries_behind_leader
     if "max_lag" in request.query and lag > parse_int_parameter(request, "max_lag", 0):
         return responses.build_health_probe_response(False, f"{lag} entries behind")
-    return responses.build_health_probe_response(
-        not node.health.unready_reasons, "; ".join(node.health.unready_reasons) or "ready"
-    )
+    problem = _find_probe_problem(request)
+    return responses.build_health_probe_response(problem is None, problem or "ready")
 
 
 @routes.get("/leader")
 async def get_leader_probe(request: web.Request) -> web.Response:
     """Respond with 200 if this node is the leader and is ready."""
-    return _build_role_probe_response(request.app[NODE_APP_KEY], Role.LEADER)
+    return _build_role_probe_response(request, Role.LEADER)
 
 
 @routes.get("/follower")
 async def get_follower_probe(request: web.Request) -> web.Response:
     """Respond with 200 if this node follows a leader and is ready."""
-    return _build_role_probe_response(request.app[NODE_APP_KEY], Role.FOLLOWER)
+    return _build_role_probe_response(request, Role.FOLLOWER)
 
 
-def _build_role_probe_response(node: Node, wanted: Role) -> web.Response:
-    role, leader = node.raft.role, node.raft.leader
-    holds = role is wanted and leader is not None and not node.health.unready_reasons
+def _build_role_probe_response(request: web.Request, wanted: Role) -> web.Response:
+    raft, problem = request.app[NODE_APP_KEY].raft, _find_probe_problem(request)
+    holds = raft.role is wanted and raft.leader is not None and problem is None
     return responses.build_health_probe_response(
-        holds, f"{role.name.lower()}, leader {leader or 'unknown'}, {node.health.unready_reason or 'ready'}"
+        holds, f"{raft.role.name.lower()}, leader {raft.leader or 'unknown'}, {problem or 'ready'}"
     )
+
+
+def _find_probe_problem(request: web.Request) -> str | None:
+    """Return why the load balancer that asks should not use this node, if there is a reason."""
+    node = request.app[NODE_APP_KEY]
+    expected, cluster_id = request.headers.get(CLUSTER_HEADER), node.machine.cluster_id
+    if expected and expected != cluster_id:
+        return f"this node belongs to another cluster, {cluster_id}; correct its address in DNS or the load balancer"
+    return node.health.unready_reason
 
 
 async def respond_with_allowed_probe_methods(request: web.Request) -> web.Response:

@@ -42,11 +42,9 @@ REPLAY_BATCH_RECORDS = 64
 HEARTBEAT_SECONDS = 5.0
 """An event stream without events gets a heartbeat at this interval, because proxies close a stream that is silent for
 10 s or more.
-
-A node that is cut off from the leader ends its streams when the next heartbeat is due.
 """
 CUT_OFF_SECONDS = 10.0
-"""A node ends its event streams after this many seconds without contact to a leader."""
+"""A node ends its event streams when it is cut off, or has not been up to date for this many seconds."""
 
 
 class TransitionEvent(msgspec.Struct, frozen=True):
@@ -233,6 +231,11 @@ class WatcherRegistry:
         for watcher in self._open:
             watcher.on_leader_changed(event)
 
+    def wake_all_readers(self) -> None:
+        """Make every stream check now whether the node is cut off."""
+        for watcher in self._open:
+            watcher.wake_reader()
+
     async def end_all_streams(self, app: web.Application) -> None:
         """End every event stream, and refuse new ones. Readers resume on another node."""
         self._ending = True
@@ -340,7 +343,7 @@ def is_cut_off_from_leader(node: Node) -> bool:
     """Return whether the node has had no contact with a leader for so long that its readers should switch to
     another node.
     """
-    return node.health.compute_staleness_seconds() > CUT_OFF_SECONDS
+    return node.contact.isolation is not None or node.health.compute_staleness_seconds() > CUT_OFF_SECONDS
 
 
 def _encode_missed_events_notice(reason: str, **more: int) -> bytes:

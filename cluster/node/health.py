@@ -10,22 +10,20 @@ from collections.abc import Callable
 import structlog
 
 from cluster.node.health_log import HealthChangeLogger
+from cluster.node.leader_contact import FollowerProgress, Isolation, LeaderContactMonitor
 from cluster.node.peer_checks import PeerConnectivityChecker
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.raft.driver import NoQuorum, NotLeader, Raft
 from cluster.raft.install import SnapshotInstaller
 from cluster.runtime.clock import Clock
+from swoosh.outcome import Code, Unavailable, build_not_admitted_response
 
 HEALTH_CHECK_INTERVAL_SECONDS = 0.5
 """The node updates its health status at this interval."""
 CATCH_UP_TIMEOUT_SECONDS = 5.0
 VOTER_POLL_SECONDS = 0.1
 """A node that is not a voter checks at this interval whether it has become a voter."""
-LEADERLESS_ELECTION_TIMEOUTS_MAX = 5
-"""A node that has contact with a majority stays ready for this many election timeouts without a leader.
-
-Beyond that time, the other members probably have a leader from which this node is cut off.
-"""
+CATCHING_UP_REASON = "catching up with the leader's commit index"
 
 _log = structlog.get_logger(__name__)
 
@@ -42,14 +40,15 @@ class NodeHealthTracker:
         disk: DiskMonitor,
         installer: SnapshotInstaller,
         checks: PeerConnectivityChecker,
+        contact: LeaderContactMonitor,
         clock: Clock,
         *,
         election_max: float,
     ) -> None:
         self._raft, self._disk, self._installer, self._checks, self._clock = raft, disk, installer, checks, clock
         self._silence_max_s = 2 * election_max + HEALTH_CHECK_INTERVAL_SECONDS
-        self._leaderless_max_s = LEADERLESS_ELECTION_TIMEOUTS_MAX * election_max
-        self._majority_at = self._current_at = self._leader_at = float("-inf")
+        self._contact = contact
+        self._majority_at = self._current_at = float("-inf")
         self._caught_up = False
         self._health_log = HealthChangeLogger(clock)
         self.stopping = False
@@ -67,7 +66,7 @@ class NodeHealthTracker:
         self.keys_needing_restart = keys
 
     async def wait_until_caught_up(self, started_at: float) -> None:
-        """Wait until the node has applied everything that the leader has committed, and report it ready from then on.
+        """Wait until the node has applied everything that the leader has committed.
 
         ``started_at`` is when the node started, in monotonic seconds.
         """
@@ -79,7 +78,7 @@ class NodeHealthTracker:
             try:
                 await self._raft.reads.wait_until_caught_up(self._clock.monotonic() + CATCH_UP_TIMEOUT_SECONDS)
                 self._caught_up = True
-                self._majority_at = self._current_at = self._leader_at = asked_at  # a leader has confirmed since then
+                self._majority_at = self._current_at = asked_at  # a leader has confirmed since then
                 self.recovery_s = self._clock.monotonic() - started_at
                 _log.info("ready", recovery_s=round(self.recovery_s, 3), index=self._raft.applied_index)
             except (NotLeader, NoQuorum):
@@ -88,7 +87,6 @@ class NodeHealthTracker:
     def check(self) -> None:
         """Remember when the node was last up to date and in contact with a majority, and log problems that last."""
         self.compute_staleness_seconds()
-        self._compute_seconds_without_leader()
         self._health_log.record_health(self.reason)
 
     @property
@@ -108,16 +106,44 @@ class NodeHealthTracker:
         if self._raft.is_rejoining:
             reasons.append("its new store is not accepted yet: swoosh member replace " + self._raft.me)
         elif not self._caught_up:
-            reasons.append("catching up with the leader's commit index")
+            reasons.append(CATCHING_UP_REASON)
         if self._disk.is_stalled:
             reasons.append(self._disk.problem or "")
-        if self._compute_seconds_without_majority() > self._silence_max_s:
-            reasons.append("no contact with a majority")
-        elif self._caught_up and self._compute_seconds_without_leader() > self._leaderless_max_s:
-            reasons.append("no contact with a leader")
-        if (leader := self._raft.leader) and (why := self._checks.unreachable.get(leader)):
-            reasons.append(f"cannot forward to the leader, {leader}: {why}")
+        if self._compute_seconds_without_majority() > self._silence_max_s:  # it may hear them without being heard
+            reasons.append(Isolation.FROM_MAJORITY.value)
+        elif (isolation := self._contact.isolation) is not None:
+            reasons.append(isolation.value)
+        elif not reasons and self._contact.progress is not FollowerProgress.CURRENT:
+            reasons.append(CATCHING_UP_REASON if self._raft.has_recent_leader() else Isolation.FROM_LEADER.value)
+        if problem := self._describe_forwarding_problem():
+            reasons.append(problem)
         return reasons
+
+    def find_forwarding_refusal(self) -> Unavailable | None:
+        """Return a refusal if this node knows that it cannot reach a leader, so that waiting here is useless."""
+        isolation = self._contact.isolation
+        problem = self._describe_forwarding_problem() if isolation is None else isolation.value
+        return None if problem is None else self._build_refusal(Code.NO_LEADER, problem)
+
+    def find_read_refusal(self) -> Unavailable | None:
+        """Return a refusal if this node knows that its state will not be up to date soon."""
+        if (isolation := self._contact.isolation) is not None:
+            return self._build_refusal(Code.NO_LEADER, isolation.value)
+        if self._contact.progress is not FollowerProgress.BEHIND:
+            return None
+        if self._disk.is_stalled:
+            return self._build_refusal(Code.DISK_SLOW, self._disk.problem or "")
+        return self._build_refusal(
+            Code.COLD, f"{CATCHING_UP_REASON}, {self._raft.entries_behind_leader} entries behind"
+        )
+
+    def _build_refusal(self, code: Code, problem: str) -> Unavailable:
+        return build_not_admitted_response(code, f"{self._raft.me} is not ready: {problem}")
+
+    def _describe_forwarding_problem(self) -> str | None:
+        if (leader := self._raft.leader) and (why := self._checks.unreachable.get(leader)):
+            return f"cannot forward to the leader, {leader}: {why}"
+        return None
 
     @property
     def unready_reason(self) -> str | None:
@@ -156,12 +182,6 @@ class NodeHealthTracker:
         """Return the seconds since this node last had contact with a majority."""
         self._majority_at = max(self._majority_at, self._raft.get_last_majority_contact_time())
         return self._read_uptime_seconds() - self._majority_at
-
-    def _compute_seconds_without_leader(self) -> float:
-        """Return the seconds since this node was last the leader or had contact with a leader."""
-        if self._raft.has_recent_leader():
-            self._leader_at = self._read_uptime_seconds()
-        return self._read_uptime_seconds() - self._leader_at
 
     def _read_uptime_seconds(self) -> float:
         """Return the seconds on a clock that keeps running while the machine is suspended."""

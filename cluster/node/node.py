@@ -32,6 +32,7 @@ from cluster.node.forwarder import LeaderForwarder
 from cluster.node.greetings import PeerGreetingExchange
 from cluster.node.health import HEALTH_CHECK_INTERVAL_SECONDS, NodeHealthTracker
 from cluster.node.identity import build_cluster_identity
+from cluster.node.leader_contact import LeaderContactMonitor
 from cluster.node.leader_work import LeaderBackgroundWork
 from cluster.node.log_clock import LogTimestampSource
 from cluster.node.look_back import PastStateReader
@@ -180,8 +181,14 @@ class Node:
         self.disk_space = DiskSpaceForecaster(clock, min_free_bytes=config.file.disk.free_min_mib * BYTES_PER_MIB)
         self.refusals = RefusalLog(store.record_refusal, clock, lambda: self.raft.disk_stall_seconds is None)
         self._create_member_change_components()
+        self.contact = LeaderContactMonitor(
+            self.raft,
+            clock,
+            election_max=config.timing.election_max,
+            forward_wait=config.file.http.forward_wait_ms / 1000,
+        )
         self.health = self._create_health_tracker(gate)
-        self.reader = ReadBarrier(self.raft, self.checkpoints, self.disk)
+        self.reader = ReadBarrier(self.raft, self.checkpoints, self.disk, self.health)
         self.submitter, self.batch_limit = self._create_submitter(), ConcurrentBatchLimiter(clock)
         self.secret_check = RequestSecretChecker(scanner, self.signer, self.reader.read, self.submitter.submit)
         self._create_event_listeners(gate, quota)
@@ -271,7 +278,7 @@ class Node:
     def _create_health_tracker(self, gate: LicenseGate) -> NodeHealthTracker:
         election_max = self.config.timing.election_max
         health = NodeHealthTracker(
-            self.raft, self.disk, self.installer, self.peer_checks, self.clock, election_max=election_max
+            self.raft, self.disk, self.installer, self.peer_checks, self.contact, self.clock, election_max=election_max
         )
         health.is_removed = lambda: self.greetings.is_removed
         health.warnings += [
@@ -316,6 +323,10 @@ class Node:
             clock, self.spawn, raft.get_rejoining_store_ids, boots_default=not self.insecure
         )
         self._automatic_votes = AutomaticCouncilVoter(self.signer, self.submitter.send_vote_and_get_tally)
+        self.contact.on_unavailable += [
+            self.reader.answer_waiting_reads,
+            self.submitter.answer_waiting_requests_if_cut_off,
+        ]
         self.on_leader: list[Callable[[], None]] = []
         """These are called when this node's role, its term or its known leader has changed."""
         self.on_applied: list[Callable[[Applied], None]] = [
@@ -341,7 +352,7 @@ class Node:
         await self.raft.start()
         self._run_checks_and_reschedule()
         jobs = (
-            self.health.wait_until_caught_up(started_at),
+            self._catch_up_and_watch_leader(started_at),
             self.snapshots.run(self.machine),
             self._compact_log_regularly(),
             self._evict_unused_projects_regularly(),
@@ -360,6 +371,11 @@ class Node:
             _ = self.spawn(self.certificate.watch.run())
         if self._parts.measure_disk is not None:
             _ = self.spawn(self.disk_space.run(self._parts.measure_disk))
+
+    async def _catch_up_and_watch_leader(self, started_at: float) -> None:
+        await self.health.wait_until_caught_up(started_at)
+        _ = self.spawn(self.contact.watch_for_isolation())
+        await self.contact.watch_progress(self.health.compute_staleness_seconds)
 
     def reload_files_on_change(self, files: FileWatch) -> None:
         """Reload the watched files when they change, and report errors in them as health warnings."""
@@ -479,6 +495,7 @@ class Node:
         if successor := self._unfit.choose_successor(self.raft.role is Role.LEADER, self.raft.list_possible_successors):
             _ = self.spawn(self._transfer_leadership_to(successor))
         self.health.check()
+        self.submitter.answer_waiting_requests_if_cut_off()
         self.machine.cache.trim()
         self.refusals.write_buffered_refusals()
 

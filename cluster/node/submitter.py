@@ -1,7 +1,8 @@
 """Routes proposals and votes from any node to the leader.
 
 The leader puts proposals into its own queue (proposals/queue.py). Any other node forwards them in one hop
-(forwarder.py). While no leader is known they are held for a short time, and sent to the next one.
+(forwarder.py). While no leader is known they are held for a short time, and sent to the next one. A node that knows
+that it cannot reach a leader holds nothing (leader_contact.py).
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ from swoosh.outcome import (
     Refused,
     Unavailable,
     build_not_admitted_response,
+    build_unknown_outcome_response,
     convert_inconclusive_refusals_to_unknown,
 )
 from swoosh.quorum import SubmittedVote
@@ -126,6 +128,11 @@ class ProposalSubmitter:
             )
             if self._disk.is_stalled:  # consensus stands still here, so this node would not learn of the next leader
                 undecided = False
+            if undecided and (refusal := self._health.find_forwarding_refusal()) is not None:
+                answers = [build_unknown_outcome_response(refusal.reason) if is_outcome_unknown else refusal] * len(
+                    answers
+                )
+                undecided = False
             if not undecided or self._clock.monotonic() >= held_until or not self._may_wait_for_leader:
                 if not dry_run:
                     self._refusals.record_refusals(items, answers)
@@ -133,14 +140,19 @@ class ProposalSubmitter:
             await self.wait_for_leader_change(held_until)
 
     async def _submit_once(self, items: Sequence[Item], deadline: float, dry_run: bool, in_turn: bool) -> list[Answer]:
-        leader = self._raft.leader
         if self._raft.role is Role.LEADER:
             return await self.submit_as_leader(items, deadline, dry_run=dry_run, in_turn=in_turn)
-        if leader is None or leader == self._raft.me:
-            return [build_not_admitted_response(Code.NO_LEADER, "no leader is known")] * sum(
-                map(count_proposals_and_facts, items)
-            )
+        leader = self._find_reachable_leader()
+        if isinstance(leader, Unavailable):
+            return [leader] * sum(map(count_proposals_and_facts, items))
         return await self._forwarder.submit(leader, items, deadline, dry_run=dry_run, in_turn=in_turn)
+
+    def _find_reachable_leader(self) -> str | Unavailable:
+        """Return the member to forward to, or else why there is none."""
+        leader = self._raft.leader
+        if leader is None or leader == self._raft.me:
+            return build_not_admitted_response(Code.NO_LEADER, "no leader is known")
+        return self._health.find_forwarding_refusal() or leader
 
     async def submit_as_leader(
         self, items: Sequence[Item], deadline: float, *, dry_run: bool = False, in_turn: bool = False
@@ -201,12 +213,21 @@ class ProposalSubmitter:
 
     async def send_vote_and_get_tally(self, project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
         """Return the votes that the leader has collected on a project's council, after passing on ``vote`` if given."""
-        leader = self._raft.leader
         if self._raft.role is Role.LEADER:
             return await self.tally_votes_as_leader(project, vote, deadline)
-        if leader is None or leader == self._raft.me:
-            return build_not_admitted_response(Code.NO_LEADER, "no leader is known")
-        return await self._forwarder.forward_vote_and_fetch_tally(leader, project, vote, deadline)
+        leader = self._find_reachable_leader()
+        if isinstance(leader, Unavailable):
+            return leader
+        tally = asyncio.ensure_future(self._forwarder.forward_vote_and_fetch_tally(leader, project, vote, deadline))
+        try:
+            while not await wait_for_future_or_deadline(
+                self._clock, self._clock.monotonic() + LEADER_POLL_SECONDS, tally
+            ):
+                if self._find_reachable_leader() != leader:
+                    return build_unknown_outcome_response(f"{self._raft.me} has lost {leader} as its leader")
+            return tally.result()
+        finally:
+            tally.cancel()
 
     async def tally_votes_as_leader(self, project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
         """Add ``vote`` if given, and return the votes on a project's council. This node must be the leader.
@@ -235,6 +256,13 @@ class ProposalSubmitter:
         if leader is not None:
             self._forwarder.on_leader(leader)
         self._wake_waiting_requests()
+
+    def answer_waiting_requests_if_cut_off(self) -> None:
+        """If no leader can be reached, answer the waiting proposals: as "unknown" if the leader may have them."""
+        if self._health.find_forwarding_refusal() is not None:
+            self._forwarder.stop()
+            self._raft.abandon_pending_proposals()
+            self._wake_waiting_requests()
 
     def stop_waiting_for_leader(self) -> None:
         """Answer all requests that wait for a leader, and let no further request wait, because this node will never

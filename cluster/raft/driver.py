@@ -238,6 +238,10 @@ class Raft:
         """
         self._transfer.stop()
         self.reads.refuse_all_reads(reason)
+        self.abandon_pending_proposals()
+
+    def abandon_pending_proposals(self) -> None:
+        """Report the entries that this node has appended, and whose fate it has not learned, as UNKNOWN."""
         proposals, self._proposals = self._proposals, {}
         for done in proposals.values():
             done(CommitResult.UNKNOWN, None)
@@ -804,6 +808,11 @@ class Raft:
         return self._journal.highest_commit_index
 
     @property
+    def entries_behind_leader(self) -> int:
+        """Return how many entries the leader is known to have committed that this node has not applied."""
+        return max(self.commit_index, self._guard.leader_commit) - self.applied_index
+
+    @property
     def applied_index(self) -> int:
         return self._core.raftLastApplied
 
@@ -890,14 +899,29 @@ class Raft:
         Contact is measured with clock probes, and counts from when an answered probe was sent. So a pause of this
         process or a slow network can only make the contact look older than it is.
         """
-        asked = sorted(
-            map(self._skew.get_last_answered_probe_time, filter(self._members.has_accepted_store, self.peer_ids)),
-            reverse=True,
-        )
+        return self._find_majority_time(self._skew.get_last_answered_probe_time, self._clock.uptime_us() / 1_000_000)
+
+    def get_time_majority_was_heard(self) -> float:
+        """Return the latest time since which data has arrived from a majority, in monotonic seconds."""
+        return self._find_majority_time(self._get_time_peer_was_heard, self._clock.monotonic())
+
+    def get_time_leader_was_heard(self) -> float:
+        """Return when data last arrived from the leader, or at a leader from a majority, in monotonic seconds."""
+        if self.leader == self.me:
+            return self.get_time_majority_was_heard()
+        return float("-inf") if self.leader is None else self._get_time_peer_was_heard(self.leader)
+
+    def _get_time_peer_was_heard(self, peer: str) -> float:
+        link = self._transport.get_link_statuses().get(peer)
+        return float("-inf") if link is None else link.last_heard
+
+    def _find_majority_time(self, get_peer_time: Callable[[str], float], now: float) -> float:
+        """Return the latest time that a majority of the members has reached, where this node's time is ``now``."""
+        times = sorted(map(get_peer_time, filter(self._members.has_accepted_store, self.peer_ids)), reverse=True)
         others = (len(self.peer_ids) + 1) // 2 + self.is_rejoining
         if others == 0:
-            return self._clock.uptime_us() / 1_000_000
-        return asked[others - 1] if others <= len(asked) else float("-inf")
+            return now
+        return times[others - 1] if others <= len(times) else float("-inf")
 
     def has_quorum_contact(self) -> bool:
         """Return whether this node has heard from a majority, itself included, within an election timeout."""

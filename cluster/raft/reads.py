@@ -115,6 +115,8 @@ class ReadIndexCoordinator:
         self._ids = itertools.count(1)
         self._closed: str | None = None
         """Why every read is refused, if it is."""
+        self._refusal_count = 0
+        """How often all waiting reads were refused. A read that pauses between two tries notices it by this count."""
         self.handlers: dict[str, Callable[[str, RaftMessage], None]] = {
             "ri": self._on_confirmation_request,
             "ri_ok": self._on_confirmation,
@@ -142,6 +144,7 @@ class ReadIndexCoordinator:
         be asked before `deadline`, and NoQuorum if no leader could confirm its leadership or this node is too far
         behind.
         """
+        refusal_count = self._refusal_count
         while True:
             answered: asyncio.Future[int] = asyncio.get_running_loop().create_future()
             self.request_read_index(partial(_resolve_future, answered), deadline)
@@ -151,6 +154,8 @@ class ReadIndexCoordinator:
                 if self._closed or self._clock.monotonic() + self._timing.heartbeat >= deadline:
                     raise
                 await self._clock.sleep(self._timing.heartbeat)
+                if not self._closed and self._refusal_count != refusal_count:
+                    raise
             else:
                 await self.wait_until_applied(index, deadline)
                 return index
@@ -172,7 +177,7 @@ class ReadIndexCoordinator:
     async def wait_until_applied(self, index: int, deadline: float) -> None:
         """Wait until this node has applied the log entry at `index`.
 
-        Raise NoQuorum at `deadline` (monotonic seconds), or NotLeader if `refuse_all_reads` has been called.
+        Raise NoQuorum at `deadline` (monotonic seconds), or NotLeader if the waiting reads are refused.
         """
         if self._closed:
             raise NotLeader(self._closed)
@@ -211,6 +216,11 @@ class ReadIndexCoordinator:
     def refuse_all_reads(self, reason: str) -> None:
         """Refuse all waiting reads and all future reads with ``reason``."""
         self._closed = reason
+        self.refuse_waiting_reads(reason)
+
+    def refuse_waiting_reads(self, reason: str) -> None:
+        """Refuse the reads that wait now with ``reason``."""
+        self._refusal_count += 1
         refusal = NotLeader(reason)
         self._refuse_unconfirmed_reads(refusal)
         for _, _, applied in self._unapplied:

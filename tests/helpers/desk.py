@@ -142,6 +142,7 @@ class Desk:
         self.secret_check = RequestSecretChecker(Scanner(self.policy), self.signer, self.read, self.submit)
         self.on_applied: list[Callable[[Applied], None]] = []
         self.on_leader: list[Callable[[], None]] = []
+        self.contact = SimpleNamespace(isolation=None, on_unavailable=[])
         self.snapshots = FakeSnapshots()
         self.checkpoints = SimpleNamespace(halted=None, build_status=lambda: {"checkpoint": None, "halted": None})
         self.scrubber = SimpleNamespace(
@@ -411,6 +412,10 @@ class FakeRaft:
     @property
     def last_index(self) -> int:
         return self.commit_index
+
+    @property
+    def entries_behind_leader(self) -> int:
+        return self.behind
 
     @property
     def commit_index(self) -> int:

@@ -101,6 +101,15 @@ async def test_the_ready_probe_can_limit_the_lag(desk: Desk, ask: Caller) -> Non
     assert lagging.status == 503 and lagging.text == "7 entries behind\n"
 
 
+async def test_probes_fail_for_a_load_balancer_of_another_cluster(desk: Desk, ask: Caller) -> None:
+    assert (await ask.get("/health/live")).headers["X-Swoosh-Cluster"] == desk.cluster_id
+    for path in ("/health/ready", "/leader"):
+        for ours in (desk.cluster_id, ""):
+            assert (await ask.get(path, headers={"X-Swoosh-Cluster": ours})).status == 200
+        refused = await ask.get(path, headers={"X-Swoosh-Cluster": "other"})
+        assert refused.status == 503 and f"belongs to another cluster, {desk.cluster_id}" in refused.text
+
+
 async def test_health_says_in_words_what_is_wrong(desk: Desk, ask: Caller) -> None:
     well = (await ask.get("/health")).body
     assert (well["status"], well["reason"]) == ("healthy", None)

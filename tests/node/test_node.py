@@ -406,7 +406,6 @@ def test_the_number_of_reads_that_wait_for_an_index_is_limited(group: Group) -> 
 def test_the_number_of_reads_that_wait_for_a_leader_is_limited(group: Group) -> None:
     host = group.others(group.leading())[0]
     group.isolate(host)
-    group.run(2.0)
     node, due = host.node, host.node.clock.monotonic() + 8.0
     waiting = [group.loop.create_task(node.reader.read("linearizable", due)) for _ in range(READS_WAITING_MAX)]
     group.run(0.1)

@@ -123,7 +123,7 @@ def test_a_member_of_an_older_release_counts_as_reachable(ways):
 
 def test_a_leader_that_is_too_busy_for_checks_counts_as_reachable_while_it_answers_proposals(ways):
     async def busy(clock, path):
-        await clock.sleep(1 if path == SUBMIT_CALL.path else 3_600)
+        await clock.sleep(1 if path.startswith(SUBMIT_CALL.path) else 3_600)
 
     with Group(7) as group:
         leader = group.leading()

@@ -88,14 +88,12 @@ async def post(
 
 
 @pytest.mark.extended
-async def test_the_leader_is_asked_first_if_configured(
-    cluster: LiveCluster, balancer: Haproxy, session: aiohttp.ClientSession
-) -> None:
+async def test_writes_go_to_the_leader(cluster: LiveCluster, balancer: Haproxy, session: aiohttp.ClientSession) -> None:
     callers = (f"direct-{number}" for number in range(10_000))
 
     async def led() -> str | None:
         """Wait until the leader has answered three requests in a row, so that no other node is asked."""
-        answers = [await post(session, balancer.leader_url, next(callers)) for _ in range(3)]
+        answers = [await post(session, balancer.url, next(callers)) for _ in range(3)]
         if {status for status, _, _ in answers} != {200}:
             return None  # an election
         by = {(headers["X-Swoosh-Node"], headers["X-Swoosh-Leader"]) for _, _, headers in answers}
@@ -104,7 +102,7 @@ async def test_the_leader_is_asked_first_if_configured(
 
     leader = await cluster.wait_for("the balancer to know the leader", led)
     cluster.kill(leader)
-    assert (await post(session, balancer.leader_url, "meanwhile"))[0] in (200, 503)
+    assert (await post(session, balancer.url, "meanwhile"))[0] in (200, 503)
     assert await cluster.wait_for("the balancer to know the next", led) != leader
 
 
@@ -201,7 +199,7 @@ class Nodes:
         self._serving.add(connection)
         try:
             head = await reader.readuntil(b"\r\n\r\n")
-            probed = head.startswith(b"GET /health")
+            probed = head.startswith((b"GET /health", b"GET /leader"))
             writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n" if probed else next(self._answers))
             await writer.drain()
         finally:

@@ -1,0 +1,131 @@
+"""Judges all the time whether this node is in contact with a leader, and keeps up with it.
+
+A node that is cut off or far behind answers at once, so that its callers can try another node. An ordinary election is
+neither, because the remaining members still hear each other. Their callers wait for the next leader.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from enum import Enum, auto
+
+from cluster.raft.driver import NoQuorum, NotLeader, Raft, Role
+from cluster.raft.skew import PROBE_SECONDS_MAX
+from cluster.runtime.clock import Clock
+
+CHECK_SECONDS = 0.5
+RECHECK_SECONDS = 0.1
+"""Silence counts only if it lasts this much longer. After a pause of this process, messages may still be unread."""
+SILENCE_SECONDS_MIN = PROBE_SECONDS_MAX + 0.25
+"""Followers send each other only clock probes, so a shorter silence means nothing, whatever the election timeout."""
+
+
+class Isolation(Enum):
+    """Says from whom a node is cut off."""
+
+    FROM_MAJORITY = "no contact with a majority"
+    FROM_LEADER = "no contact with a leader"
+
+
+class FollowerProgress(Enum):
+    """Says whether a node keeps up with the leader's log."""
+
+    CURRENT = auto()
+    UNKNOWN = auto()
+    """The node has been without a leader, and has not yet found out what it missed."""
+    BEHIND = auto()
+    """A linearizable read takes too long although there is a leader."""
+
+
+class LeaderContactMonitor:
+    """Watches for isolation and for lag. An election may take ``forward_wait`` seconds, or two election timeouts."""
+
+    def __init__(self, raft: Raft, clock: Clock, *, election_max: float, forward_wait: float) -> None:
+        self._raft, self._clock = raft, clock
+        self._silence_max = max(election_max, SILENCE_SECONDS_MIN)
+        self._leaderless_max = max(2 * self._silence_max, forward_wait)
+        self._isolation: Isolation | None = None
+        self._progress = FollowerProgress.CURRENT
+        self.on_unavailable: list[Callable[[], None]] = []
+        """These are called when the node finds itself cut off or behind, to answer the requests that it holds."""
+
+    @property
+    def isolation(self) -> Isolation | None:
+        """Return from whom this node is cut off, if it is. The first message from a leader ends that."""
+        if self._isolation is not None and self._raft.has_recent_leader():
+            self._isolation = None
+        return self._isolation
+
+    @property
+    def progress(self) -> FollowerProgress:
+        if self._raft.role is Role.LEADER:
+            self._progress = FollowerProgress.CURRENT
+        return self._progress
+
+    async def watch_for_isolation(self) -> None:
+        """Keep `isolation` up to date, until cancelled."""
+        raft, suspected = self._raft, None
+        peers = raft.peer_ids
+        majority_at = leader_at = self._clock.monotonic()
+        while True:
+            now = self._clock.monotonic()
+            if peers != raft.peer_ids or not raft.is_voter:  # new members need time to connect
+                peers, majority_at, leader_at = raft.peer_ids, now, now
+            majority_at = max(majority_at, raft.get_time_majority_was_heard())
+            leader_at = max(leader_at, raft.get_time_leader_was_heard())
+            found = self._find_isolation(now - majority_at, now - leader_at)
+            if found is None or suspected is not None:
+                self._set_isolation(found)
+            suspected = found
+            is_calm = now - min(majority_at, leader_at) + CHECK_SECONDS < self._silence_max
+            await self._clock.sleep(CHECK_SECONDS if is_calm else RECHECK_SECONDS)
+
+    def _find_isolation(self, majority_silence: float, leader_silence: float) -> Isolation | None:
+        if leader_silence < self._silence_max or self._raft.has_recent_leader():
+            return None
+        if majority_silence >= self._silence_max:
+            return Isolation.FROM_MAJORITY
+        return Isolation.FROM_LEADER if leader_silence >= self._leaderless_max + CHECK_SECONDS else None
+
+    def _set_isolation(self, isolation: Isolation | None) -> None:
+        previous, self._isolation = self._isolation, isolation
+        if isolation is not None and previous is None:
+            self._progress = FollowerProgress.UNKNOWN
+            self._notify_listeners()
+
+    async def watch_progress(self, compute_staleness_seconds: Callable[[], float]) -> None:
+        """Keep `progress` up to date, until cancelled.
+
+        The leader's commit index may itself be old when it arrives, and a busy follower is always a little behind it.
+        So a follower that is not known to be up to date tries a linearizable read.
+        """
+        while True:
+            is_following = self._raft.is_voter and self._raft.suspended is None and self._raft.role is not Role.LEADER
+            is_current = self.progress is FollowerProgress.CURRENT
+            if is_following and (not is_current or compute_staleness_seconds() > self._silence_max):
+                await self._try_read()
+            await self._clock.sleep(CHECK_SECONDS if self.progress is FollowerProgress.CURRENT else RECHECK_SECONDS)
+
+    async def _try_read(self) -> None:
+        """Judge the progress by one read. Recovery takes a read that is twice as fast, which prevents flapping."""
+        before, had_leader = self._progress, self._hears_leader()
+        seconds = self._silence_max * (1 if before is FollowerProgress.BEHIND else 2)
+        try:
+            await self._raft.reads.wait_until_caught_up(self._clock.monotonic() + seconds)
+        except NotLeader:
+            self._progress = FollowerProgress.UNKNOWN
+        except NoQuorum:
+            self._progress = (
+                FollowerProgress.BEHIND if had_leader and self._hears_leader() else FollowerProgress.UNKNOWN
+            )
+        else:
+            self._progress = FollowerProgress.CURRENT
+        if self.progress is FollowerProgress.BEHIND and before is not FollowerProgress.BEHIND:
+            self._notify_listeners()
+
+    def _hears_leader(self) -> bool:
+        return self._clock.monotonic() - self._raft.get_time_leader_was_heard() < self._silence_max
+
+    def _notify_listeners(self) -> None:
+        for listener in self.on_unavailable:
+            listener()

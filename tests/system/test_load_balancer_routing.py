@@ -1,0 +1,102 @@
+"""Which node the shipped HAProxy chooses, and what becomes of a request whose node falls ill."""
+
+import asyncio
+from contextlib import AsyncExitStack
+
+import aiohttp
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
+
+from chaos.live.outside import Haproxy
+from tests.helpers.needs import needs
+
+pytestmark = needs("haproxy")
+
+
+class StandInNode:
+    """Answers probes as a node does, and every other request with its name."""
+
+    def __init__(self, name):
+        self.name, self.cluster, self.is_leader, self.is_ready = name, "ours", name == "a", True
+        self.holds_requests = self.is_frozen = False
+        self.holding, self.released = asyncio.Event(), asyncio.Event()
+
+    async def respond(self, request):
+        if self.is_frozen or (self.holds_requests and request.path == "/held"):
+            self.holding.set()
+            await self.released.wait()
+        if request.path == "/health/live":
+            return web.Response(headers={"X-Swoosh-Cluster": self.cluster})
+        if request.path not in ("/health/ready", "/leader"):
+            return web.Response(text=self.name)
+        if request.headers.get("X-Swoosh-Cluster") not in (None, "", self.cluster):
+            return web.Response(status=503, text="belongs to another cluster\n")
+        return web.Response(status=200 if self.is_ready and (self.is_leader or request.path != "/leader") else 503)
+
+
+@pytest.fixture
+def nodes():
+    return [StandInNode(name) for name in "abc"]
+
+
+@pytest.fixture
+async def balancer(nodes, start, tmp_path):
+    async with AsyncExitStack() as stack:
+        servers = [await stack.enter_async_context(RawTestServer(node.respond)) for node in nodes]
+        stack.callback(nodes[0].released.set)
+        yield await asyncio.to_thread(start, Haproxy.of_nodes(tmp_path, [str(each.make_url("")) for each in servers]))
+
+
+async def ask(method, url):
+    async with aiohttp.request(method, url) as response:
+        return await response.text()
+
+
+async def wait_until_served_by(names, method, url):
+    async with asyncio.timeout(30):
+        while {await ask(method, url) for _ in range(6)} != set(names):
+            await asyncio.sleep(0.05)
+
+
+async def hold_write_at(leader, balancer):
+    await wait_until_served_by(leader.name, "POST", balancer.url)
+    leader.holds_requests = True
+    write = asyncio.ensure_future(ask("POST", f"{balancer.url}/held"))
+    await leader.holding.wait()
+    return write
+
+
+async def test_writes_follow_the_leader_and_reads_are_spread(nodes, balancer):
+    nodes[0].is_leader = False
+    await wait_until_served_by("abc", "POST", balancer.url)
+    nodes[2].is_leader = True
+    await wait_until_served_by("c", "POST", balancer.url)
+    await wait_until_served_by("abc", "GET", balancer.url)
+    await wait_until_served_by("c", "GET", balancer.leader_url)
+
+
+async def test_a_node_that_is_not_ready_finishes_its_requests_and_gets_no_more(nodes, balancer):
+    write = await hold_write_at(nodes[0], balancer)
+    nodes[0].is_ready = False
+    await wait_until_served_by("bc", "POST", balancer.url)
+    nodes[0].released.set()
+    assert await write == "a"
+    nodes[0].is_ready = True
+    await wait_until_served_by("abc", "GET", balancer.url)
+
+
+async def test_a_request_at_a_frozen_node_is_retried_without_waiting_for_its_timeout(nodes, balancer):
+    write = await hold_write_at(nodes[0], balancer)
+    nodes[0].is_frozen = True
+    assert await asyncio.wait_for(write, 11) in ("b", "c")
+
+
+async def test_the_leader_of_another_cluster_gets_no_requests(nodes, balancer):
+    nodes[0].cluster, nodes[1].is_leader = "other", True
+    await wait_until_served_by("b", "POST", balancer.url)
+    await wait_until_served_by("bc", "GET", balancer.url)
+    assert "belongs to another cluster" in balancer.read_log()
+    for node in nodes:
+        node.cluster = "restored"
+    await wait_until_served_by("a", "POST", balancer.url)
