@@ -18,12 +18,13 @@ from chaos.bench.load import Figures, measure_until_answered
 from chaos.bench.nodes import Nodes
 from chaos.bench.peer import Peer
 from chaos.bench.ratios import compute_median_interval
-from chaos.bench.systems import ETCD, SWOOSH, create_projects
+from chaos.bench.systems import ETCD, SWOOSH, create_projects, medians
 from chaos.bench.workloads import AGENTS, OWN_PROJECTS, WORKLOADS, Workload, callers
 from chaos.live.tools import LAST_RELEASE, lacks, unpacked
 from chaos.output import markdown_table
 
 BALANCED_AGENTS = AGENTS._replace(title="20 agents through HAProxy")
+SPREAD_AGENTS = AGENTS._replace(title="20 agents through HAProxy to any node")
 RATIO_MAX = 1.1
 """Limits the processor time of each workload, as a share of the release's."""
 
@@ -55,12 +56,13 @@ async def run(rounds: int, seconds: float, directory: Path) -> Rounds:
     The most important workloads get two turns in each round, which narrows their confidence intervals.
     """
     directory.mkdir()
-    release = unpacked(LAST_RELEASE, directory / "release")
+    release = unpacked(LAST_RELEASE, directory / "release", "deploy/haproxy")
     for reason in filter(None, map(lacks, ("etcd", "haproxy"))):
         print(f"Some figures are not measured: {reason}", flush=True)
     found = await _measure_clusters([*WORKLOADS, OWN_PROJECTS, AGENTS], release, rounds, seconds, directory / "direct")
     if not lacks("haproxy"):
-        found |= await _measure_clusters([BALANCED_AGENTS] * 2, release, rounds, seconds, directory / "balanced")
+        balanced = [BALANCED_AGENTS, SPREAD_AGENTS, BALANCED_AGENTS]
+        found |= await _measure_clusters(balanced, release, rounds, seconds, directory / "balanced")
     return found
 
 
@@ -79,7 +81,7 @@ async def _measure_clusters(
             peers[ETCD] = stack.enter_context(closing(etcd.Etcd(directory / ETCD)))
         projects = {name: await create_projects(peer) for name, peer in peers.items()}
         balancers = {
-            name: stack.enter_context(closing(peer.start_haproxy())).url.removeprefix("http://")
+            name: stack.enter_context(closing(peer.start_haproxy()))
             for name, peer in peers.items()
             if is_balanced and isinstance(peer, Nodes)
         }
@@ -88,7 +90,10 @@ async def _measure_clusters(
             print(f"round {number + 1} of {rounds}{' through HAProxy' * is_balanced}", flush=True)
             for workload in workloads:
                 for name, peer in reversed(peers.items()) if number % 2 else peers.items():
-                    address = balancers.get(name) or await peer.leader()
+                    if (balancer := balancers.get(name)) is None:
+                        address = await peer.leader()
+                    else:
+                        address = balancer.any_node_address if workload is SPREAD_AGENTS else balancer.address
                     async with callers(peer, address, workload, projects[name]) as requests:
                         found[workload.title][name].append(await measure_until_answered(requests, peer.pids, seconds))
     return found
@@ -99,14 +104,14 @@ def format_table(rounds: Rounds) -> list[str]:
     rows = [
         [
             title,
-            *(_format_median(systems.get(name, ())) for name in (SWOOSH, LAST_RELEASE, ETCD)),
+            *(_format_medians(systems.get(name, ())) for name in (SWOOSH, LAST_RELEASE, ETCD)),
             *(str(CpuRatio.of(systems, name) or "-") for name in (LAST_RELEASE, ETCD)),
             " / ".join(f"{sum(each.retried for each in figures):,}" for figures in systems.values()),
         ]
         for title, systems in rounds.items()
     ]
     head = [
-        "CPU µs for a step",
+        "CPU µs for a step (busiest server)",
         SWOOSH,
         LAST_RELEASE,
         ETCD,
@@ -117,9 +122,11 @@ def format_table(rounds: Rounds) -> list[str]:
     return markdown_table(head, "<>>>>>>", rows)
 
 
-def _format_median(rounds: Sequence[Figures]) -> str:
-    times = [each.cpu_us for each in rounds if each.rate]
-    return f"{median(times):,.0f}" if times else "-"
+def _format_medians(rounds: Sequence[Figures]) -> str:
+    if not (completed := [each for each in rounds if each.rate]):
+        return "-"
+    middle = medians(completed)
+    return f"{middle.cpu_us:,.0f} ({middle.busiest_cpu_us:,.0f})"
 
 
 def list_missed_limits(rounds: Rounds) -> Iterator[str]:

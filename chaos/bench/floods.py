@@ -257,7 +257,7 @@ async def _measure(directory: Path, flood: Flood, limit: str, rounds: int) -> Co
         await nodes.restart({} if flood.limit == HAPROXY_LIMIT else limits)
         if flood.limit == HAPROXY_LIMIT:
             balancer = stack.enter_context(closing(nodes.start_haproxy(**limits)))
-            target = Target(nodes, [balancer.url.removeprefix("http://")])
+            target = Target(nodes, [balancer.address])
         others = await stack.enter_async_context(_others(target, keys[:OTHERS], projects[:OTHERS]))
         found = [await _round(target, flood, keys[OTHERS:], projects[OTHERS:], others) for _ in range(rounds)]
     return Cost(flood.title, limit, found, is_of_steps=flood.caller is not Reader)

@@ -38,6 +38,7 @@ class Figures(msgspec.Struct, frozen=True):
         background: the part of it that processes started by the servers took, from 0 to 1.
         others: processor cores that programs outside the measurement used meanwhile.
         retried: requests that were refused and sent again, because the servers were busy or another caller was faster.
+        busiest_cpu_us: the part of ``cpu_us`` that the busiest server took, which for steps is the leader.
     """
 
     rate: float
@@ -47,6 +48,7 @@ class Figures(msgspec.Struct, frozen=True):
     background: float
     others: float
     retried: int = 0
+    busiest_cpu_us: float = 0.0
 
 
 class Answered(NamedTuple):
@@ -63,10 +65,14 @@ class Cpu(NamedTuple):
     servers: float
     background: float
     others: float
+    each_server: tuple[float, ...] = ()
 
     def since(self, before: Cpu) -> Cpu:
         """Return the processor time that was used after ``before``."""
-        return Cpu(*(late - early for early, late in zip(before, self, strict=True)))
+        each = tuple(late - early for early, late in zip(before.each_server, self.each_server, strict=True))
+        return Cpu(
+            self.servers - before.servers, self.background - before.background, self.others - before.others, each
+        )
 
 
 async def attempt(request: Request) -> int:
@@ -137,6 +143,7 @@ def figures(answered: Sequence[Answered], used: Cpu, seconds: float) -> Figures:
         background=used.background / used.servers if used.servers else 0.0,
         others=max(0.0, used.others / seconds),
         retried=len(answered) - len(latencies),
+        busiest_cpu_us=max(used.each_server, default=0.0) / operations * 1_000_000 if operations else math.nan,
     )
 
 
@@ -156,16 +163,19 @@ def cpu(servers: Collection[int]) -> Cpu:
             process = int(path.parent.name)
             parents[process] = int(fields[1])
             own[process], ended[process] = _seconds(fields[11:13]), _seconds(fields[13:15])
-    family = {process for process in parents if _belongs(process, servers, parents)}
-    total = sum(own[process] + ended[process] for process in family)
+    each = tuple(
+        sum(own[process] + ended[process] for process in parents if _belongs(process, server, parents))
+        for server in servers
+    )
+    total = sum(each)
     machine = host.ticks().busy / _TICKS_PER_SECOND
-    return Cpu(total, total - sum(own[process] for process in servers), machine - total - time.process_time())
+    return Cpu(total, total - sum(own[process] for process in servers), machine - total - time.process_time(), each)
 
 
-def _belongs(process: int, servers: Collection[int], parents: dict[int, int]) -> bool:
-    while process in parents and process not in servers:
+def _belongs(process: int, server: int, parents: dict[int, int]) -> bool:
+    while process in parents and process != server:
         process = parents[process]
-    return process in servers
+    return process == server
 
 
 def _seconds(ticks: Sequence[str]) -> float:

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 
-from chaos.bench.connection import connected
+from chaos.bench.balancer import Balancer
+from chaos.bench.connection import Connection, connected
 from chaos.bench.peer import Project
 from chaos.bench.requests import RequestForm, Requests
+from chaos.bench.workloads import AGENTS
 from chaos.live import LiveCluster, usage
 from chaos.live.host import Host
-from chaos.live.outside import Haproxy
 from cluster import config
 from cluster.chaos.programs import LOOPBACK
 from cluster.cli.queries import iter_project_rows
@@ -55,6 +56,7 @@ class Nodes(Requests):
         self._cluster = cluster = LiveCluster.create_on_free_ports(
             directory, "--windows", "always_open", version=version
         )
+        self._version = version
         cluster.versions = dict.fromkeys(cluster.nodes, version)
         cluster.apart = apart
         if read_token:
@@ -76,9 +78,9 @@ class Nodes(Requests):
             file = home / "swoosh.toml"
             file.write_text(file.read_text().replace("[http]\n", f"[http]\n{line}\n"))
 
-    def start_haproxy(self, **variables: str) -> Haproxy:
-        """Start HAProxy in front of the nodes, with the shipped configuration. The caller closes it."""
-        balancer = Haproxy.of_nodes(self._cluster.directory, self._cluster.endpoints, **variables)
+    def start_haproxy(self, **variables: str) -> Balancer:
+        """Start HAProxy in front of the nodes, with their version's configuration. The caller closes it."""
+        balancer = Balancer(self._cluster.directory, self._version, self.addresses, **variables)
         balancer.start()
         return balancer
 
@@ -129,12 +131,20 @@ class Nodes(Requests):
         self._cluster.kill(await self._cluster.wait_until_ready())
         return self._cluster.nodes[self._cluster.running[0]].removeprefix("http://")
 
-    async def add_keys(self, count: int) -> list[Key]:
-        """Register new keys with the role ``policy``."""
+    async def create(
+        self, connection: Connection, count: int, repository_of: Callable[[str], str] = lambda name: ""
+    ) -> list[Project]:
+        """Create projects. Before the first, give each agent a key with which it may also approve its own tasks."""
+        if len(self.agent_keys) < AGENTS.callers:
+            self.agent_keys = await self.add_keys(AGENTS.callers, "operator")
+        return await super().create(connection, count, repository_of)
+
+    async def add_keys(self, count: int, role: str = "policy") -> list[Key]:
+        """Register new keys with a role."""
         keys = [Key.generate() for _ in range(count)]
         async with self._cluster.open_client("admin") as admin:
             for number, key in enumerate(keys):
-                about = {"name": f"caller-{number}", "principal": key.principal, "roles": ["policy"], "projects": []}
+                about = {"name": f"{role}-{number}", "principal": key.principal, "roles": [role], "projects": []}
                 added = await admin.propose("IDENTITY_ADDED", inputs=about, project=CLUSTER, on_stale="resubmit")
                 if not isinstance(added, Accepted):
                     raise RuntimeError(f"no new key: {added}")

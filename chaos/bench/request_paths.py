@@ -51,8 +51,8 @@ async def paths_against_leader(pairs: int, directory: Path) -> dict[str, Ratio]:
             print(f"HAProxy is not measured: {reason}", flush=True)
         else:
             balancer = stack.enter_context(closing(proxied.start_haproxy()))
-            paths["HAProxy to any node"] = (proxied, balancer.url.removeprefix("http://"))
-            paths["HAProxy to the leader"] = (proxied, balancer.leader_url.removeprefix("http://"))
+            paths["HAProxy"] = (proxied, balancer.address)
+            paths["HAProxy to any node"] = (proxied, balancer.any_node_address)
 
         def through(nodes: Nodes, address: str, workload: Workload) -> Load:
             return partial(callers, nodes, address, workload, projects[nodes])

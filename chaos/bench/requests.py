@@ -78,7 +78,9 @@ class Requests(Steps):
 
     def with_form(self, form: RequestForm) -> Requests:
         """A sender for the same cluster whose requests have another form."""
-        return Requests(self.operator, self.policy, self.cluster_id, form)
+        sender = Requests(self.operator, self.policy, self.cluster_id, form)
+        sender.agent_keys = self.agent_keys
+        return sender
 
     async def create(
         self, connection: Connection, count: int, repository_of: Callable[[str], str] = lambda name: ""

@@ -35,7 +35,7 @@ class Outcome(msgspec.Struct):
 
 
 class Steps(ABC):
-    """Makes and signs proposals as the SDK does. ``operator`` works on tasks, and ``policy`` updates policies."""
+    """Makes and signs proposals as the SDK does. ``operator`` creates projects, and ``policy`` updates policies."""
 
     connection_type = Connection
     numbers = count()
@@ -43,6 +43,8 @@ class Steps(ABC):
 
     def __init__(self, operator: Key, policy: Key, cluster_id: str) -> None:
         self.operator, self.policy, self.cluster_id = operator, policy, cluster_id
+        self.agent_keys = [operator]
+        """The agents share these keys only if there are more agents than keys."""
         self._remaining: dict[tuple[str, int], list[tuple[str, dict[str, Any]]]] = {}
         """The steps that are left of the current task, by project and agent."""
         self._hlc = hlc.ZERO_HLC
@@ -64,15 +66,16 @@ class Steps(ABC):
         """An agent puts a task on the board, claims it, reports a commit, and has it judged: one of these at a time.
         With ``merges``, the task is then merged, and so finished."""
         remaining = self._remaining.setdefault((project.name, agent), [])
+        key = self.agent_keys[agent % len(self.agent_keys)]
         if not remaining:
-            remaining += task_steps(self.operator, project.name, f"t-{next(self.numbers)}", f"agent-{agent}")
+            remaining += task_steps(key, project.name, f"t-{next(self.numbers)}", f"agent-{agent}")
             if merges:
                 task, commit = (remaining[-1][1][name] for name in ("task", "commit"))
                 remaining.append(("TASK_MERGED", {"task": task, "commit": commit, "merged": commit}))
         transition, inputs = remaining[0]
         unseen = replace(project, head=GENESIS_STATE_HASH)
-        proposal = self.proposal(self.operator, unseen, transition, inputs, inputs_hash(inputs))
-        done = await self._submit(connection, unseen, self.operator, proposal, in_turn=True)
+        proposal = self.proposal(key, unseen, transition, inputs, inputs_hash(inputs))
+        done = await self._submit(connection, unseen, key, proposal, in_turn=True)
         del remaining[:done]
         return done
 

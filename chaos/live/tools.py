@@ -47,13 +47,13 @@ def git(folder: Path, *words: str | Path, send: bytes = b"") -> bytes:
     return done.stdout
 
 
-def unpacked(commit: str, folder: Path) -> Path:
+def unpacked(commit: str, folder: Path, *more_paths: str) -> Path:
     """Put an earlier version into a new folder, from which nodes can run with today's packages.
 
     Raises:
         UnsupportedOnMachine: this repository does not have it.
     """
-    command = ["git", "archive", commit, "cluster", "swoosh", "statechart.yaml"]
+    command = ["git", "archive", commit, "cluster", "swoosh", "statechart.yaml", *more_paths]
     done = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, check=False)
     if done.returncode:
         raise UnsupportedOnMachine(f"the repository has no commit {commit}")

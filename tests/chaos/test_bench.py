@@ -280,14 +280,19 @@ def test_the_tables_have_swoosh_s_rate_divided_by_that_of_each_other_system():
     ]
 
 
+def test_the_busiest_server_is_the_one_that_used_most_during_the_measurement():
+    used = Cpu(14.0, 0.0, 0.0, (10.0, 4.0)).since(Cpu(10.0, 0.0, 0.0, (9.0, 1.0)))
+    assert figures([Answered(0.0, 0.1, 1_000)], used, 1.0).busiest_cpu_us == 3_000
+
+
 def test_cpu_time_is_compared_round_by_round_and_a_certain_miss_is_reported():
     def rounds(share):
-        earlier = [replace(FIGURES, cpu_us=100.0 * number) for number in range(1, 8)]
+        earlier = [replace(FIGURES, cpu_us=100.0 * number, busiest_cpu_us=20.0 * number) for number in range(1, 8)]
         ours = [replace(each, cpu_us=each.cpu_us * share, retried=1) for each in earlier]
         return {"20 agents through HAProxy": {"SWOOSH": ours, cpu_time.LAST_RELEASE: earlier}}
 
     assert cells(cpu_time.format_table(rounds(0.5))) == [
-        ["20 agents through HAProxy", "200", "400", "-", "0.50 (0.50 to 0.50)", "-", "7 / 0"]
+        ["20 agents through HAProxy", "200 (80)", "400 (80)", "-", "0.50 (0.50 to 0.50)", "-", "7 / 0"]
     ]
     assert not list(cpu_time.list_missed_limits(rounds(1.09)))
     [miss] = cpu_time.list_missed_limits(rounds(1.11))

@@ -90,3 +90,13 @@ async def test_bare_requests_differ_from_the_sdk_s_only_in_their_optional_parts(
     await send_as_benchmark(address, BARE)
     optional = re.compile(rb"(Accept|Accept-Encoding|Prefer|User-Agent): .*\r\n|&consistency=linearizable")
     assert received[8:] == [optional.sub(b"", request) for request in received[:8]]
+
+
+async def test_each_agent_signs_with_its_own_key(server):
+    address, received = server
+    requests = Requests(KEY, KEY, "cluster")
+    requests.agent_keys = [Key.generate(), Key.generate()]
+    async with connected([address], 1) as (connection,):
+        for agent, key in enumerate(requests.agent_keys):
+            await requests.with_form(BARE).work(connection, Project("atlas", HEAD), agent)
+            assert f'"signer":"{key.principal}"'.encode() in received[agent]

@@ -12,6 +12,7 @@ import pytest
 from chaos.bench import cpu_time, etcd, ratios, request_paths, restate, scaling
 from chaos.bench.load import Figures, Unavailable
 from chaos.bench.nodes import Nodes
+from chaos.bench.workloads import WORKLOADS
 from chaos.live import UnsupportedOnMachine
 from tests.helpers.needs import needs
 
@@ -76,7 +77,8 @@ async def test_every_row_of_cpu_time_is_measured_on_all_three_systems(tmp_path, 
     except UnsupportedOnMachine as error:
         pytest.skip(str(error))
     assert {title: [each[-1].rate for each in systems.values()] for title, systems in found.items()} == {
-        title: [64 if title.startswith("64 ") else 1] * 3 for title in cpu_time.RATIOS_MAX
+        title: [64 if title.startswith("64 ") else 1] * 3
+        for title, *_ in (*WORKLOADS, cpu_time.BALANCED_AGENTS, cpu_time.SPREAD_AGENTS)
     }
 
 

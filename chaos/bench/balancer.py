@@ -1,0 +1,23 @@
+"""Runs HAProxy for the benchmarks, with the configuration that the measured version ships, and its defaults."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Sequence
+from pathlib import Path
+
+from chaos.live.outside import Haproxy
+from cluster.chaos.programs import LOOPBACK, find_free_ports
+
+
+class Balancer(Haproxy):
+    """Listens on the usual ``address``, and for comparison on one that sends requests to all ready nodes in turn."""
+
+    def __init__(self, directory: Path, version: Path, nodes: Sequence[str], **settings: str) -> None:
+        ports = find_free_ports(2)
+        self.address, self.any_node_address = (f"{LOOPBACK}:{port}" for port in ports)
+        config = shutil.copytree(version / "deploy" / "haproxy", directory / "haproxy") / "haproxy.cfg"
+        with config.open("a") as file:
+            file.write(f"frontend round_robin from callers\n bind {self.any_node_address}\n default_backend ready\n")
+        variables = {f"SWOOSH_LB_NODE_{number}": node for number, node in enumerate(nodes, start=1)}
+        super().__init__(directory, config, {**variables, "SWOOSH_LB_BIND": self.address, **settings}, *ports)
