@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 from collections.abc import Sequence
 from pathlib import Path
@@ -17,7 +18,9 @@ class Balancer(Haproxy):
         ports = find_free_ports(2)
         self.address, self.any_node_address = (f"{LOOPBACK}:{port}" for port in ports)
         config = shutil.copytree(version / "deploy" / "haproxy", directory / "haproxy") / "haproxy.cfg"
-        with config.open("a") as file:
-            file.write(f"frontend round_robin from callers\n bind {self.any_node_address}\n default_backend ready\n")
+        frontend = f"frontend round_robin from callers\n bind {self.any_node_address}\n default_backend ready\n"
+        config.write_text(
+            re.sub(r"use-server \S+ if", r"\g<0> !{ fe_name round_robin }", config.read_text()) + frontend
+        )
         variables = {f"SWOOSH_LB_NODE_{number}": node for number, node in enumerate(nodes, start=1)}
         super().__init__(directory, config, {**variables, "SWOOSH_LB_BIND": self.address, **settings}, *ports)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
+import aiohttp
 import pytest
 
 from chaos.bench import cpu_time, etcd, ratios, request_paths, restate, scaling
@@ -62,6 +64,23 @@ async def test_requests_succeed_on_every_path(tmp_path, monkeypatch):
     monkeypatch.setattr(ratios, "_turn", four_requests_of_one_caller)
     found = await request_paths.paths_against_leader(1, tmp_path)
     assert [ratio.rate for ratio in found.values()] == [4] * 12
+
+
+@needs("haproxy")
+async def test_writes_reach_one_node_at_the_usual_address_and_all_at_the_other(tmp_path):
+    async def count_nodes(address):
+        names = set()
+        for _ in range(6):
+            async with aiohttp.request("POST", f"http://{address}/transition", json={}) as response:
+                names.add(response.headers.get("X-Swoosh-Node"))
+        return len(names)
+
+    with closing(Nodes(tmp_path / "nodes")) as nodes:
+        await nodes.leader()
+        with closing(nodes.start_haproxy()) as balancer:
+            async with asyncio.timeout(30):
+                while (await count_nodes(balancer.address), await count_nodes(balancer.any_node_address)) != (1, 3):
+                    await asyncio.sleep(0.1)
 
 
 @needs("etcd")
