@@ -102,7 +102,7 @@ async def test_merged_work_is_reviewed_in_a_terminal_and_taken_in_part(own_up):
 
 
 async def test_ten_planted_tasks_among_200_are_on_the_first_screen(own_up, page):
-    up = await asyncio.to_thread(own_up.start, "--approvals", "0")
+    up = await asyncio.to_thread(own_up.start, "--approvals", "0", "--check", "")  # so that they merge in batches
     titles = [f"Translate page {number} of the manual" for number in range(200)]
     titles[::20] = PLANTED
     await merge(up, titles)
