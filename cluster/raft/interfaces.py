@@ -138,10 +138,13 @@ class MessageReceiver(Protocol):
 
 
 class OutboundFilter(Protocol):
-    """Checks Raft messages before they are sent (message_filter.py)."""
+    """Checks Raft messages before they are sent, and adds its own (message_filter.py)."""
 
     def filter_outbound(self, peer_id: str, message: RaftMessage) -> RaftMessage | None:
         """Return the message to send, or None to drop it."""
+
+    def report_unfinished_message(self, peer_id: str, /) -> None:
+        """Tell the peer, if that is due, that bytes of its message are arriving. They have not completed it yet."""
 
 
 class RaftTransport(Protocol):

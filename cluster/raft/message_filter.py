@@ -22,7 +22,8 @@ rules, each of which prevents a loss:
 * **One leader per term**, or the node stops: the proof of everything else depends on it.
 
 The filter has a message of its own, `stale_term {t}`. It adds `t` (term) to `next_node_idx`, `b` (number of the last
-synced promise) to every message that makes one, and `seen` (the members' stores) to `append_entries`.
+synced promise) to every message that makes one, and `seen` (the members' stores) to `append_entries`. A
+`next_node_idx` with neither `success` nor `reset` says that its sender is still receiving a long append.
 `wire.check_message` has already checked the form of a message; the filter judges whether its content is plausible now.
 It stores nothing on disk and never calls the state machine.
 """
@@ -88,7 +89,8 @@ class MessageFilter:
         self._core, self._journal, self._me, self._send_raw = core, journal, me, send_raw
         self._members, self._latest_stamp = members, latest_stamp
         self._stamp_of = stamp_of
-        self._stall = stall
+        self._stall, self._clock = stall, clock
+        self._report_seconds, self._responded_at = timing.election_min / 2, float("-inf")
         self.elections = PreVoteCoordinator(
             core, journal, peers=peers, send_raw=send_raw, skew=skew, clock=clock, entropy=entropy, timing=timing
         )
@@ -132,12 +134,33 @@ class MessageFilter:
                 )
 
     def _amend_append_response(self, message: RaftMessage) -> RaftMessage:
+        self._responded_at = self._clock.monotonic()
         stamped = message | {"t": self._core.raftCurrentTerm}
         if message["success"] and self._covered_index is not None:
             stamped["next_node_idx"] = self._covered_index + 1
         if self._journal.is_rejoining:
             stamped |= {"success": False, "reset": True}  # asks for the rest, without counting this copy
         return stamped
+
+    def report_unfinished_message(self, peer: str) -> None:
+        """Tell ``peer`` that its append is still arriving, if it has had no response for a while.
+
+        Only appends are long. A leader whose majority needs this node would otherwise step down. This node's election
+        timer runs on, so that a leader whose own link is the slow one is replaced.
+        """
+        now = self._clock.monotonic()
+        if now - self._responded_at < self._report_seconds or self._stall.is_stalled:
+            return
+        self._responded_at = now
+        report = {
+            "type": "next_node_idx",
+            "next_node_idx": self._core.raftCommitIndex + 1,  # leaders of earlier releases may continue from here
+            "success": False,
+            "reset": False,
+            "t": self._core.raftCurrentTerm,
+            "b": self._journal.last_promise_batch_number,
+        }
+        self._send_raw(peer, report)
 
     def build_store_report(self) -> StoreReport:
         """Return what this node knows about every member's store, including its own."""
@@ -246,9 +269,16 @@ class MessageFilter:
             raise InvalidPeerMessage(
                 f"it acknowledges {message['next_node_idx'] - 1}; our log ends at {self._journal.last_index}"
             )
-        self._core.on_append_response(peer, message["next_node_idx"], message["reset"])
+        flow = self._core.get_append_flow(peer)
+        if message["success"]:
+            flow.on_acknowledged(message["next_node_idx"])
+        elif not message["reset"]:
+            flow.on_still_receiving()
+        elif not flow.accept_rejection():
+            message = message | {"reset": False}  # to the core, it is now only a sign of life
         if not self._members.has_accepted_store(peer):
-            self._core.set_next_index(peer, message["next_node_idx"])
+            if message["success"] or message["reset"]:
+                self._core.set_next_index(peer, message["next_node_idx"])
             return None
         return message
 

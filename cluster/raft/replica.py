@@ -4,8 +4,8 @@ The library's roles, terms, vote rule, commit rule and the leader's reply handle
 because as released they lose acknowledged entries or can be made to:
 
 * **Replication.** The library pipelines and then jumps back on each acknowledgement. Here a peer has at most one append
-  with entries in flight (etcd calls this the probe state of a Progress), of limited size; in between it gets empty
-  appends. There is no chunked path and no snapshot path, so pickle is not needed.
+  with entries in flight (flow_control.py); in between it gets empty appends. There is no chunked path and no
+  snapshot path, so pickle is not needed.
 * **Apply.** Each committed entry goes to the state machine exactly once, by index. No-ops go there too, so that the
   machine's own applied index has no gaps. An exception in the machine ends the process: the library would retry a
   failing entry for ever, on every node in turn.
@@ -28,6 +28,7 @@ from pysyncobj.syncobj import SyncObj, SyncObjConf
 from pysyncobj.transport import Transport
 
 from cluster.raft import pysyncobj_internals
+from cluster.raft.flow_control import AppendFlow
 from cluster.raft.journal import Journal
 from cluster.raft.wire import COMMAND_BYTES_MAX, RaftMessage
 from cluster.runtime import exits
@@ -92,15 +93,6 @@ class RaftMember(Node):
         return zlib.crc32(self.id.encode())
 
 
-@dataclass(frozen=True, slots=True)
-class InFlightAppend:
-    """Describes an append message with entries that a peer has not answered yet."""
-
-    term: int
-    last_index: int
-    sent_at: float
-
-
 class ApplySuspended(Exception):
     """Ends PySyncObj's loop over committed entries, if this node may not apply the next one now."""
 
@@ -135,7 +127,7 @@ class Replica(SyncObj):
         """
         self._journal, self._clock, self._entropy, self._timing = journal, clock, entropy, timing
         self._apply, self._is_ready_for, self._on_behind = apply, is_ready_for, on_behind
-        self._flights: dict[str, InFlightAppend] = {}
+        self._flows: dict[str, AppendFlow] = {}
         self._sent_commit: dict[str, int] = {}
         """The commit index that was last sent to each peer."""
         self._beat_at = float("-inf")
@@ -231,13 +223,12 @@ class Replica(SyncObj):
         if self.is_leader() and self._sent_commit.get(peer) != self.raftCommitIndex:
             self._send_append(peer, entries=False)
 
-    def on_append_response(self, peer: str, next_index: int, reset: bool) -> None:
-        """Stop treating the last append to ``peer`` as in flight, if the peer's response acknowledges or rejects
-        that append.
-        """
-        flight = self._flights.get(peer)
-        if flight and (reset or next_index > flight.last_index):
-            del self._flights[peer]
+    def get_append_flow(self, peer: str) -> AppendFlow:
+        """Return the state of the appends to ``peer``, which begins anew with each link and each term."""
+        flow = self._flows.get(peer)
+        if flow is None or flow.term != self.raftCurrentTerm:
+            flow = self._flows[peer] = AppendFlow(self.raftCurrentTerm, self._clock)
+        return flow
 
     def set_next_index(self, peer: str, next_index: int) -> None:
         """Set the index of the next entry to send to ``peer``, whose store is not accepted.
@@ -252,24 +243,14 @@ class Replica(SyncObj):
         The peer's disk may have been restored to an earlier state, so its entries count again only once it acknowledges
         them again.
         """
-        self._flights.pop(peer, None)
+        self._flows.pop(peer, None)
         self._sent_commit.pop(peer, None)
         self._SyncObj__raftMatchIndex[RaftMember(peer)] = 0
 
     def _can_send_missing_entries(self, peer: str) -> bool:
         following = self._get_next_index(peer)
         reachable = self._journal.first_index < following <= self._journal.last_index
-        return reachable and self._get_append_in_flight(peer) is None
-
-    def _get_append_in_flight(self, peer: str) -> InFlightAppend | None:
-        """Return the append that ``peer`` has not answered yet, or None.
-
-        An append that is older than an election timeout no longer counts, so that it is sent again. The peer may have
-        dropped it without a response because of its timestamp.
-        """
-        flight = self._flights.get(peer)
-        overdue = self._clock.monotonic() - self._timing.election_max
-        return flight if flight and flight.term == self.raftCurrentTerm and flight.sent_at > overdue else None
+        return reachable and self.get_append_flow(peer).in_flight is None
 
     def _get_next_index(self, peer: str) -> int:
         return min(self._SyncObj__raftNextIndex[RaftMember(peer)], self._journal.last_index + 1)
@@ -281,13 +262,12 @@ class Replica(SyncObj):
             # changes nothing there but still counts as a heartbeat, so the peer starts no election.
             following = journal.last_index + 1
             self._on_behind(peer)
-        flight = self._get_append_in_flight(peer)
-        previous = following - 1
+        flow = self.get_append_flow(peer)
+        flight, previous = flow.in_flight, following - 1
         if flight and not entries and flight.last_index >= journal.first_index:  # the log may have been cut since then
             previous = flight.last_index
-        batch = journal[following - journal.first_index :] if entries else []
-        if batch:
-            self._flights[peer] = InFlightAppend(self.raftCurrentTerm, batch[-1][1], self._clock.monotonic())
+        batch = flow.limit_batch(journal[following - journal.first_index :]) if entries else []
+        flow.on_sent(batch)
         message = {
             "type": "append_entries",
             "term": self.raftCurrentTerm,

@@ -246,7 +246,7 @@ class PeerTransport(Transport):
             attempt.result()
         except ssl.SSLCertVerificationError as error:
             self.refused[LinkRefusalReason.CERTIFICATE] += 1
-            return f"{place} is not {peer}: {error.verify_message}"
+            return f"{place} is not {peer}: {error.verify_message}; check that this is not another cluster's address"
         except OSError as error:
             return f"{place}: {error}"
         return None
@@ -316,7 +316,7 @@ class PeerTransport(Transport):
             self.call_receiver_or_exit(self.receiver.on_disconnected, link.peer)
 
     def call_receiver_or_exit(self, callback: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
-        """Call ``callback``, which is a method of the transport's `receiver`.
+        """Call ``callback``, which is a method of the transport's `receiver` or `guard`.
 
         An exception in the callback ends the process.
         """
@@ -397,6 +397,8 @@ class PeerConnection(asyncio.Protocol):
             )
         if delivered:
             self._owner.call_receiver_or_exit(self._owner.receiver.on_message_batch_end)
+        elif self._frames.has_unfinished_frame and self.stage is HandshakeStage.UP and not self.closed:
+            self._owner.call_receiver_or_exit(self._owner.guard.report_unfinished_message, self.peer)
 
     def connection_lost(self, exc: Exception | None) -> None:
         if not self.closed:

@@ -311,6 +311,10 @@ class FrameReader:
         self.limit = HELLO_BYTES_MAX
         """The longest document accepted next, bytes. The link raises it once the peer's hello is accepted."""
 
+    @property
+    def has_unfinished_frame(self) -> bool:
+        return bool(self._received)
+
     def feed_and_yield_frames(self, data: bytes) -> Iterator[bytes]:
         """Add the received ``data``, and yield every document that it completes, in order.
 

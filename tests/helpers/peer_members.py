@@ -70,6 +70,7 @@ class Notes:
         self.seen: list[tuple[object, ...]] = []
         self.refuse: str | None = None
         self.swallow = False
+        self.unfinished: list[str] = []
         self.on_each: Callable[[RaftMessage], None] = lambda message: None
         self._changed = asyncio.Event()
 
@@ -97,6 +98,10 @@ class Notes:
 
     def on_message_batch_end(self) -> None:
         self._note("read")
+
+    def report_unfinished_message(self, peer_id: str) -> None:
+        self.unfinished.append(peer_id)
+        self._changed.set()
 
     def filter_outbound(self, peer_id: str, message: RaftMessage) -> RaftMessage | None:
         return None if self.swallow else message | {"t": 9} if message["type"] == "stale_term" else message

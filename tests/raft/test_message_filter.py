@@ -137,7 +137,7 @@ def test_a_follower_restored_from_an_older_disk_does_not_count(believes: bool, m
     """Five nodes. A follower acknowledges five entries, then its machine is restored from an older image, including the
     witness. The leader must stop counting the lost copies. With the check turned off, it acknowledges these entries."""
     if believes:
-        monkeypatch.setattr(Replica, "reset_peer_progress", lambda self, peer: self._flights.pop(peer, None))
+        monkeypatch.setattr(Replica, "reset_peer_progress", lambda self, peer: self._flows.pop(peer, None))
     with Cluster(31, nodes=5, timing=CALM, latency=QUICK) as group:
         group.run(0.5)
         leader, follower, third = (group.hosts[name] for name in ("n0", "n1", "n2"))
@@ -327,7 +327,7 @@ def test_messages_in_flight_from_an_earlier_term_do_not_delay_a_new_leader() -> 
         group.hold(follower.name, leader.name)
         leader.propose(b"x")
         group.run(0.2)
-        assert leader.raft._core._get_append_in_flight(follower.name) is not None
+        assert leader.raft._core.get_append_flow(follower.name).in_flight is not None
         group.elect(other)
         group.elect(leader)
         assert follower.journal.last_term == leader.term(), "the new term's no-op has arrived"

@@ -133,6 +133,8 @@ def test_no_entry_is_applied_during_a_write(group: Cluster, leader: OurHost) -> 
     group.run_until(lambda: b"a" in group.acknowledged())
     slow.sync_seconds = once(0.4)
     leader.propose(b"b")
+    group.run_until(lambda: b"b" in group.acknowledged())
+    group.release(slow.name, leader.name)
     group.run_until(lambda: slow.raft.disk_stall_seconds is not None)
     assert slow.core().raftCommitIndex > slow.machine.applied, "what came with the entry commits it"
     applied = slow.machine.applied

@@ -1,0 +1,95 @@
+"""Decides when the leader sends entries to a peer, and how many, so that a slow link carries each entry once.
+
+A link keeps its order and loses nothing, so entries are never sent again just because time has passed. The heartbeats
+that follow them are anchored at the last one, and a peer that has dropped the entries rejects those heartbeats.
+
+Heartbeats, clock probes and reads wait behind entries on the same link. So a peer has at most one append with entries
+in flight, and gets smaller appends once it reports that one is slow to arrive.
+
+Safety never depends on this module: it decides nothing about what counts as stored.
+"""
+
+from __future__ import annotations
+
+from itertools import accumulate
+from typing import NamedTuple
+
+from cluster.raft.journal import SLICE_BYTES_MAX, RaftEntry
+from cluster.runtime.clock import Clock
+
+BATCH_BYTES_MIN = 16 << 10
+BATCH_BYTES_AT_START = 64 << 10
+OUTDATED_SECONDS_MAX = 1.0
+"""Rejections are ignored as outdated for at most this long.
+
+Responses are matched to appends by counting, and the count is wrong once a peer has dropped appends without a response,
+as it does if their timestamps are ahead of its clock.
+"""
+
+
+class InFlightAppend(NamedTuple):
+    """Describes an append with entries that a peer has not answered yet. ``number`` is its place among all appends."""
+
+    number: int
+    last_index: int
+
+
+class AppendFlow:
+    """Tracks the appends to one peer, over one link and in one term."""
+
+    def __init__(self, term: int, clock: Clock) -> None:
+        self.term, self._clock = term, clock
+        self.in_flight: InFlightAppend | None = None
+        self._batch_bytes, self._is_arriving_slowly = BATCH_BYTES_AT_START, False
+        self._sent = self._answered = 0
+        self._last_outdated = 0
+        """Rejections of the appends up to this number ask for nothing that the leader has not already acted on."""
+        self._ignoring_since: float | None = None
+
+    def limit_batch(self, entries: list[RaftEntry]) -> list[RaftEntry]:
+        """Return the first ``entries`` that fit into the next append, and at least one."""
+        if len(entries) == 1:
+            return entries
+        fitting = sum(size <= self._batch_bytes for size in accumulate(len(command) for command, _, _ in entries))
+        return entries[: max(fitting, 1)]
+
+    def on_sent(self, entries: list[RaftEntry]) -> None:
+        """Record an append. A heartbeat has no ``entries``."""
+        self._sent += 1
+        if entries:
+            self.in_flight, self._is_arriving_slowly = InFlightAppend(self._sent, entries[-1][1]), False
+            self._last_outdated, self._ignoring_since = self._sent - 1, None
+
+    def on_still_receiving(self) -> None:
+        """Halve the next append, because the peer reports that it is still receiving the one in flight."""
+        self._batch_bytes, self._is_arriving_slowly = max(BATCH_BYTES_MIN, self._batch_bytes // 2), True
+
+    def on_acknowledged(self, next_index: int) -> None:
+        """Record the response that the peer stores all entries before ``next_index``."""
+        self._answered = min(self._answered + 1, self._sent)
+        if self.in_flight and next_index > self.in_flight.last_index:
+            self._answered = self.in_flight.number
+            self._end_flight()
+
+    def accept_rejection(self) -> bool:
+        """Record a rejection, and return whether to continue from the index that it names, or ignore it as outdated.
+
+        A peer rejects every heartbeat that was under way with a rejected append. A rejoining peer rejects all appends,
+        even those whose entries it keeps.
+        """
+        self._answered = min(self._answered + 1, self._sent)
+        if self._answered <= self._last_outdated:
+            now = self._clock.monotonic()
+            if self._ignoring_since is None:
+                self._ignoring_since = now
+            if now - self._ignoring_since < OUTDATED_SECONDS_MAX:
+                return False
+            self._answered = self._sent
+        self._last_outdated, self._ignoring_since = self._sent, None
+        self._end_flight()
+        return True
+
+    def _end_flight(self) -> None:
+        if self.in_flight and not self._is_arriving_slowly:
+            self._batch_bytes = min(SLICE_BYTES_MAX, self._batch_bytes * 3 // 2)
+        self.in_flight = None

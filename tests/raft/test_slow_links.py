@@ -1,0 +1,113 @@
+"""A slow link carries each entry once, and disturbs neither the leader nor the other follower."""
+
+from itertools import pairwise
+
+import pytest
+
+from cluster.raft import wire
+
+MBIT = 125_000
+TLS_RECORD_BYTES = 16 << 10
+
+
+class SlowLane:
+    """Limits the bytes a second from one host to another. A long message arrives in TLS records, as on a real link."""
+
+    def __init__(self, group, source, target, rate, round_trip=0.0):
+        self.entry_bytes, self.arrivals = 0, []
+        self._group, self._target, self._rate, self._free_at = group, target, rate, 0.0
+        self._lane = (source.name, target.name)
+        self._transmit_at_once, group.network.transmit = group.network.transmit, self._transmit
+        group.network.slow_down(target.name, source.name, round_trip)
+
+    def _transmit(self, source, target, message):
+        if (source, target) != self._lane:
+            return self._transmit_at_once(source, target, message)
+        size, start = len(wire.encode_message_frame(message)), max(self._free_at, self._group.now)
+        for part in range(TLS_RECORD_BYTES, size, TLS_RECORD_BYTES):
+            self._group.loop.call_at(start + part / self._rate, self._target.run, self._report_part)
+        self._free_at = start + size / self._rate
+        self._group.loop.call_at(self._free_at, self._transmit_at_once, source, target, message)
+        self.arrivals.append(self._free_at)
+        self.entry_bytes += sum(len(command) for command, _, _ in message.get("entries", ()))
+        return True
+
+    def _report_part(self):
+        self._target.transport.guard.report_unfinished_message(self._lane[0])
+
+
+def commit(group, leader, count, size, seconds=30.0):
+    """Commit ``count`` entries of ``size`` bytes within ``seconds``, and return their total size."""
+    last = leader.raft.last_index + count
+    for _ in range(count):
+        leader.propose(bytes(size))
+    group.run_until(lambda: leader.raft.commit_index >= last, seconds)
+    return count * size
+
+
+def catch_up(group, leader, follower, seconds):
+    group.mend(leader.name, follower.name)
+    group.run_until(lambda: follower.raft.applied_index == leader.raft.last_index, seconds)
+
+
+@pytest.mark.parametrize("is_rejoining", [False, True])
+@pytest.mark.parametrize(
+    ("rate", "round_trip", "count", "size"),
+    [(2 * MBIT, 0, 100, 10_000), (2 * MBIT, 0.3, 50, 10_000), (MBIT / 4, 0, 30, 10_000), (2 * MBIT, 0, 2, 500_000)],
+)
+def test_each_entry_is_sent_once(group, leader, follower, rate, round_trip, count, size, is_rejoining):
+    term = leader.term()
+    group.cut(leader.name, follower.name)
+    if is_rejoining:
+        follower.lose_disk()
+    total = commit(group, leader, count, size)
+    lane = SlowLane(group, leader, follower, rate, round_trip)
+    group.mend(leader.name, follower.name)
+    group.run(1.0)
+    commit(group, leader, 5, 10, seconds=0.1)
+    rejected = max(size, 64 << 10) * is_rejoining  # the first append shows that the store is new
+    catch_up(group, leader, follower, 1.2 * (total + rejected) / rate + 12 * round_trip)
+    assert lane.entry_bytes < 1.01 * total + rejected
+    assert leader.is_leader() and group.highest_term() == term
+
+
+def test_heartbeats_pass_between_the_batches(group, leader, follower):
+    group.cut(leader.name, follower.name)
+    commit(group, leader, 100, 10_000)
+    lane = SlowLane(group, leader, follower, 2 * MBIT)
+    catch_up(group, leader, follower, 5.0)
+    assert max(later - earlier for earlier, later in pairwise(lane.arrivals)) < group.timing.election_min
+
+
+def test_batches_grow_on_a_fast_link_with_long_round_trips(group, leader, follower):
+    group.cut(leader.name, follower.name)
+    total = commit(group, leader, 150, 16_000)
+    SlowLane(group, leader, follower, 1000 * MBIT, 0.3)
+    catch_up(group, leader, follower, 0.3 * (total / (256 << 10) + 6))
+
+
+def test_a_leader_whose_majority_needs_the_slow_follower_stays(group, leader, follower):
+    term = leader.term()
+    group.others(leader, follower)[0].kill()
+    SlowLane(group, leader, follower, MBIT)
+    commit(group, leader, 1, 500_000, seconds=4.5)
+    assert leader.is_leader() and group.highest_term() == term
+
+
+def test_a_leader_whose_own_link_is_slow_is_replaced(group, leader):
+    for follower in group.others(leader):
+        SlowLane(group, leader, follower, MBIT / 4)
+    leader.propose(bytes(500_000))
+    group.run_until(lambda: group.leader() in group.others(leader), 3.0)
+
+
+@pytest.mark.parametrize("is_rejoining", [False, True])
+def test_entries_that_a_follower_has_dropped_are_sent_again(group, leader, follower, is_rejoining, monkeypatch):
+    if is_rejoining:
+        follower.lose_disk()
+        group.run(1.0)
+    with monkeypatch.context() as patch:
+        patch.setattr(follower.transport.guard, "_is_stamped_too_far_ahead", lambda message: True)
+        group.run(5.0)
+        commit(group, leader, 30, 10_000)
+    catch_up(group, leader, follower, 1.5)
