@@ -9,6 +9,8 @@ reaches back far enough, the fetching node installs a snapshot.
 
 from __future__ import annotations
 
+from collections import Counter
+
 import msgspec
 from msgspec.msgpack import Decoder
 
@@ -22,7 +24,11 @@ from cluster.runtime.clock import Clock, run_with_timeout
 from swoosh.machine import Machine
 from swoosh.state import MembersRegion
 
-FETCH_TIMEOUT_SECONDS = 5.0
+FETCH_TIMEOUTS_SECONDS = (5.0, 20.0, 80.0)
+"""A fetch that times out gives the next ones from the same node more time, until this node has caught up.
+
+The first timeout is short, so that a silent node is soon passed over. On a slow link, no batch may arrive within it.
+"""
 POLL_SECONDS = 0.1
 """A node that has caught up pauses for this many seconds between two fetches of log entries.
 
@@ -33,7 +39,10 @@ IDLE_POLL_SECONDS = 60.0
 
 
 class FetchedEntries(msgspec.Struct, frozen=True):
-    """Holds the log entries from the requested index on, and the first index that the sender's log still has."""
+    """Holds the log entries from the requested index on, and the first index that the sender's log still has.
+
+    The receiver has applied the first entry and only compares its term, so that entry's command may be left out.
+    """
 
     entries: list[RaftEntry]
     first_index: int
@@ -60,6 +69,7 @@ class CommittedLogFetcher:
     ) -> None:
         self._raft, self._machine, self._greetings, self._installer = raft, machine, greetings, installer
         self._peers, self._clock = peers, clock
+        self._timeouts: Counter[str] = Counter()
 
     @property
     def _members(self) -> MembersRegion:
@@ -70,7 +80,10 @@ class CommittedLogFetcher:
         members, raft = self._members, self._raft
         last = (members.retired or {}).get(peer, raft.applied_index)
         next_seal = next((seal for seal in members.seals or () if seal > applied), last)
-        return FetchedEntries(raft.read_committed_entries(applied, min(last, next_seal)), raft.first_index)
+        entries = raft.read_committed_entries(applied, min(last, next_seal))
+        if entries and applied > 1:  # a new store counts the log's first entry as applied without having fetched it
+            entries[0] = (b"", applied, entries[0][2])
+        return FetchedEntries(entries, raft.first_index)
 
     async def run(self) -> None:
         """Fetch log entries whenever another node can provide them, until cancelled."""
@@ -92,6 +105,17 @@ class CommittedLogFetcher:
         sources = [peer for peer, greeting in greetings.items() if greeting.epoch >= min_epoch and peer not in retired]
         return sorted(sources, key=lambda peer: (greetings[peer].applied, peer in members.nodes, peer), reverse=True)
 
+    async def _fetch_batch(self, peer: str, applied: int) -> FetchedEntries:
+        """Fetch the entries from the index ``applied`` on. Return none if ``peer`` does not respond in time."""
+        seconds = FETCH_TIMEOUTS_SECONDS[min(self._timeouts[peer], len(FETCH_TIMEOUTS_SECONDS) - 1)]
+        try:
+            return await run_with_timeout(
+                self._clock, seconds, FETCH_ENTRIES_CALL.send_to_peer(self._peers, peer, applied)
+            )
+        except (UnreachableError, TimeoutError) as error:
+            self._timeouts[peer] += isinstance(error, TimeoutError)
+            return FetchedEntries([], 0)
+
     async def _fetch_and_apply_batch(self) -> bool:
         """Fetch and apply one batch of entries from the first node that has it.
 
@@ -101,18 +125,17 @@ class CommittedLogFetcher:
         cut_at: list[int] = []
         for peer in self._list_source_nodes():
             applied = raft.applied_index
-            try:
-                fetched = await run_with_timeout(
-                    self._clock, FETCH_TIMEOUT_SECONDS, FETCH_ENTRIES_CALL.send_to_peer(self._peers, peer, applied)
-                )
-            except (UnreachableError, TimeoutError):
-                fetched = FetchedEntries([], 0)
+            fetched = await self._fetch_batch(peer, applied)
             if applied != raft.applied_index or peer not in self._list_source_nodes():
                 return True  # this node has moved on meanwhile
             if len(fetched.entries) > 1:
                 raft.apply_fetched_entries(fetched.entries)
-                return any(greetings[each].applied > raft.applied_index for each in self._list_source_nodes())
+                if any(greetings[each].applied > raft.applied_index for each in self._list_source_nodes()):
+                    return True
+                self._timeouts.clear()
+                return False
             if fetched.entries:  # the peer is not ahead of this node
+                self._timeouts.clear()
                 break
             del greetings[peer]  # until its next greeting
             if fetched.first_index > applied:

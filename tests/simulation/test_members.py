@@ -1,5 +1,6 @@
 """Changes of members in schedules that random faults rarely produce. Every check of the simulation applies to each."""
 
+import asyncio
 from contextlib import closing
 from itertools import product
 
@@ -278,3 +279,22 @@ def test_a_crash_at_every_write_and_message_from_the_seal_to_the_finish(victim):
 def test_members_change_under_random_faults():
     result = run(member_plan.make(1))
     assert result.violation is None and result.told["MEMBER_CHANGE_FINISHED"]
+
+
+def test_a_new_node_catches_up_although_each_batch_takes_long(monkeypatch):
+    send = PeerHttp.send
+
+    async def send_slowly(self, peer, path, body):
+        status, reply = await send(self, peer, path, body)
+        if path == FETCH_ENTRIES_CALL.path and len(FETCH_ENTRIES_CALL.answer.decode(reply).entries) > 1:
+            await asyncio.sleep(6)
+        return status, reply
+
+    def steps(s):
+        with monkeypatch.context() as patch:
+            patch.setattr(PeerHttp, "send", send_slowly)
+            s.begin([s.leader, s.followers[0], "n3"])
+            s.rest(3)
+            s.until(lambda: s.node("n3").raft.applied_index > 1)
+
+    simulate(steps)
