@@ -274,6 +274,7 @@ PLACES = (
         homes=(
             *("cluster/storage/snapshots.py", "cluster/storage/snapshot_install.py", "cluster/storage/syncer.py"),
             *("cluster/storage/append_file.py", "swoosh/client/sync.py", "swoosh/client/dns.py"),
+            "cluster/telemetry/traces.py",
             "cluster/storage/disk_usage.py",
             *("cluster/telemetry/logs.py", "cluster/runtime/system.py", "cluster/storage/purge.py", CHAOS),
             "cluster/storage/archive.py",

@@ -14,20 +14,25 @@ one.
 
 from __future__ import annotations
 
+import asyncio
+import threading
 from collections import OrderedDict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from urllib.parse import urlsplit
 
+import structlog
 from opentelemetry.context import Context
 from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
 from opentelemetry.sdk.resources import Resource
-from opentelemetry.sdk.trace import TracerProvider
-from opentelemetry.sdk.trace.export import BatchSpanProcessor, SpanExporter
+from opentelemetry.sdk.trace import ReadableSpan, TracerProvider
+from opentelemetry.sdk.trace.export import BatchSpanProcessor, SpanExporter, SpanExportResult
 from opentelemetry.sdk.trace.id_generator import IdGenerator
 from opentelemetry.trace import SpanKind
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
 from cluster.runtime.clock import Clock
 from swoosh import proposal
+from swoosh.client import dns
 from swoosh.entry import Item, ProposalItem, SignedBatchItem
 from swoosh.hashing import HASH_PREFIX
 from swoosh.machine import Applied
@@ -41,6 +46,8 @@ EXPORT_TIMEOUT_SECONDS = 2.0
 
 A stopping node waits for at most two attempts.
 """
+
+_log = structlog.get_logger(__name__)
 
 
 class TransitionTracer:
@@ -101,7 +108,10 @@ class TransitionTracer:
 
     def close(self) -> None:
         """Export the spans that are still queued, and shut down."""
-        self._provider.shutdown()
+        # The library would wait for half a minute, and its own timeout does not cover a DNS lookup.
+        closing = threading.Thread(target=self._provider.shutdown, name="swoosh-traces", daemon=True)
+        closing.start()
+        closing.join(2 * EXPORT_TIMEOUT_SECONDS)
 
     def _export_span(self, record: WalRecord, data: bytes, kind: SpanKind, caller: Context, since_us: int) -> None:
         self._ids.record_hash = compute_record_hash(data).removeprefix(HASH_PREFIX)
@@ -121,7 +131,24 @@ def create_otlp_exporter(url: str) -> SpanExporter:
 
     Variables such as OTEL_EXPORTER_OTLP_HEADERS add further settings.
     """
-    return OTLPSpanExporter(url, timeout=EXPORT_TIMEOUT_SECONDS)
+    return _CollectorExporter(url)
+
+
+class _CollectorExporter(OTLPSpanExporter):
+    """Names DNS if that is why spans are dropped. The library reports a slow lookup only as a timeout."""
+
+    def __init__(self, url: str) -> None:
+        super().__init__(url, timeout=EXPORT_TIMEOUT_SECONDS)
+        self._host = urlsplit(url).hostname
+
+    def export(self, spans: Sequence[ReadableSpan]) -> SpanExportResult:
+        result = super().export(spans)
+        if result is SpanExportResult.FAILURE and self._host:
+            try:
+                asyncio.run(dns.look_up_current_addresses(self._host))
+            except (OSError, UnicodeError) as error:
+                _log.warning("spans dropped", reason=dns.describe_lookup_error(self._host, error))
+        return result
 
 
 _trace_context_propagator = TraceContextTextMapPropagator()

@@ -20,6 +20,7 @@ from typing import BinaryIO, NamedTuple
 from cluster.network.repositories import ALLOWED_GIT_SCHEMES
 from cluster.runtime.children import ChildProcess
 from cluster.runtime.clock import Clock, wait_for_future_or_deadline
+from cluster.runtime.git_dns import build_git_address_options, find_git_lookup_problem
 from cluster.worker.content import EXECUTABLE, FILE, SUBMODULE, SYMLINK, ContentTreeEntry
 from cluster.worker.corpus import Corpus
 from swoosh.hashing import is_commit
@@ -124,7 +125,7 @@ class GitRepositoryReader:
             raise RepositoryUnreachable(f"{ref[:80]!r} names no ref")
         names = (ref, f"refs/heads/{ref}", f"refs/tags/{ref}^{{}}", f"refs/tags/{ref}", f"{ref}^{{}}")
         with tempfile.TemporaryDirectory() as nowhere:
-            listed = await self._run_git(Path(nowhere), "ls-remote", "--", repository, *names)
+            listed = await self._run_git(Path(nowhere), "ls-remote", "--", repository, *names, remote=repository)
             lines = [line.partition("\t") for line in listed.read_text("utf-8", "replace").split("\n")]
         found = {name: commit for commit, _, name in lines if is_commit(commit)}
         commit = next((found[name] for name in (f"{ref}^{{}}", *names) if name in found), None)
@@ -143,7 +144,9 @@ class GitRepositoryReader:
             place, form = Path(directory), _OBJECT_FORMATS_BY_LENGTH[len(source.commit)]
             await self._run_git(place, "init", "--quiet", "--bare", "--template=", f"--object-format={form}", ".")
             quietly = ("--quiet", "--depth=1", "--no-tags", "--no-recurse-submodules", "--no-write-fetch-head")
-            await self._run_git(place, "fetch", *quietly, "--", source.repository, source.commit)
+            await self._run_git(
+                place, "fetch", *quietly, "--", source.repository, source.commit, remote=source.repository
+            )
             size = self.bounds.documents * _MAX_AVERAGE_ENTRY_BYTES
             listed = await self._run_git(place, "ls-tree", "-r", "-z", "-l", "--full-tree", source.commit, most=size)
             leaves = _parse_tree_listing(listed.read_bytes(), self.bounds)
@@ -154,9 +157,11 @@ class GitRepositoryReader:
         kept |= {leaf.object: corpus.store_document(leaf.object) for leaf in leaves if leaf.kind == SUBMODULE}
         return corpus.store_tree([ContentTreeEntry(leaf.path, leaf.kind, kept[leaf.object]) for leaf in leaves])
 
-    async def _run_git(self, place: Path, *words: str, send: bytes = b"", most: int = 0) -> Path:
+    async def _run_git(
+        self, place: Path, *words: str, send: bytes = b"", most: int = 0, remote: str | None = None
+    ) -> Path:
         """Run git with the arguments ``words`` in the directory ``place``, and return the path of the file that holds
-        its output. ``send`` is its standard input.
+        its output. ``send`` is its standard input, and ``remote`` is the URL that it connects to.
 
         Git runs in its own session, so that it has no terminal for prompts and can be killed together with its
         children. Each file that git writes, such as a pack, is cut off after ``most`` bytes. If ``most`` is 0, the
@@ -166,6 +171,7 @@ class GitRepositoryReader:
             RepositoryUnreachable: Git failed, or took too long.
         """
         options = [word for setting in _GIT_CONFIG_OVERRIDES for word in ("-c", setting)]
+        options += await build_git_address_options(remote) if remote else ()
         variables = {**self._environment, "GIT_CEILING_DIRECTORIES": str(place.resolve().parent)}
         limits = (most or self.bounds.total_bytes,) * 2
         input_file, output_file, error_file = (place / f"{words[0]}.{stream}" for stream in ("in", "out", "err"))
@@ -209,8 +215,10 @@ def _read_last_git_errors(said: Path) -> str:
 
     Lines that the remote server has sent are left out.
     """
-    lines = said.read_text("ascii", "replace").splitlines()
-    complaints = [line for line in lines if line.startswith(("fatal:", "error:"))]
+    text = said.read_text("ascii", "replace")
+    if problem := find_git_lookup_problem(text):
+        return problem[:500]
+    complaints = [line for line in text.splitlines() if line.startswith(("fatal:", "error:"))]
     return "".join(c if " " <= c <= "~" else "?" for c in "; ".join(complaints[-2:])[:500])
 
 

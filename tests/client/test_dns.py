@@ -1,16 +1,25 @@
 """A program that has looked a name up once keeps working without DNS, and otherwise names DNS as the cause."""
 
 import asyncio
+import os
 import socket
 from contextlib import asynccontextmanager
 
 import pytest
 from aiohttp import web
+from structlog.testing import capture_logs
 
 from cluster.agents.forges.transport import ForgeRequest, send_forge_request
+from cluster.agents.git.command import Git
+from cluster.agents.git.remote import GitRemoteUnavailable, SharedRemote
+from cluster.agents.notifications.apprise_process import send_with_apprise
 from cluster.cli.inspect import fetch_health_of_endpoints
 from cluster.http.connections import serve_app_on_port
 from cluster.network.outbound import OutboundCall, OutboundHttpTransport
+from cluster.runtime.clock import SystemClock
+from cluster.runtime.git_dns import find_git_lookup_problem
+from cluster.telemetry import traces
+from cluster.worker.repository import GitRepositoryReader
 from swoosh.client import dns
 from swoosh.client.transport import HttpTransport, RequestNotSent
 from tests.helpers.name_server import NO_SUCH_NAME, serve_names
@@ -96,3 +105,47 @@ async def test_errors_name_dns():
         names.answering.clear()
         with pytest.raises(RequestNotSent, match=r"DNS lookup of slow\.test failed \(no name server has answered"):
             await ask_as_sdk("http://slow.test", 0.5)
+
+
+async def test_git_gets_the_last_known_addresses(tmp_path, monkeypatch):
+    monkeypatch.setenv("no_proxy", "*")
+    git, commit, app = Git(tmp_path), "a" * 40, web.Application()
+    if "http.curloptResolve" not in await git("help", "--config"):
+        pytest.skip("git is older than 2.37")
+    await git("init", "--bare", "--initial-branch=main")
+    (tmp_path / "info").mkdir(exist_ok=True)
+    (tmp_path / "info/refs").write_text(f"{commit}\trefs/heads/main\n")
+    app.router.add_static("/", tmp_path)
+    async with serve_app_on_port(app, "127.0.0.1", 0) as port:
+        await git("remote", "add", "origin", url := f"http://forge.test:{port}/")
+        with serve_names(["127.0.0.2", "127.0.0.1"]) as names:
+            await dns.resolve_host("forge.test")
+            names.answer = NO_SUCH_NAME
+            assert await SharedRemote(git, "origin").read_default_branch_ref() == "refs/heads/main"
+            assert (await GitRepositoryReader(SystemClock(), os.environ).resolve_ref(url, "main")).commit == commit
+
+
+@pytest.mark.parametrize(
+    "stderr",
+    [
+        "fatal: unable to access 'https://read-only.test/a/': Could not resolve host: read-only.test",
+        "ssh: Could not resolve hostname read-only.test: Temporary failure in name resolution",
+        "fatal: unable to look up read-only.test (port 9418) (Temporary failure in name resolution)",
+    ],
+)
+async def test_a_remote_without_an_address_is_waited_for(stderr, tmp_path):
+    git = Git(tmp_path).with_variables(GIT_SSH_COMMAND='echo "$STDERR" >&2; false', STDERR=stderr)
+    with pytest.raises(GitRemoteUnavailable, match=r"the DNS lookup of read-only\.test failed"):
+        await SharedRemote(git, "git@read-only.test:a").read_default_branch_ref()
+    assert find_git_lookup_problem(f"remote: {stderr}") is None
+
+
+@pytest.mark.system
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")  # from apprise's plugins
+def test_notifications_and_traces_name_dns(monkeypatch):
+    monkeypatch.setenv("no_proxy", "*")
+    monkeypatch.setattr(traces, "EXPORT_TIMEOUT_SECONDS", 0.1)
+    with serve_names(NO_SUCH_NAME), capture_logs() as logs:
+        assert "DNS lookup" in send_with_apprise("json://chat.test", "title", "body", "info")
+        traces.create_otlp_exporter("http://collector.test").export([])
+    assert "the DNS lookup of collector.test failed" in str(logs)

@@ -20,6 +20,7 @@ from cluster.agents.policy.submissions.pushes import (
     classify_remote_failure,
     extract_remote_message,
 )
+from cluster.runtime.git_dns import build_git_address_options, find_git_lookup_problem
 
 _SWOOSH_BRANCHES_PATTERN = "refs/heads/swoosh/*"
 _REMEMBERED_TIPS_MAX = 200
@@ -76,6 +77,7 @@ class SharedRemote:
 
     def __init__(self, git: Git, name: str) -> None:
         self._git, self._name = git, name
+        self._url: str | None = None
         self._last_tips: dict[str, str] = {}
         """The last known commit of each ref of the remote, newest last. A scan stops at these commits."""
 
@@ -168,9 +170,12 @@ class SharedRemote:
 
     async def _run_git_and_classify_error(self, arguments: Sequence[str], send: str) -> str:
         try:
-            return await self._git(*arguments, send=send)
+            self._url = self._url or await self._git("ls-remote", "--get-url", "--", self._name)
+            return await self._git(*await build_git_address_options(self._url), *arguments, send=send)
         except GitError as error:
             message = FORGE_CREDENTIALS.remove_tokens(str(error))
+        if "[remote rejected]" not in message and (problem := find_git_lookup_problem(message)):
+            raise GitRemoteUnavailable(f"git {arguments[0]}: {problem}")
         match classify_remote_failure(message):
             case RemoteFailureCause.AWAY:
                 raise GitRemoteUnavailable(message)

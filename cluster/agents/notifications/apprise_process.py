@@ -9,9 +9,15 @@ from __future__ import annotations
 
 import json
 import logging
+import re
 import sys
 
 import apprise
+
+_FAILED_LOOKUP_PATTERN = re.compile(
+    r"Socket Exception.*(?:NameResolutionError|failure in name resolution|service not known|servname provided)"
+)
+"""Matches apprise's debug message about a failed DNS lookup. Its warning speaks only of a connection error."""
 
 
 def find_url_error(urls: list[str]) -> str | None:
@@ -26,10 +32,19 @@ def send_with_apprise(url: str, title: str, body: str, kind: str) -> str | None:
     """Send a plain text message. Return the reason for a failure, or None on success."""
     service = apprise.Apprise.instantiate(url)
     assert service is not None, "it was checked at the start"
+    logger = logging.getLogger("apprise")
+    logger.setLevel(logging.DEBUG)
+    logger.propagate = False  # debug messages may hold secrets
     result = apprise.Apprise(service).notify(
-        body, title, apprise.NotifyType(kind), body_format=apprise.NotifyFormat.TEXT, log_level=logging.WARNING
+        body, title, apprise.NotifyType(kind), body_format=apprise.NotifyFormat.TEXT, log_level=logging.DEBUG
     )
-    return None if result else next((each.message for each in result.logs()), "it gave no reason")
+    if result:
+        return None
+    logs = list(result.logs())
+    if any(_FAILED_LOOKUP_PATTERN.match(each.message) for each in logs):
+        return "the DNS lookup of its server failed; check the name and the name servers"
+    warnings = (each.message for each in logs if each.level in ("WARNING", "ERROR", "CRITICAL"))
+    return next(warnings, "it gave no reason")
 
 
 if __name__ == "__main__":
