@@ -19,6 +19,8 @@ from cluster.runtime.clock import Clock
 
 BATCH_BYTES_MIN = 16 << 10
 BATCH_BYTES_AT_START = 64 << 10
+SLOW_AFTER_ROUND_TRIPS = 4
+"""An append counts as slow only after this many round trips, because TCP spreads it over a few even on a fast link."""
 OUTDATED_SECONDS_MAX = 1.0
 """Rejections are ignored as outdated for at most this long.
 
@@ -32,6 +34,8 @@ class InFlightAppend(NamedTuple):
 
     number: int
     last_index: int
+    sent_at: float
+    previous_sent_at: float
 
 
 class AppendFlow:
@@ -42,6 +46,7 @@ class AppendFlow:
         self.in_flight: InFlightAppend | None = None
         self._batch_bytes, self._is_arriving_slowly = BATCH_BYTES_AT_START, False
         self._sent = self._answered = 0
+        self._sent_at = self._round_trip_seconds = 0.0
         self._last_outdated = 0
         """Rejections of the appends up to this number ask for nothing that the leader has not already acted on."""
         self._ignoring_since: float | None = None
@@ -56,17 +61,21 @@ class AppendFlow:
     def on_sent(self, entries: list[RaftEntry]) -> None:
         """Record an append. A heartbeat has no ``entries``."""
         self._sent += 1
+        previous_sent_at, self._sent_at = self._sent_at, self._clock.monotonic()
         if entries:
-            self.in_flight, self._is_arriving_slowly = InFlightAppend(self._sent, entries[-1][1]), False
+            self.in_flight = InFlightAppend(self._sent, entries[-1][1], self._sent_at, previous_sent_at)
+            self._is_arriving_slowly, self._round_trip_seconds = False, 0.0
             self._last_outdated, self._ignoring_since = self._sent - 1, None
 
     def on_still_receiving(self) -> None:
-        """Halve the next append, because the peer reports that it is still receiving the one in flight."""
-        self._batch_bytes, self._is_arriving_slowly = max(BATCH_BYTES_MIN, self._batch_bytes // 2), True
+        """Record the peer's report that the append is still arriving. If that is slow, halve the next one."""
+        expected_seconds = SLOW_AFTER_ROUND_TRIPS * self._round_trip_seconds
+        if self.in_flight and self._clock.monotonic() - self.in_flight.sent_at > expected_seconds:
+            self._batch_bytes, self._is_arriving_slowly = max(BATCH_BYTES_MIN, self._batch_bytes // 2), True
 
     def on_acknowledged(self, next_index: int) -> None:
         """Record the response that the peer stores all entries before ``next_index``."""
-        self._answered = min(self._answered + 1, self._sent)
+        self._count_response()
         if self.in_flight and next_index > self.in_flight.last_index:
             self._answered = self.in_flight.number
             self._end_flight()
@@ -77,7 +86,7 @@ class AppendFlow:
         A peer rejects every heartbeat that was under way with a rejected append. A rejoining peer rejects all appends,
         even those whose entries it keeps.
         """
-        self._answered = min(self._answered + 1, self._sent)
+        self._count_response()
         if self._answered <= self._last_outdated:
             now = self._clock.monotonic()
             if self._ignoring_since is None:
@@ -88,6 +97,12 @@ class AppendFlow:
         self._last_outdated, self._ignoring_since = self._sent, None
         self._end_flight()
         return True
+
+    def _count_response(self) -> None:
+        """Count a response. The one to the heartbeat just before the append in flight shows the round trip's time."""
+        self._answered = min(self._answered + 1, self._sent)
+        if self.in_flight and self._answered == self.in_flight.number - 1:
+            self._round_trip_seconds = self._clock.monotonic() - self.in_flight.previous_sent_at
 
     def _end_flight(self) -> None:
         if self.in_flight and not self._is_arriving_slowly:

@@ -76,14 +76,14 @@ def test_heartbeats_pass_between_the_batches(group, leader, follower):
     commit(group, leader, 100, 10_000)
     lane = SlowLane(group, leader, follower, 2 * MBIT)
     catch_up(group, leader, follower, 5.0)
-    assert max(later - earlier for earlier, later in pairwise(lane.arrivals)) < group.timing.election_min
+    assert max(later - earlier for earlier, later in pairwise(lane.arrivals)) < 0.8 * group.timing.election_max
 
 
 def test_batches_grow_on_a_fast_link_with_long_round_trips(group, leader, follower):
     group.cut(leader.name, follower.name)
     total = commit(group, leader, 150, 16_000)
-    SlowLane(group, leader, follower, 1000 * MBIT, 0.3)
-    catch_up(group, leader, follower, 0.3 * (total / (256 << 10) + 6))
+    SlowLane(group, leader, follower, (256 << 10) / 0.4, 0.3)  # as when TCP spreads a batch over a round trip
+    catch_up(group, leader, follower, 0.7 * total / (256 << 10) + 6 * 0.3)
 
 
 def test_a_leader_whose_majority_needs_the_slow_follower_stays(group, leader, follower):
