@@ -37,6 +37,7 @@ import aiohttp
 from aiohttp.abc import AbstractStreamWriter
 
 from cluster.network.circuit_breaker import CircuitBreaker
+from cluster.network.idle_timeout import report_received_data
 from cluster.runtime.clock import Clock
 from cluster.security.tls import HTTP_ALPN_PROTOCOL, NodeTlsCredentials, PeerName, create_client_context
 from swoosh.client import dns, transport
@@ -567,6 +568,7 @@ async def _read_limited_reply(
 ) -> bytes:
     reply = bytearray()
     async for chunk in content.iter_any():
+        report_received_data()
         reply += chunk
         if len(reply) > most:
             raise aiohttp.ClientError(f"the reply has more than {most} bytes")

@@ -9,26 +9,22 @@ reaches back far enough, the fetching node installs a snapshot.
 
 from __future__ import annotations
 
-from collections import Counter
-
 import msgspec
 from msgspec.msgpack import Decoder
 
+from cluster.network.idle_timeout import run_with_idle_timeout
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import PeerCall, PeerConnections
 from cluster.node.greetings import PeerGreetingExchange
 from cluster.raft.driver import Raft
 from cluster.raft.install import SnapshotInstaller
 from cluster.raft.journal import RaftEntry
-from cluster.runtime.clock import Clock, run_with_timeout
+from cluster.runtime.clock import Clock
 from swoosh.machine import Machine
 from swoosh.state import MembersRegion
 
-FETCH_TIMEOUTS_SECONDS = (5.0, 20.0, 80.0)
-"""A fetch that times out gives the next ones from the same node more time, until this node has caught up.
-
-The first timeout is short, so that a silent node is soon passed over. On a slow link, no batch may arrive within it.
-"""
+FETCH_TIMEOUT_SECONDS = 5.0
+"""A fetch fails once no data has arrived for this many seconds."""
 POLL_SECONDS = 0.1
 """A node that has caught up pauses for this many seconds between two fetches of log entries.
 
@@ -69,7 +65,6 @@ class CommittedLogFetcher:
     ) -> None:
         self._raft, self._machine, self._greetings, self._installer = raft, machine, greetings, installer
         self._peers, self._clock = peers, clock
-        self._timeouts: Counter[str] = Counter()
 
     @property
     def _members(self) -> MembersRegion:
@@ -105,17 +100,6 @@ class CommittedLogFetcher:
         sources = [peer for peer, greeting in greetings.items() if greeting.epoch >= min_epoch and peer not in retired]
         return sorted(sources, key=lambda peer: (greetings[peer].applied, peer in members.nodes, peer), reverse=True)
 
-    async def _fetch_batch(self, peer: str, applied: int) -> FetchedEntries:
-        """Fetch the entries from the index ``applied`` on. Return none if ``peer`` does not respond in time."""
-        seconds = FETCH_TIMEOUTS_SECONDS[min(self._timeouts[peer], len(FETCH_TIMEOUTS_SECONDS) - 1)]
-        try:
-            return await run_with_timeout(
-                self._clock, seconds, FETCH_ENTRIES_CALL.send_to_peer(self._peers, peer, applied)
-            )
-        except (UnreachableError, TimeoutError) as error:
-            self._timeouts[peer] += isinstance(error, TimeoutError)
-            return FetchedEntries([], 0)
-
     async def _fetch_and_apply_batch(self) -> bool:
         """Fetch and apply one batch of entries from the first node that has it.
 
@@ -125,17 +109,18 @@ class CommittedLogFetcher:
         cut_at: list[int] = []
         for peer in self._list_source_nodes():
             applied = raft.applied_index
-            fetched = await self._fetch_batch(peer, applied)
+            try:
+                fetched = await run_with_idle_timeout(
+                    self._clock, FETCH_TIMEOUT_SECONDS, FETCH_ENTRIES_CALL.send_to_peer(self._peers, peer, applied)
+                )
+            except (UnreachableError, TimeoutError):
+                fetched = FetchedEntries([], 0)
             if applied != raft.applied_index or peer not in self._list_source_nodes():
                 return True  # this node has moved on meanwhile
             if len(fetched.entries) > 1:
                 raft.apply_fetched_entries(fetched.entries)
-                if any(greetings[each].applied > raft.applied_index for each in self._list_source_nodes()):
-                    return True
-                self._timeouts.clear()
-                return False
+                return any(greetings[each].applied > raft.applied_index for each in self._list_source_nodes())
             if fetched.entries:  # the peer is not ahead of this node
-                self._timeouts.clear()
                 break
             del greetings[peer]  # until its next greeting
             if fetched.first_index > applied:

@@ -28,6 +28,7 @@ from typing import Any
 import structlog
 from msgspec.msgpack import Decoder
 
+from cluster.network.idle_timeout import run_with_idle_timeout
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import PeerCall, PeerConnections
 from cluster.raft.journal import Journal
@@ -48,10 +49,11 @@ RETRY_SECONDS = 1.0
 RECHECK_SECONDS = 60.0
 """A partly downloaded snapshot is checked at this interval, and discarded if the node no longer needs it."""
 CHUNK_TIMEOUT_SECONDS = 30.0
+"""The request for a chunk fails once no data has arrived for this many seconds."""
 CHUNK_BYTES_MAX = 256 << 10
 """One request fetches at most this many bytes of a snapshot's file.
 
-It also fetches no more than the configured rate allows in one second, so that a slow link delivers each chunk in time.
+It also fetches no more than the configured rate allows in one second.
 """
 DEFAULT_DOWNLOAD_BYTES_PER_SECOND = 32 << 20
 
@@ -257,7 +259,7 @@ class SnapshotInstaller:
                 chunk_size = min(CHUNK_BYTES_MAX, self._bytes_per_second, file.size - at)
                 wanted = (self.progress.index, file.name, at, chunk_size)
                 began = self._clock.monotonic()
-                piece = await run_with_timeout(
+                piece = await run_with_idle_timeout(
                     self._clock,
                     CHUNK_TIMEOUT_SECONDS,
                     SNAPSHOT_CHUNK_CALL.send_to_peer(self._peers, offer.donor, wanted),

@@ -12,6 +12,7 @@ from chaos.simulation.http_callers import PeerHttp
 from chaos.simulation.members import plan as member_plan
 from chaos.simulation.members.run import MemberSimulation, run
 from chaos.simulation.plan import Plan
+from cluster.network.idle_timeout import report_received_data
 from cluster.network.peer_calls import IncompatiblePeerError
 from cluster.node.catch_up import FETCH_ENTRIES_CALL
 from cluster.node.forwarder import SUBMIT_CALL
@@ -287,7 +288,9 @@ def test_a_new_node_catches_up_although_each_batch_takes_long(monkeypatch):
     async def send_slowly(self, peer, path, body):
         status, reply = await send(self, peer, path, body)
         if path == FETCH_ENTRIES_CALL.path and len(FETCH_ENTRIES_CALL.answer.decode(reply).entries) > 1:
-            await asyncio.sleep(6)
+            for _ in range(3):
+                await asyncio.sleep(4)
+                report_received_data()
         return status, reply
 
     def steps(s):
