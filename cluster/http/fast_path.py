@@ -156,7 +156,10 @@ class FastPath:
         if transport is None or transport.is_closing():
             return False
         headers = _format_common_headers(
-            self._node.config.node_id, self._node.raft.leader, self._clock.wall_us() // 1_000_000
+            self._node.machine.cluster_id,
+            self._node.config.node_id,
+            self._node.raft.leader,
+            self._clock.wall_us() // 1_000_000,
         )
         if head.request_id is not None:
             headers += f"{REQUEST_ID_HEADER}: {head.request_id}\r\n"
@@ -224,8 +227,8 @@ async def _build_proposal_response(request: web.Request, result: Answer | Except
 
 
 @lru_cache(maxsize=1)
-def _format_common_headers(node_id: str, leader: str | None, seconds: int) -> str:
-    headers = {**middleware.build_common_headers(node_id, leader), "Date": _format_http_date(seconds)}
+def _format_common_headers(cluster_id: str, node_id: str, leader: str | None, seconds: int) -> str:
+    headers = {**middleware.build_common_headers(cluster_id, node_id, leader), "Date": _format_http_date(seconds)}
     return "".join(f"{name}: {value}\r\n" for name, value in headers.items())
 
 

@@ -42,8 +42,6 @@ except PackageNotFoundError:  # run from a source tree that was never installed
 
 PROBE_PATHS = ("/health/live", "/health/ready", "/leader", "/follower")
 """Load balancers poll these paths."""
-CLUSTER_HEADER = "X-Swoosh-Cluster"
-"""The liveness probe names the node's cluster in this header. The other probes fail if their request names another."""
 
 
 class QuorumStatus(NamedTuple):
@@ -322,9 +320,7 @@ def _build_project_health_fields(node: Node, project: ProjectOutline | None) -> 
 @routes.get("/health/live")
 async def get_liveness_probe(request: web.Request) -> web.Response:
     """Respond with 200 as long as the process is running."""
-    response = responses.build_health_probe_response(True, "live")
-    response.headers[CLUSTER_HEADER] = request.app[NODE_APP_KEY].machine.cluster_id
-    return response
+    return responses.build_health_probe_response(True, "live")
 
 
 @routes.get("/health/ready")
@@ -360,7 +356,7 @@ def _build_role_probe_response(request: web.Request, wanted: Role) -> web.Respon
 def _find_probe_problem(request: web.Request) -> str | None:
     """Return why the load balancer that asks should not use this node, if there is a reason."""
     node = request.app[NODE_APP_KEY]
-    expected, cluster_id = request.headers.get(CLUSTER_HEADER), node.machine.cluster_id
+    expected, cluster_id = request.headers.get(responses.CLUSTER_HEADER), node.machine.cluster_id
     if expected and expected != cluster_id:
         return f"this node belongs to another cluster, {cluster_id}; correct its address in DNS or the load balancer"
     return node.health.unready_reason

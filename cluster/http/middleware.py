@@ -202,7 +202,7 @@ def add_swoosh_headers(request: web.Request, response: web.StreamResponse) -> No
     if responses.STATE_HASH_HEADER not in headers:
         headers[responses.STATE_HASH_HEADER] = _get_visible_state_hash(request)
     headers.popall("Server", None)  # aiohttp's own
-    for name, value in build_common_headers(node.config.node_id, node.raft.leader).items():
+    for name, value in build_common_headers(node.machine.cluster_id, node.config.node_id, node.raft.leader).items():
         headers.setdefault(name, value)
     headers.setdefault(responses.INDEX_HEADER, str(node.machine.position.index))
     if node.health.stopping:
@@ -213,10 +213,10 @@ def add_swoosh_headers(request: web.Request, response: web.StreamResponse) -> No
 
 
 @lru_cache(maxsize=1)
-def build_common_headers(node_id: str, leader: str | None) -> Mapping[str, str]:
+def build_common_headers(cluster_id: str, node_id: str, leader: str | None) -> Mapping[str, str]:
     """Build the headers that every response of a node carries, whatever the request."""
     origin = {"Server": "SWOOSH", "X-Swoosh-Node": node_id, "X-Swoosh-Leader": leader or ""}
-    return origin | access.BROWSER_SECURITY_HEADERS
+    return origin | {responses.CLUSTER_HEADER: cluster_id} | access.BROWSER_SECURITY_HEADERS
 
 
 def _get_visible_state_hash(request: web.Request) -> str:

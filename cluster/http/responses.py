@@ -33,6 +33,8 @@ from swoosh.outcome import (
 
 JSON_MEDIA_TYPE = "application/json"
 NDJSON_MEDIA_TYPE = "application/x-ndjson"
+CLUSTER_HEADER = "X-Swoosh-Cluster"
+"""Every response names the node's cluster in this header. A readiness probe fails if its request names another."""
 INDEX_HEADER = "X-Swoosh-Index"
 """For an accepted proposal, this response header holds the proposal's log index, as the body does.
 
