@@ -30,6 +30,7 @@ from cluster.runtime.clock import Clock
 from cluster.runtime.process import catch_stop_signals
 from swoosh import limits
 from swoosh.client.additions import AmendedRequest, OriginalRequest
+from swoosh.client.endpoints import build_proxy_endpoint_order
 from swoosh.client.retry import Policy
 from swoosh.client.shim import OutcomeUnknown, Shim, build_prefer_header, fetch_current_window
 from swoosh.client.transport import ProxyUpstream, RequestNotSent, ResponseLost, describe_request_error
@@ -63,10 +64,10 @@ class ShimProxy:
     """
 
     def __init__(self, endpoints: Sequence[str], policy: Policy, clock: Clock) -> None:
-        self._endpoints = [endpoint.rstrip("/") for endpoint in endpoints]
         self._shim = Shim([], policy=policy, keys_for_whoosh=False, endpoints_behind=len(endpoints), clock=clock)
         self._clock = clock
         self._upstream = ProxyUpstream()
+        self._endpoints = build_proxy_endpoint_order((each.rstrip("/") for each in endpoints), self._upstream)
         self._seen: dict[str, tuple[float, str]] = {}
 
     def build_app(self) -> web.Application:
@@ -86,7 +87,7 @@ class ShimProxy:
         """Respond with the last result of each endpoint. The status is always 200 while the proxy runs."""
         now = self._clock.monotonic()
         found: list[dict[str, Any]] = []
-        for endpoint in sorted(self._endpoints):
+        for endpoint in sorted(self._endpoints.urls):
             at, last = self._seen.get(endpoint, (None, None))
             found.append({"url": endpoint, "last": last, "ago_s": None if at is None else round(now - at, 3)})
         return responses.build_ok_response({"status": "serving", "endpoints": found})
@@ -124,7 +125,7 @@ class ShimProxy:
             )
 
         async def ask_window() -> str:
-            return await fetch_current_window(self._upstream.session, self._endpoints[0], request.headers)
+            return await fetch_current_window(self._upstream.session, self._endpoints.urls[0], request.headers)
 
         call = OriginalRequest(request.path, request.headers, body)
         return await self._shim.carry(call, send, ask_window)
@@ -136,7 +137,7 @@ class ShimProxy:
 
         For a read, try each endpoint in turn without a pause. Send a request with any other method only once.
         """
-        for left in reversed(range(len(self._endpoints) if request.method in responses.READ_METHODS else 1)):
+        for left in reversed(range(len(self._endpoints.urls) if request.method in responses.READ_METHODS else 1)):
             try:
                 answer = await self._send_to_first_endpoint(request, headers, body)
             except (RequestNotSent, ResponseLost):
@@ -152,11 +153,12 @@ class ShimProxy:
         self, request: web.Request, headers: HeaderPairs, body: bytes
     ) -> aiohttp.ClientResponse:
         """Send the request once to the first endpoint. An endpoint that fails moves to the end of the list."""
-        endpoint = self._endpoints[0]
+        endpoint = self._endpoints.urls[0]
         try:
-            answer = await self._upstream.open(
-                request.method, endpoint + request.rel_url.raw_path_qs, headers, body, idle=IDLE_TIMEOUT_SECONDS
-            )
+            async with self._endpoints.abandon_if_silent(endpoint):
+                answer = await self._upstream.open(
+                    request.method, endpoint + request.rel_url.raw_path_qs, headers, body, idle=IDLE_TIMEOUT_SECONDS
+                )
         except BaseException as error:
             self._record_endpoint_result(endpoint, str(error) or type(error).__name__, failed=True)
             raise
@@ -167,8 +169,7 @@ class ShimProxy:
         self._seen[endpoint] = (self._clock.monotonic(), what)
         if failed:
             _log.info("an endpoint failed", endpoint=endpoint, reason=what)
-            if self._endpoints[0] == endpoint:
-                self._endpoints.append(self._endpoints.pop(0))
+            self._endpoints.move_to_end(endpoint)
 
     async def _read_request_body(self, request: web.Request) -> bytes:
         """Read the whole body, with the same limits as a node.

@@ -18,7 +18,7 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from itertools import count
 from os import PathLike
@@ -30,6 +30,7 @@ from urllib.parse import urlencode, urlsplit
 from swoosh import canonical
 from swoosh.client import answers, retry
 from swoosh.client.answers import Accepted, FactAccepted, Invalid, Outcome, Refused, State, Unknown, Windows
+from swoosh.client.endpoints import EndpointOrder, OtherClusterFilter
 from swoosh.client.retry import AttemptStatus, Policy, RetryBackoff
 from swoosh.client.signing import Key
 from swoosh.client.stamps import HlcGenerator
@@ -53,7 +54,8 @@ from swoosh.proposal import DEFAULT_PROJECT, PREVIOUS_STATE_REF, inputs_hash
 
 T = TypeVar("T", bound=answers.ResponseWithHlc)
 OnStale = Literal["refuse", "resubmit"]
-WATCH_IDLE_TIMEOUT_SECONDS = 60.0
+WATCH_IDLE_TIMEOUT_SECONDS = 12.0
+"""A node sends a heartbeat every five seconds, so a stream is given up after two missing ones."""
 READY_POLL_SECONDS = 0.1
 RESYNC_EVENT_ID = "0.999999999999999"
 """Holds an event id that no project ever has, with which a caller can start watching without missing a change.
@@ -149,11 +151,11 @@ class Client:
         transport: Transport | None = None,
         ca_file: str | PathLike[str] | None = None,
     ) -> None:
-        self._endpoints = [
-            normalize_endpoint(each) for each in ([endpoints] if isinstance(endpoints, str) else endpoints)
-        ]
-        if not self._endpoints:
+        urls = [normalize_endpoint(each) for each in ([endpoints] if isinstance(endpoints, str) else endpoints)]
+        if not urls:
             raise Invalid("a client needs at least one endpoint")
+        # Probes follow the event loop's time, so a client that is given another clock sends none.
+        self._endpoints = EndpointOrder(urls, None if clock else self._send_probe)
         self._key = key
         self._cluster_id = cluster_id
         self._follows = cluster_id is None
@@ -400,7 +402,7 @@ class Client:
         while True:
             deadline, body = self._compute_deadline(), await self.signed_order(name, node, to=to)
             try:
-                reply = await self._send_once(f"/admin/{name}", body, deadline, endpoint=endpoint)
+                reply = await self._send_once(endpoint, f"/admin/{name}", body, deadline)
             except (RequestNotSent, ResponseLost) as error:
                 raise answers.Unavailable(f"no response to the request {name}: {error}") from None
             if retry.classify_reply(reply) is AttemptStatus.IN_DOUBT:
@@ -566,25 +568,26 @@ class Client:
         Raises:
             Rejected: the request was refused.
         """
-        pauses = RetryBackoff(self._policy, len(self._endpoints), self._entropy)
+        pauses = RetryBackoff(self._policy, len(self._endpoints.urls), self._entropy)
         while True:
             reply: HttpReply | None = None
             headers = {"Accept": "text/event-stream"} | ({"Last-Event-ID": after} if after else {})
-            url = self._endpoints[0] + _append_query("/watch", {"project": project})
+            asked = self._endpoints.urls[0]
+            url = asked + _append_query("/watch", {"project": project})
             try:
                 async for event in _parse_server_sent_events(
                     self._transport.lines(url, headers=headers, idle=WATCH_IDLE_TIMEOUT_SECONDS)
                 ):
                     after = event.id or after
-                    pauses = RetryBackoff(self._policy, len(self._endpoints), self._entropy)
+                    pauses = RetryBackoff(self._policy, len(self._endpoints.urls), self._entropy)
                     yield event
             except StreamRefused as error:
                 reply = error.reply
                 if retry.classify_reply(reply) is AttemptStatus.FINAL:
                     answers.parse_read_response(reply, dict[str, Any])  # raises
-                self._rotate_endpoints()
+                self._endpoints.move_to_end(asked)
             except (RequestNotSent, ResponseLost):
-                self._rotate_endpoints()
+                self._endpoints.move_to_end(asked)
             await self._clock.sleep(pauses.next_delay_seconds(reply))
 
     # --- one request --------------------------------------------------------------------------------------------------
@@ -604,13 +607,18 @@ class Client:
 
         The request is a GET if ``body`` is None, and otherwise a POST.
         """
-        pauses = RetryBackoff(self._policy, 1 if endpoint else len(self._endpoints), self._entropy)
+        choices = 1 if endpoint else len(self._endpoints.urls)
+        pauses = RetryBackoff(self._policy, choices, self._entropy)
+        other_clusters = OtherClusterFilter(self._cluster_id if choices > 1 else None)
         last_reply, may_be_applied, failures = None, False, retry.EndpointFailures()
         while True:
             reply: HttpReply | None = None
-            asked = endpoint or self._endpoints[0]
+            asked = endpoint or self._endpoints.urls[0]
             try:
-                last_reply = reply = await self._send_once(path, body, deadline, prefer=prefer, endpoint=endpoint)
+                async with nullcontext() if endpoint else self._endpoints.abandon_if_silent(asked):
+                    received = await self._send_once(asked, path, body, deadline, prefer)
+                other_clusters.check_reply(asked, received)
+                last_reply = reply = received
                 fate, last = retry.classify_reply(reply), retry.summarize_error_reply(reply)
             except RequestNotSent as error:
                 fate, last = AttemptStatus.NOT_ADMITTED, str(error)
@@ -621,23 +629,22 @@ class Client:
             may_be_applied = may_be_applied or fate is AttemptStatus.IN_DOUBT
             failures.add(asked, last, fate, reply)
             if endpoint is None:
-                self._rotate_endpoints()
+                self._endpoints.move_to_end(asked)
             if not await retry.wait_if_time_left_for_retry(self._clock, pauses.next_delay_seconds(reply), deadline):
                 return _SendResult(None, may_be_applied, failures.most_informative_message, last_reply)
 
     async def _send_once(
-        self, path: str, body: bytes | None, deadline: float, *, prefer: str = "", endpoint: str | None = None
+        self, endpoint: str, path: str, body: bytes | None, deadline: float, prefer: str = ""
     ) -> HttpReply:
         seconds = min(self._policy.attempt, max(0.01, deadline - self._clock.monotonic()))
         headers = {"Accept": "application/json", "Prefer": retry.format_prefer_wait_header(seconds) + prefer}
         if body is not None:
             headers["Content-Type"] = "application/json"
-        url, method = (endpoint or self._endpoints[0]).rstrip("/") + path, "GET" if body is None else "POST"
+        url, method = endpoint.rstrip("/") + path, "GET" if body is None else "POST"
         return await self._transport.request(method, url, headers=headers, body=body, timeout=seconds)
 
-    def _rotate_endpoints(self) -> None:
-        """Move the first endpoint to the end, so that the next one is tried first."""
-        self._endpoints.append(self._endpoints.pop(0))
+    async def _send_probe(self, url: str, seconds: float) -> None:
+        await self._transport.request("GET", url, headers={}, body=None, timeout=seconds)
 
     def _compute_deadline(self) -> float:
         return self._clock.monotonic() + self._policy.budget

@@ -175,7 +175,7 @@ def test_a_silent_name_server_does_not_hold_up_the_end(monkeypatch: pytest.Monke
         raise socket.gaierror
 
     monkeypatch.setattr(socket, "getaddrinfo", silent)
-    with pytest.raises(Unavailable, match="TimeoutError"):
+    with pytest.raises(Unavailable, match="the DNS lookup of node"):
         asyncio.run(Client("http://node.example", policy=Policy(budget=0.1)).get("/x"))
     assert not answered
     over.set()

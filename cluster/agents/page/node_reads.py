@@ -16,6 +16,7 @@ from aiohttp import ClientResponse, web
 from cluster.agents.page.context import PAGE_APP_KEY, PageContext
 from cluster.agents.page.responses import PageError
 from cluster.runtime.together import run_until_first_ends
+from swoosh.client.endpoints import build_proxy_endpoint_order
 from swoosh.client.transport import ProxyUpstream, RequestNotSent, ResponseLost, translate_aiohttp_errors
 
 routes = web.RouteTableDef()
@@ -50,7 +51,8 @@ class NodeProxy:
     """
 
     def __init__(self, endpoints: Sequence[str], token: str | None) -> None:
-        self._endpoints, self._token, self._upstream = list(endpoints), token, ProxyUpstream()
+        self._token, self._upstream = token, ProxyUpstream()
+        self._endpoints = build_proxy_endpoint_order(endpoints, self._upstream)
 
     @asynccontextmanager
     async def forward_request(self, request: web.Request) -> AsyncIterator[ClientResponse]:
@@ -59,7 +61,7 @@ class NodeProxy:
         Raises:
             RequestNotSent, ResponseLost: there is no response, or it broke off.
         """
-        *others, last = self._endpoints
+        *others, last = self._endpoints.urls
         for endpoint in others:
             with suppress(RequestNotSent, ResponseLost):
                 answer = await self._send_to_node(endpoint, request)
@@ -68,7 +70,7 @@ class NodeProxy:
                 answer.close()
         else:
             endpoint, answer = last, await self._send_to_node(last, request)
-        self._endpoints.sort(key=lambda each: each != endpoint)
+        self._endpoints.urls.sort(key=lambda each: each != endpoint)
         async with answer:
             with translate_aiohttp_errors(endpoint):
                 yield answer
@@ -82,11 +84,12 @@ class NodeProxy:
         if self._token:
             headers.append(("Authorization", f"Bearer {self._token}"))
         try:
-            return await self._upstream.open(
-                "GET", f"{endpoint}{request.rel_url}", headers, b"", idle=NODE_IDLE_TIMEOUT_SECONDS
-            )
-        except asyncio.CancelledError:  # the browser gives up long before SILENCE_SECONDS
-            self._endpoints.sort(key=lambda each: each == endpoint)
+            async with self._endpoints.abandon_if_silent(endpoint):
+                return await self._upstream.open(
+                    "GET", f"{endpoint}{request.rel_url}", headers, b"", idle=NODE_IDLE_TIMEOUT_SECONDS
+                )
+        except asyncio.CancelledError:  # the browser gives up long before NODE_IDLE_TIMEOUT_SECONDS
+            self._endpoints.move_to_end(endpoint)
             raise
 
 

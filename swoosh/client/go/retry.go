@@ -43,12 +43,15 @@ const (
 // doubt reports that an attempt without a final response may have been applied.
 func (c *Client) deliver(ctx context.Context, r request) (reply *response, doubt bool, err error) {
 	var pauses backoff
+	otherClusters := otherClusterFilter{client: c}
 	endpoints, first, last := c.config.Endpoints, int(c.preferred.Load()), errors.New("nothing was sent")
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		at := (first + attempt) % len(endpoints)
 		var askedFor time.Duration
 		if reply, last = c.send(ctx, at, r); last != nil {
 			doubt = doubt || !wasNotSent(last)
+		} else if problem := otherClusters.check(reply, attempt); problem != nil {
+			last = problem
 		} else if reply.fate() == final {
 			return reply, doubt, nil
 		} else {
@@ -73,6 +76,9 @@ func wasNotSent(err error) bool {
 func (c *Client) send(ctx context.Context, at int, r request) (*response, error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
+	if len(c.config.Endpoints) > 1 {
+		go c.abandonIfSilent(ctx, at, cancel)
+	}
 	sent, err := http.NewRequestWithContext(ctx, http.MethodGet, c.config.Endpoints[at]+r.path, bytes.NewReader(r.body))
 	if err != nil {
 		return nil, err
