@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from itertools import count
 from typing import NamedTuple
 
@@ -28,18 +29,27 @@ class Call(NamedTuple):
 class BusyCallers:
     """Writes and reads. With several ``endpoints``, the callers begin at different ones."""
 
-    def __init__(self, endpoints: Sequence[str], key: Key, policy: Policy) -> None:
+    def __init__(self, endpoints: Sequence[str], key: Key, policy: Policy, pause_seconds: float) -> None:
         self._endpoints, self._key, self._policy = endpoints, key, policy
         self.journal = HistoryJournal()
         self.calls: list[Call] = []
         self.failures: list[str] = []
-        self.pause_seconds = 0.0
+        self._pause_seconds = pause_seconds
         """Each caller waits this long between two calls."""
         self._last_accepted = dict.fromkeys(PROJECTS, 0.0)
 
     def have_all_written_since(self, moment: float) -> bool:
         """Return whether each caller has begun a write after ``moment`` that was accepted."""
         return min(self._last_accepted.values()) > moment
+
+    @contextmanager
+    def slow_down(self) -> Iterator[None]:
+        """Let each caller write only twice a second."""
+        usual, self._pause_seconds = self._pause_seconds, 0.5
+        try:
+            yield
+        finally:
+            self._pause_seconds = usual
 
     async def run(self, until: asyncio.Event) -> None:
         """Call until the event is set."""
@@ -58,7 +68,7 @@ class BusyCallers:
                     await self._read(client, project)
                 if until.is_set():
                     return
-                await asyncio.sleep(self.pause_seconds)
+                await asyncio.sleep(self._pause_seconds)
 
     async def _write(self, client: Client, project: str, step: str, transition: str, inputs: dict[str, str]) -> None:
         key, start = f"{project}:{step}", time.monotonic()

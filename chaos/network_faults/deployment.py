@@ -5,6 +5,7 @@ It works only within `run_isolated`. Callers, HAProxy and the name servers share
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, closing, contextmanager
 from pathlib import Path
@@ -14,7 +15,8 @@ from chaos.live.outside import Haproxy
 from chaos.network_faults.isolation import RESOLVER_FILE
 from chaos.network_faults.name_server import NameServer
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.programs import LOOPBACK, run_swoosh_checked
+from cluster.chaos.programs import LOOPBACK, ExpectationFailed, run_swoosh_checked
+from cluster.storage.kv import ColumnFamily, RocksKeyValue
 
 NAMES = {f"node-{number}": f"node-{number}.swoosh.test" for number in (1, 2, 3)}
 PORT = 8101
@@ -22,23 +24,21 @@ NODE_URLS = {node: f"http://{name}:{PORT}" for node, name in NAMES.items()}
 BALANCER_NAME = "swoosh.test"
 
 
-def create_cluster(directory: Path, *options: str) -> LiveCluster:
-    """Create a cluster whose nodes have the `NAMES`. ``options`` are for ``swoosh init``."""
-    addresses = (f"--at={name}:{PORT}" for name in NAMES.values())
-    run_swoosh_checked("init", directory, "--windows", "always_open", *addresses, *options)
+def _create_cluster(directory: Path, *names: str) -> LiveCluster:
+    run_swoosh_checked("init", directory, "--windows", "always_open", *(f"--at={name}:{PORT}" for name in names))
     return LiveCluster(directory)
 
 
 class Deployment:
     """Holds the parts that can be broken. ``cluster`` observes the nodes by address, whatever DNS says."""
 
-    def __init__(self, directory: Path, *options: str) -> None:
+    def __init__(self, directory: Path) -> None:
         self.directory, self.network = directory, Namespaces()
         self.records = {BALANCER_NAME: LOOPBACK}
         addresses = [self.network.host, self.network.add_outside_address()]
         self.name_servers = [NameServer(address, self.records) for address in addresses]
         RESOLVER_FILE.write_text("".join(f"nameserver {address}\n" for address in addresses))
-        self.cluster = create_cluster(directory / "cluster", *options)
+        self.cluster = _create_cluster(directory / "cluster", *NAMES.values())
         for node in NAMES:
             self.cluster.commands[node] = self.network.add_machine(node)
             self.publish_address(node)
@@ -54,6 +54,30 @@ class Deployment:
         """Wait until all nodes are ready, and list them."""
         leader = await self.cluster.wait_until_ready()
         return sorted(NAMES, key=lambda node: node != leader)
+
+    def restart(self, node: str) -> None:
+        """Kill a node and start it again."""
+        self.cluster.kill(node)
+        self.cluster.start(node)
+
+    def count_entry_bytes(self, node: str, after: int, last: int) -> int:
+        """Add up the stored sizes of a node's log entries between two indexes."""
+        with closing(RocksKeyValue.open_read_only(self.cluster.get_node_directory(node) / "store")) as store:
+            sizes = [len(row) for key, row in store.iterate(ColumnFamily.LOG) if after < int.from_bytes(key) <= last]
+        if len(sizes) != last - after:
+            raise ExpectationFailed(f"{node} has only {len(sizes)} of the entries from {after + 1} to {last}")
+        return sum(sizes)
+
+    @asynccontextmanager
+    async def run_other_cluster(self, name: str) -> AsyncIterator[str]:
+        """Run a cluster of one node with this name on a new machine, and yield its address."""
+        machine = f"other-{len(self.network.hosts)}"
+        with closing(await asyncio.to_thread(_create_cluster, self.directory / machine, name)) as other:
+            other.commands["node-1"] = self.network.add_machine(machine)
+            other.nodes["node-1"] = f"http://{self.network.hosts[machine]}:{PORT}"
+            other.start()
+            await other.wait_until_ready()
+            yield self.network.hosts[machine]
 
     @contextmanager
     def cut_off(self, node: str) -> Iterator[None]:
@@ -95,9 +119,10 @@ class Deployment:
 
 
 @asynccontextmanager
-async def deploy(directory: Path, *options: str) -> AsyncIterator[Deployment]:
-    """Start everything, and wait until the nodes are ready. ``options`` are for ``swoosh init``."""
-    deployment = Deployment(directory, *options)
+async def deploy(directory: Path, config: str = "") -> AsyncIterator[Deployment]:
+    """Start everything, and wait until the nodes are ready. ``config`` is added to their configuration."""
+    deployment = Deployment(directory)
+    deployment.cluster.append_config_section(config)
     with closing(deployment.cluster), closing(deployment.balancer):
         deployment.cluster.start()
         await deployment.cluster.wait_until_ready()

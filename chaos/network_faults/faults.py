@@ -8,15 +8,27 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, ExitStack, closing
 from dataclasses import dataclass, field
 from functools import partial
+from urllib.parse import urlsplit
 
+import aiohttp
+
+from chaos.live.network import OUTSIDE
 from chaos.network_faults.callers import BusyCallers
-from chaos.network_faults.deployment import Deployment
+from chaos.network_faults.deployment import NAMES, Deployment
+from cluster.chaos.programs import ExpectationFailed
+from swoosh.client import Board
 
 LEADER, FOLLOWER = 0, 1
+DIALLING_NODE, DIALLED_NODE = "node-3", "node-1"
+"""The first of these opens their connection, and so looks up the name of the second."""
 BLIP_SECONDS = 3.0
+SLOW_LINK_KBIT = 2_000
+MISSED_CALLS = 3_000
+"""These make about 2 MB of log entries."""
+CAUGHT_UP_ENTRIES = 10
 
 
 @dataclass
@@ -33,6 +45,21 @@ class Experiment:
         await asyncio.sleep(after_seconds)
         have_written = partial(self.callers.have_all_written_since, time.monotonic())
         await self.deployment.cluster.wait_for("a write of every caller", have_written)
+
+    async def expect_status(self, *phrases: str) -> None:
+        """Wait until ``swoosh status`` prints all these phrases."""
+        cluster = self.deployment.cluster
+
+        async def is_shown() -> bool:
+            status = await asyncio.to_thread(cluster.swoosh, "status", *cluster.build_client_options())
+            return all(phrase in status.stdout + status.stderr for phrase in phrases)
+
+        await cluster.wait_for(f"swoosh status to print {phrases}", is_shown)
+
+    async def expect_log(self, node: str, phrase: str) -> None:
+        """Wait until a node has logged this phrase."""
+        cluster, text = self.deployment.cluster, phrase.encode()
+        await cluster.wait_for(f"{node} to log {phrase!r}", lambda: text in cluster.get_log_path(node).read_bytes())
 
 
 async def _lose_node(
@@ -54,6 +81,110 @@ async def _lose_name_servers(count: int, run: Experiment) -> None:
         await deployment.cluster.wait_until_ready()
 
 
+async def _break_one_link(run: Experiment) -> None:
+    _, *followers = await run.deployment.list_nodes_leader_first()
+    with run.deployment.network.drop_packets(*followers):
+        await run.expect_writes(run.seconds)
+        await run.expect_status("fault tolerance: 0", "the link between {} and {} is broken".format(*followers))
+    await run.expect_status("fault tolerance: 1")
+
+
+async def _catch_up_slowly(run: Experiment) -> None:
+    """A follower misses many writes, and returns on a slow link. It may say that it is ready only once it can serve."""
+    deployment, cluster = run.deployment, run.deployment.cluster
+    leader, follower, _ = await deployment.list_nodes_leader_first()
+
+    async def fetch_applied_index(node: str) -> int:
+        return int((await cluster.fetch_status_report(node))["consensus"]["last_applied"])
+
+    async def is_ready() -> bool:
+        async with aiohttp.request("GET", f"{cluster.nodes[follower]}/health/ready") as response:
+            return response.ok
+
+    async def has_caught_up() -> bool:
+        return await fetch_applied_index(leader) <= await fetch_applied_index(follower) + CAUGHT_UP_ENTRIES
+
+    with ExitStack() as slow_link:
+        with deployment.cut_off(follower):
+            enough = len(run.callers.calls) + MISSED_CALLS
+            await cluster.wait_for("the writes to be missed", lambda: len(run.callers.calls) > enough, timeout=300)
+            slow_link.enter_context(run.callers.slow_down())  # at full speed, they alone would fill the link
+            first, missed = await fetch_applied_index(follower), await fetch_applied_index(leader)
+            count_bytes = slow_link.enter_context(deployment.network.throttle_link_to(follower, SLOW_LINK_KBIT))
+        await cluster.wait_for(f"{follower} to be ready", is_ready, timeout=180)
+        ready_at = await fetch_applied_index(follower)
+        await cluster.wait_for(f"{follower} to catch up", has_caught_up, timeout=180)
+        last, sent = await fetch_applied_index(follower), count_bytes()
+    run.catch_up_ratios.append(sent / await asyncio.to_thread(deployment.count_entry_bytes, leader, first, last))
+    if ready_at < (first + missed) / 2:
+        raise ExpectationFailed(f"{follower} was ready with {ready_at - first} of {missed - first} missed entries")
+
+
+async def _read_with_http_1_0(run: Experiment) -> None:
+    """A response that is too large to be sent in one piece must end."""
+    project = f"large-{len(run.callers.calls)}"
+    async with run.deployment.cluster.open_client("operator") as client:
+        await client.propose("PROJECT_CREATED", project=project, inputs={"brief": "a large state"})
+        await client.ready(project)
+        for first in range(0, 300, 30):
+            tasks = [{"id": f"t{each}", "title": "Draw", "text": "maps " * 300} for each in range(first, first + 30)]
+            await Board(client, project).add(tasks)
+    balancer = urlsplit(run.deployment.balancer_url)
+    reader, writer = await asyncio.open_connection(balancer.hostname, balancer.port)
+    with closing(writer):
+        writer.write(f"GET /state?project={project} HTTP/1.0\r\n\r\n".encode())
+        received = await reader.read(1)
+        try:
+            received += await asyncio.wait_for(reader.read(), 10)  # after 12 s, HAProxy itself would end it
+        except TimeoutError:
+            raise ExpectationFailed("a large response to HTTP/1.0 did not end") from None
+    if b'"t299"' not in received or not received.rstrip().endswith(b"}"):
+        raise ExpectationFailed(f"a large response to HTTP/1.0 is incomplete: {received[:200]!r} … {received[-200:]!r}")
+
+
+async def _move_node(run: Experiment) -> None:
+    """Afterwards the callers can reach only the moved node, which shows that they or HAProxy have found it."""
+    deployment = run.deployment
+    leader, *others = await deployment.list_nodes_leader_first()
+    deployment.network.change_address(leader)
+    deployment.publish_address(leader)
+    await run.expect_writes(run.seconds)
+    await run.expect_status("fault tolerance: 1")
+    with deployment.network.drop_packets(OUTSIDE, *others):
+        await run.expect_writes(run.seconds)
+
+
+async def _start_without_dns(run: Experiment) -> None:
+    deployment = run.deployment
+    with deployment.silence_name_servers():
+        deployment.restart(DIALLING_NODE)
+        await run.expect_log(DIALLING_NODE, "DNS")
+        await run.expect_writes(run.seconds)
+
+
+async def _remove_name(run: Experiment) -> None:
+    """Its peer restarts, and so knows no earlier address."""
+    del run.deployment.records[NAMES[DIALLED_NODE]]
+    run.deployment.restart(DIALLING_NODE)
+    await run.expect_log(DIALLING_NODE, f"the DNS lookup of {NAMES[DIALLED_NODE]} failed")
+    await run.expect_writes(run.seconds)
+    run.deployment.publish_address(DIALLED_NODE)
+
+
+async def _give_name_to_other_cluster(run: Experiment) -> None:
+    """A node dies, and its name then leads to the only node of another cluster, which is ready and a leader."""
+    deployment = run.deployment
+    async with deployment.run_other_cluster(NAMES[DIALLED_NODE]) as address:
+        deployment.records[NAMES[DIALLED_NODE]] = address
+        deployment.cluster.kill(DIALLED_NODE)
+        try:
+            await run.expect_log(DIALLING_NODE, f"is not {DIALLED_NODE}")
+            await run.expect_writes(run.seconds)
+        finally:
+            deployment.publish_address(DIALLED_NODE)
+            deployment.cluster.start(DIALLED_NODE)
+
+
 Fault = Callable[[Experiment], Awaitable[None]]
 LOST_NODE_FAULTS: dict[str, Fault] = {
     "cut-off-leader": partial(_lose_node, Deployment.cut_off, LEADER),
@@ -69,4 +200,11 @@ FAULTS: dict[str, Fault] = {
     **LOST_NODE_FAULTS,
     "silent-name-server": partial(_lose_name_servers, 1),
     "no-dns": partial(_lose_name_servers, 2),
+    "broken-link": _break_one_link,
+    "slow-follower": _catch_up_slowly,
+    "http-1.0": _read_with_http_1_0,
+    "moved-node": _move_node,
+    "start-without-dns": _start_without_dns,
+    "unknown-name": _remove_name,
+    "name-of-other-cluster": _give_name_to_other_cluster,
 }

@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 
 from chaos.live.run import dumped
-from chaos.network_faults.callers import BusyCallers
+from chaos.network_faults.callers import PROJECTS, BusyCallers
 from chaos.network_faults.deployment import NODE_URLS, deploy
 from chaos.network_faults.faults import FAULTS, LOST_NODE_FAULTS, Experiment
 from chaos.network_faults.isolation import run_isolated
@@ -26,6 +26,7 @@ from cluster.chaos.programs import ExpectationFailed
 from cluster.chaos.result import RunVerdict, list_accepted_attempts
 from swoosh.client import Policy
 
+SHOWN_FAILURES = 5
 CALM_SECONDS = 2.0
 """Is the time before and after each fault. HAProxy takes a repaired node back within it."""
 
@@ -63,8 +64,7 @@ async def measure_fault(fault: str, settings: Settings, directory: Path) -> Resu
     async with deploy(directory) as deployment:
         cluster, done = deployment.cluster, asyncio.Event()
         endpoints = list(NODE_URLS.values()) if settings.is_direct else [deployment.balancer_url]
-        callers = BusyCallers(endpoints, cluster.load_key("operator"), settings.policy)
-        callers.pause_seconds = settings.pause_seconds
+        callers = BusyCallers(endpoints, cluster.load_key("operator"), settings.policy, settings.pause_seconds)
         run, starts, violations = Experiment(deployment, callers, settings.seconds), [], []
         working = asyncio.create_task(callers.run(done))
         try:
@@ -80,7 +80,8 @@ async def measure_fault(fault: str, settings: Settings, directory: Path) -> Resu
             done.set()
             await working
         periods, history = list(pairwise([*starts, time.monotonic()])), callers.journal.events
-        violations += map(str, check_consistency(history, await dumped(cluster), converged=True).violations)
+        dumps = {node: {name: dump[name] for name in PROJECTS} for node, dump in (await dumped(cluster)).items()}
+        violations += map(str, check_consistency(history, dumps, converged=True).violations)
     pauses = list(pairwise(sorted(write.end for write in list_accepted_attempts(history))))
     return Result(
         fault=fault,
@@ -113,7 +114,9 @@ def format_result(result: Result) -> str:
     ]
     rows.append([f"failed calls of {result.calls:,}", "", str(len(result.failed_calls)), "0", "0"])
     table = markdown_table([result.fault, "median", "worst", "limit", "goal"], "<>>>>", rows)
-    return "\n".join([*table, *result.failed_calls, *result.violations, f"{result.fault}: {result.ending.name}\n"])
+    return "\n".join(
+        [*table, *result.failed_calls[:SHOWN_FAILURES], *result.violations, f"{result.fault}: {result.ending.name}\n"]
+    )
 
 
 async def conduct(faults: Sequence[str], settings: Settings, directory: Path) -> RunVerdict:

@@ -4,7 +4,6 @@ The test runs this file as a program in new namespaces, where it has its own net
 """
 
 import os
-import socket
 import subprocess
 import sys
 import threading
@@ -16,13 +15,13 @@ from pathlib import Path
 
 import pytest
 
+from chaos.network_faults.name_server import DnsError, NameServer
 from tests.helpers.needs import needs
 
 ROOT = Path(__file__).resolve().parents[2]
 UNSHARE = ["unshare", "--map-root-user", "--net", "--mount", "--pid", "--kill-child"]
 OUTAGE_SECONDS = 45
 """By default, HAProxy drops a server after 30 seconds without DNS."""
-SERVER_FAILURE, NO_SUCH_NAME = 2, 3
 
 
 @pytest.mark.extended
@@ -45,19 +44,6 @@ class NodeHandler(BaseHTTPRequestHandler):
         self.end_headers()
 
 
-def answer_queries(server, answers):
-    """Answer by a name's first letter, with an address or an error code. Stay silent for other names."""
-    while True:
-        query, asker = server.recvfrom(1024)
-        question = query[12 : query.index(0, 12) + 5]
-        if answer := answers.get(chr(question[1])):
-            code, record = answer if isinstance(answer, int) else 0, b""
-            if not code and question[-3] == 1:
-                record = bytes.fromhex("c00c 0001 0001 00000005 0004") + socket.inet_aton(answer)
-            head = query[:2] + bytes([0x81, 0x80 | code, 0, 1, 0, bool(record), 0, 0, 0, 0])
-            server.sendto(head + question + record, asker)
-
-
 def wait_until_reached(addresses):
     missing, deadline = set(addresses), time.monotonic() + 30
     while missing:
@@ -69,17 +55,15 @@ def wait_until_reached(addresses):
 
 
 def run_outage():
-    addresses = {"a": "127.0.0.11", "b": "127.0.0.12", "c": "127.0.0.13"}
-    answers: dict[str, object] = dict(addresses)
-    server = socket.socket(type=socket.SOCK_DGRAM)
-    server.bind(("127.0.0.53", 53))
-    threading.Thread(target=answer_queries, args=(server, answers), daemon=True).start()
+    addresses = {"a.test": "127.0.0.11", "b.test": "127.0.0.12", "c.test": "127.0.0.13"}
+    answers: dict[str, str | DnsError | None] = dict(addresses)
+    NameServer("127.0.0.53", answers)
     threading.Thread(target=ThreadingHTTPServer(("", 8101), NodeHandler).serve_forever, daemon=True).start()
-    nodes = {f"SWOOSH_LB_NODE_{number}": f"{name}.test:8101" for number, name in enumerate(addresses, 1)}
+    nodes = {f"SWOOSH_LB_NODE_{number}": f"{name}:8101" for number, name in enumerate(addresses, 1)}
     subprocess.Popen(["haproxy", "-f", "deploy/haproxy/haproxy.cfg"], env=os.environ | nodes)  # ends with the namespace
     wait_until_reached(addresses.values())
-    answers.update(a=None, b=SERVER_FAILURE, c=NO_SUCH_NAME)
+    answers.update({"a.test": None, "b.test": DnsError.SERVER_FAILURE, "c.test": DnsError.NO_SUCH_NAME})
     time.sleep(OUTAGE_SECONDS)
     wait_until_reached(addresses.values())
-    answers.update(a="127.0.0.21")
+    answers["a.test"] = "127.0.0.21"
     wait_until_reached(["127.0.0.21"])
