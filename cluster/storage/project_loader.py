@@ -23,6 +23,8 @@ ROWS_PER_SLICE = 64
 """Loading this many rows takes a millisecond or two."""
 CONCURRENT_LOADS_MAX = 4
 """Further loads wait, since each takes memory beyond the cache's limit, and a slice in each turn of the event loop."""
+PROPOSAL_RETURN_SECONDS = 0.25
+"""A project that is loaded ahead of its proposals is pinned for this long, so that a full cache does not drop it."""
 
 
 class _RunningLoad(NamedTuple):
@@ -68,10 +70,14 @@ class ProjectLoader:
         Return None if there is none. One small project is loaded at once.
         """
         unloaded = iter(dict.fromkeys(self.find_unloaded(items)))
-        first = next(unloaded, None)
-        if first is None or self._start_or_join_load(first, self._proposal_slots) is not None:
-            return first
-        return next(unloaded, None)
+        if (first := next(unloaded, None)) is None:
+            return None
+        if self._start_or_join_load(first, self._proposal_slots) is None:
+            return next(unloaded, None)
+        pins = ExitStack()
+        pins.enter_context(self._machine.cache.pin([first]))
+        self._clock.call_later(PROPOSAL_RETURN_SECONDS, pins.close)
+        return first
 
     def find_unloaded(self, items: Iterable[Item | Note]) -> list[str]:
         """Return the ids of the projects that must be loaded before ``items`` can be evaluated."""

@@ -5,6 +5,7 @@ import gc
 import random
 import tracemalloc
 from itertools import islice
+from types import SimpleNamespace
 
 import pytest
 
@@ -217,7 +218,9 @@ async def test_an_entrys_projects_are_loaded_ahead_of_readers_and_stay_until_it_
 
 async def test_proposals_wait_for_a_large_project_or_several_but_not_for_a_small_one():
     solo = with_boards(large=200, a=1, b=1, c=1)
-    loader = ProjectLoader(solo.stored, CLOCK)
+    timers = []
+    clock = SimpleNamespace(sleep=CLOCK.sleep, call_later=lambda _, callback: timers.append(callback))
+    loader = ProjectLoader(solo.stored, clock)
 
     def start(*names):
         steps = [solo.item(solo.document("CONTROL_PAUSED", {"reason": "so"}, project=name)) for name in names]
@@ -225,4 +228,8 @@ async def test_proposals_wait_for_a_large_project_or_several_but_not_for_a_small
 
     assert [start("large"), start("a", "a"), start("a", "b", "c")] == ["large", None, "c"]
     await loader.load("large")
-    assert start("large", "a") is None
+    solo.stored.cache.set_limit(0)
+    assert start("c") is None and start("large") is None, "a full cache keeps it until the proposal is sent again"
+    timers.pop()()
+    solo.stored.cache.trim()
+    assert solo.stored.needs_loading("large")
