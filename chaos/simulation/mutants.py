@@ -382,7 +382,11 @@ MUTANTS: dict[str, Mutant] = {
         _count_every_sync,
         "tests/raft/test_journal.py::test_each_start_counts_a_boot_and_each_barrier_with_a_promise_a_batch",
     ),
-    "truncate-on-a-match": Mutant("an append cuts entries it does not contradict", _truncate_on_a_match, seed=3),
+    "truncate-on-a-match": Mutant(
+        "an append cuts entries it does not contradict",
+        _truncate_on_a_match,
+        "tests/raft/test_append.py::test_a_repeated_short_append_does_not_cut_the_log",
+    ),
     "count-a-stale-ack": Mutant(
         "an acknowledgement of an earlier term counts in this one",
         _count_a_stale_acknowledgement,
