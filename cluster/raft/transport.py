@@ -43,6 +43,7 @@ LINK_IDLE_TIMEOUT_SECONDS = 2.0
 Raft sends a message on each link more than once a second.
 """
 IDLE_CHECK_SECONDS = 0.5
+UNFINISHED_CHECK_SECONDS = 0.1
 CONNECT_TIMEOUT_SECONDS = 2.0
 """Each address of a peer gets this many seconds to connect, and so does the lookup of its name before that."""
 REDIAL_SECONDS_MIN = 0.1
@@ -358,6 +359,7 @@ class PeerConnection(asyncio.Protocol):
         self._frames = wire.FrameReader()
         self._heard_at = owner.clock.monotonic()
         self._timer: TimerHandle | None = None
+        self._unfinished_timer: TimerHandle | None = None
         self._transport: asyncio.Transport | None = None
         self._refusal: LinkRefusalReason | None = None
         self._reason = "closed by the peer"
@@ -397,8 +399,15 @@ class PeerConnection(asyncio.Protocol):
             )
         if delivered:
             self._owner.call_receiver_or_exit(self._owner.receiver.on_message_batch_end)
-        elif self._frames.has_unfinished_frame and self.stage is HandshakeStage.UP and not self.closed:
-            self._owner.call_receiver_or_exit(self._owner.guard.report_unfinished_message, self.peer)
+        if self._unfinished_timer is None and self._frames.has_unfinished_frame:
+            self._report_unfinished_frame()
+
+    def _report_unfinished_frame(self) -> None:
+        """Report a frame until it is complete. TLS passes on only whole records, which may be over a second apart."""
+        owner, self._unfinished_timer = self._owner, None
+        if self._frames.has_unfinished_frame and self.stage is HandshakeStage.UP and not self.closed:
+            owner.call_receiver_or_exit(owner.guard.report_unfinished_message, self.peer)
+            self._unfinished_timer = owner.clock.call_later(UNFINISHED_CHECK_SECONDS, self._report_unfinished_frame)
 
     def connection_lost(self, exc: Exception | None) -> None:
         if not self.closed:

@@ -408,16 +408,17 @@ async def test_a_silent_link_ends_and_messages_keep_it_open(arrive: Arrive, pape
     await n1.notes.until_seen("disconnected", "n2")
 
 
-async def test_a_frame_that_arrives_slowly_is_reported_and_keeps_its_link(arrive: Arrive, papers: Papers) -> None:
+async def test_a_frame_that_arrives_slowly_is_reported_until_it_is_complete(arrive: Arrive, papers: Papers) -> None:
     clock = ManualClock()
     n1, member = await greeted(arrive, papers, clock=clock)
     frame = wire.encode_message_frame(ri(1))
-    for count in range(1, 6):
-        clock.advance(transport.LINK_IDLE_TIMEOUT_SECONDS / 2)
-        member.say(frame[count - 1 : count])
-        await n1.notes.until(lambda count=count: n1.notes.unfinished == ["n2"] * count)
+    member.say(frame[:5])
+    await n1.notes.until(lambda: n1.notes.unfinished == ["n2"])
+    clock.advance(transport.UNFINISHED_CHECK_SECONDS)
     member.say(frame[5:])
     await n1.notes.until_seen("message", "n2", ri(1))
+    clock.advance(1.0)
+    assert n1.notes.unfinished == ["n2", "n2"]
 
 
 async def test_a_member_that_sends_no_hello_is_disconnected(arrive: Arrive, papers: Papers) -> None:
