@@ -276,8 +276,11 @@ def _keep_leadership_during_a_sync() -> None:
 def _restore_without_the_log() -> None:
     def make(original: Any) -> Any:
         def apply_the_rest(held: Any, chart: Any) -> Any:
-            copy = MemoryKeyValue()
-            copy.load_encoded_rows(held.encode_all_rows())
+            copy, batch = MemoryKeyValue(), KeyValueBatch()
+            for family in ColumnFamily:
+                for key, value in held.iterate(family):
+                    batch.put(family, key, value)
+            copy.write(batch, sync=True)
             return original(copy, chart)
 
         return apply_the_rest
@@ -436,7 +439,9 @@ MUTANTS: dict[str, Mutant] = {
     "keep-leadership-during-a-sync": Mutant("a busy leader does not hand over", _keep_leadership_during_a_sync),
     "scrub-without-looking": Mutant("the scrubber reads nothing", _scrub_without_looking, seed=7),
     "restore-without-the-log": Mutant(
-        "a restore leaves out what the state did not have yet", _restore_without_the_log, seed=11
+        "a restore leaves out what the state did not have yet",
+        _restore_without_the_log,
+        "tests/integrity/test_restore.py",
     ),
     "restore-without-keys": Mutant("a restored cluster has no idempotency keys", _restore_without_keys, seed=3),
     "restore-the-votes": Mutant(
