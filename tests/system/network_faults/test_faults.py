@@ -45,7 +45,7 @@ async def test_a_leader_is_elected_after_a_blip_while_the_first_name_server_is_s
 async def test_a_cut_off_follower_does_not_hold_requests_until_they_time_out(tmp_path):
     patient = Policy(budget=60, attempt=2 * NODE_TIMEOUT_SECONDS)
     result = await run_fault("cut-off-follower", tmp_path, policy=patient, pause_seconds=0.02)
-    assert max(result.longest_call_seconds) < NODE_TIMEOUT_SECONDS
+    assert max(result.longest_call_seconds) < 0.9 * NODE_TIMEOUT_SECONDS
 
 
 @pytest.mark.extended
