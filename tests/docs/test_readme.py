@@ -18,6 +18,7 @@ SOURCES = {
     "CPU for a step relative to etcd's": r"^\|.* \| ([\d.]+) \(",
     "the same for 20 agents through the load balancer": r"^\| 20 agents through HAProxy \|.* \| ([\d.]+) \(",
     "pause when the leader is killed": r"^\| from a kill of the leader to the next acknowledged step \| ([\d.]+ s)",
+    "pause when the leader's machine goes silent": r"^\| the leader's machine is silent \| ([\d.]+ s)",
 }
 """For each row of the README's table, a pattern that finds its figure, or all of its range, in the linked section."""
 ROWS = re.findall(r"^\| \[(.+?)\]\(docs/figures\.md#(.+?)\).* \| (.+) \|$", FIGURES, re.MULTILINE)
