@@ -108,16 +108,15 @@ class LeaderContactMonitor:
 
     async def _try_read(self) -> None:
         """Judge the progress by one read. Recovery takes a read that is twice as fast, which prevents flapping."""
-        before, had_leader = self._progress, self._hears_leader()
+        before, had_leader, followed = self._progress, self._hears_leader(), (self._raft.term, self._raft.leader)
         seconds = self._silence_max * (1 if before is FollowerProgress.BEHIND else 2)
         try:
             await self._raft.reads.wait_until_caught_up(self._clock.monotonic() + seconds)
-        except NotLeader:
-            self._progress = FollowerProgress.UNKNOWN
-        except NoQuorum:
-            self._progress = (
-                FollowerProgress.BEHIND if had_leader and self._hears_leader() else FollowerProgress.UNKNOWN
-            )
+        except (NotLeader, NoQuorum) as error:
+            if followed != (self._raft.term, self._raft.leader):
+                return  # the read has spent its time on an election, which says nothing about this node's progress
+            is_behind = isinstance(error, NoQuorum) and had_leader and self._hears_leader()
+            self._progress = FollowerProgress.BEHIND if is_behind else FollowerProgress.UNKNOWN
         else:
             self._progress = FollowerProgress.CURRENT
         if self.progress is FollowerProgress.BEHIND and before is not FollowerProgress.BEHIND:

@@ -97,6 +97,18 @@ def test_an_ordinary_election_passes_without_an_error(seed, nodes):
         assert all(read.result() is None for read in reads)
 
 
+@pytest.mark.parametrize("seed", [2, 10, 13])
+def test_an_election_between_distant_nodes_does_not_count_as_lag(seed):
+    with Group(seed, latency=(0.15, 0.15)) as group:
+        leader = group.leading()
+        group.run(3 + seed / 7)
+        group.isolate(leader)
+        for _ in range(100):
+            group.run(0.05)
+            assert all(map(is_ready, group.others(leader)))
+        assert group.leader() in group.others(leader)
+
+
 @pytest.fixture
 def seconds_per_entry(monkeypatch):
     """For each slow node, how long it needs to apply an entry. Request this fixture before ``group``."""
