@@ -107,9 +107,10 @@ class ClusterHealthSurvey:
     """Holds the result of asking every endpoint for its health report.
 
     ``reports`` has the reports of the nodes that responded. ``silent`` has the error of each endpoint that did not
-    respond. ``removed`` lists the former members that responded, whose reports do not count.
+    respond, or that leads to another cluster. ``removed`` lists the former members that responded, whose reports do not
+    count.
 
-    Only ``swoosh status`` fills the other fields. ``members`` holds the rows of `GET /members`, and ``refusal`` says
+    Only ``swoosh status`` fills the following. ``members`` holds the rows of `GET /members`, and ``refusal`` says
     why no node returned those rows. ``projects`` holds the first page of `GET /projects`.
     """
 
@@ -119,6 +120,7 @@ class ClusterHealthSurvey:
     refusal: str = ""
     removed: tuple[str, ...] = ()
     projects: HealthReport = field(default_factory=dict)
+    has_other_cluster_responded: bool = False
 
     def exclude_removed_members(self) -> ClusterHealthSurvey:
         """Return a copy without the reports of former members, which no longer get updates from the cluster."""
@@ -274,16 +276,26 @@ def _is_fully_healthy(report: HealthReport) -> bool:
 
 
 async def fetch_health_of_endpoints(
-    endpoints: Sequence[str], timeout: float, project: str = DEFAULT_PROJECT
+    endpoints: Sequence[str], timeout: float, project: str = DEFAULT_PROJECT, cluster_id: str | None = None
 ) -> ClusterHealthSurvey:
-    """Request the health report of every endpoint once, concurrently. ``timeout`` is in seconds, for each endpoint."""
+    """Request the health report of every endpoint once, concurrently. ``timeout`` is in seconds, for each endpoint.
+
+    Only the nodes of ``cluster_id`` count. By default, that is the cluster to which most endpoints lead.
+    """
     answers = await asyncio.gather(
         *(_get_once_or_error(endpoint, timeout, "/health", project=project) for endpoint in endpoints)
     )
-    reports = {report["node"]: report for report in answers if isinstance(report, dict)}
-    pairs = zip(endpoints, answers, strict=True)
-    silent = {endpoint: str(said) for endpoint, said in pairs if isinstance(said, ClientError)}
-    return ClusterHealthSurvey(reports, silent)
+    clusters = [answer["cluster_id"] for answer in answers if isinstance(answer, dict)]
+    cluster_id = cluster_id or max(clusters, key=clusters.count, default=None)
+    reports, silent = {}, {}
+    for endpoint, answer in zip(endpoints, answers, strict=True):
+        if isinstance(answer, ClientError):
+            silent[endpoint] = str(answer)
+        elif (responder := answer["cluster_id"]) != cluster_id:
+            silent[endpoint] = f"it leads to the cluster {responder}, not to {cluster_id}; check the address and DNS"
+        else:
+            reports[answer["node"]] = answer
+    return ClusterHealthSurvey(reports, silent, has_other_cluster_responded=bool(set(clusters) - {cluster_id}))
 
 
 def _build_survey_if_nodes_stopped(connection: CommandConnection) -> ClusterHealthSurvey | None:
@@ -393,6 +405,8 @@ def status(connection: CommandConnection, watch: bool) -> None:
             fetch_member_reports(connection.endpoints, patience, connection.token),
         )
         answering = [each for each in connection.endpoints if each not in found.silent]
+        if found.has_other_cluster_responded:
+            members, refusal = await fetch_member_reports(answering, patience, connection.token)
         page = await fetch_first_page_of_projects(answering, patience, connection.token) if found.leader else {}
         return replace(found.exclude_removed_members(), members=members, refusal=refusal, projects=page)
 

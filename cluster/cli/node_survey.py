@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import replace
 
 from cluster.cli.inspect import ClusterHealthSurvey, fetch_health_of_endpoints
 from swoosh.proposal import DEFAULT_PROJECT
@@ -24,9 +23,7 @@ async def fetch_health_of_cluster_nodes(
 
     A node of another cluster may have taken the port of a node that is down.
     """
-    found = await fetch_health_of_endpoints(endpoints, within, project)
-    ours = {node: report for node, report in found.reports.items() if report["cluster_id"] == cluster_id}
-    return replace(found, reports=ours)
+    return await fetch_health_of_endpoints(endpoints, within, project, cluster_id)
 
 
 def find_common_leader(found: ClusterHealthSurvey, nodes: Collection[str]) -> str | None:

@@ -170,7 +170,8 @@ def _describe_connection_error(host: str, error: Exception) -> str:
     if isinstance(error, aiohttp.ClientConnectorDNSError):
         return dns.describe_lookup_error(host, error.os_error)
     if isinstance(error, aiohttp.ClientConnectorCertificateError):
-        return dns.add_lookup_problem(describe_certificate_error(error), host)
+        advice = "check the certificate, and that this address does not lead to another node or cluster"
+        return f"{dns.add_lookup_problem(describe_certificate_error(error), host)}; {advice}"
     if type(error) is aiohttp.ClientConnectorError and error.os_error.errno:
         return dns.add_lookup_problem(os.strerror(error.os_error.errno).lower(), host)
     return f"{type(error).__name__} {describe_request_error(error)}"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 from cluster.cli.inspect import HealthReport, fetch_health_of_endpoints, fetch_member_reports, merge_member_reports
@@ -51,6 +52,17 @@ async def test_a_removed_node_among_the_endpoints_is_named_and_not_believed() ->
         kept = (await fetch_health_of_endpoints([first], 5.0)).exclude_removed_members()
     assert "n1 was removed from the cluster" in alone.stderr and "n2" not in alone.stdout
     assert (members, list(kept.reports), kept.removed) == ({}, ["n1"], ())
+
+
+async def test_a_node_of_another_cluster_is_named_and_not_believed() -> None:
+    member, stranger = Desk(), Desk(insecure=True, unready_reasons=["a stranger's problem"])
+    async with listening(stranger) as wrong, listening(member) as first, listening(member) as second:
+        for order in ((wrong, first, second), (first, second, wrong)):
+            shown = await typed("status", "--output", "json", *(f"--endpoint={each}" for each in order))
+            assert "a stranger's problem" not in shown.stdout
+            found = json.loads(shown.stdout)
+            assert (found["verdict"], found["nodes"]["n1"]["cluster_id"]) == ("degraded", member.cluster_id)
+            assert f"leads to the cluster {stranger.cluster_id}, not to {member.cluster_id}" in found["silent"][wrong]
 
 
 async def test_a_change_of_members_in_progress_is_shown() -> None:

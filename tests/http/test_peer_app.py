@@ -91,3 +91,9 @@ async def test_a_member_can_borrow_and_read_a_snapshot(papers: Papers) -> None:
         assert await SNAPSHOT_CHUNK_CALL.send_to_peer(way, "n2", (7, "../witness", 0, 10)) is None
         with pytest.raises(UnreachableError):
             await NEWEST_SNAPSHOT_CALL.send_to_peer(way, "n3", None)
+
+
+async def test_an_address_that_leads_to_another_node_is_named_as_a_cause(desk: Desk, papers: Papers) -> None:
+    async with reached(desk, papers, at="n3") as way:
+        with pytest.raises(UnreachableError, match=r"not trusted: .* does not lead to another node or cluster$"):
+            await SUBMIT_CALL.send_to_peer(way, "n3", [])
