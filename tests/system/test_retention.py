@@ -117,8 +117,8 @@ async def test_a_cluster_that_is_restored_with_a_later_clock_removes_nothing_unt
     cluster = await started(found(nodes=1), tmp_path)
     await create(cluster, PROJECT)
     seq = await add_finished_tasks(cluster, "parser")
-    assert (await command(cluster, "retention", "set", "30d", "--no-archive", "--yes")).exit_code == 0
     assert "nothing to accept" in (await command(cluster, "retention", "accept")).output
+    assert (await command(cluster, "retention", "set", "30d", "--no-archive", "--yes")).exit_code == 0
     cluster.stop("node-1")
     (tmp_path / "offset").write_text(str(40 * 86_400_000))
     restored = found("--from-store", str(cluster.get_node_directory("node-1")), nodes=1)

@@ -144,7 +144,12 @@ async def test_a_stopped_node_is_left_out_and_returns_with_its_new_files(cluster
     assert "node-3 is running" in swoosh(*command).stderr
     cluster.stop("node-3")
     await cluster.wait_until_ready()
-    done = swoosh(*command)
+
+    def run_unless_reported_running():  # nodes reuse each other's reports for a moment
+        tried = swoosh(*command)
+        return None if "node-3 is running" in tried.stderr else tried
+
+    done = await cluster.wait_for("node-3 to count as stopped", run_unless_reported_running)
     assert done.returncode == 0 and "Before you start node-3" in done.stderr, done.stderr
     cluster.start("node-3")
     await cluster.wait_until_ready()
