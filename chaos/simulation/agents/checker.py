@@ -8,7 +8,7 @@ from collections.abc import Collection, Sequence
 
 from chaos.simulation.agents.defects import defects, is_flaky
 from chaos.simulation.agents.pull_workspaces import has_dependencies
-from chaos.simulation.agents.repository import FakeRepository
+from chaos.simulation.agents.repository import DISK_FULL_MESSAGE, FakeRepository
 from chaos.simulation.agents.truth import Life, OwnCheck, ProgramRun, World
 from cluster.agents.evidence.interfaces import InvalidFiles
 from cluster.agents.evidence.policy.diff import FileCombination
@@ -80,7 +80,7 @@ class FakeChecker:
         await self._repository.pause()
         if self._clone.is_disk_full:
             self._record(commit, "the disk is full", alone=alone, has_started=False)
-            raise RepositoryError("No space left on device; delete something")
+            raise RepositoryError(DISK_FULL_MESSAGE)
         await self._clock.sleep(chance.between(*world.check_seconds, "own check", *draw))
         if self._clone.is_setup_broken:
             self._record(commit, _SETUP_FAILURE, alone=alone, has_started=False)

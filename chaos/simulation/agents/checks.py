@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from chaos.simulation.agents.evidence_checks import has_come_back, has_failed_by_itself
 from chaos.simulation.agents.git import Link, Tree, added_lines, lines
 from chaos.simulation.agents.people import PERSON_KEYS
-from chaos.simulation.agents.repository import FakeWorkspace
+from chaos.simulation.agents.repository import DISK_FULL_MESSAGE, FakeWorkspace
 from chaos.simulation.agents.truth import (
     CORRECTIONS,
     SECRET,
@@ -250,7 +250,7 @@ class AgentChecks:
             return None
         if new.goal and len(self._work(name, old.claims)) > CORRECTIONS:
             return None
-        if run is not None and run.act is Act.GIVE_UP:
+        if run is not None and run.act is Act.GIVE_UP and DISK_FULL_MESSAGE not in new.reasons[-1]:
             if run.finished_meanwhile > 0:
                 return "the target has moved since it gave up"
             return f"it only waits for {', '.join(sorted(claim.helpers))}" if claim.helpers else None

@@ -11,7 +11,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 
 from chaos.simulation.agents.git import Tree, changed_paths, merged_files
 from chaos.simulation.agents.pull_commits import FakePullCommits
-from chaos.simulation.agents.repository import Clone
+from chaos.simulation.agents.repository import DISK_FULL_MESSAGE, Clone
 from cluster.agents.checks.result import CheckResult
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
@@ -287,7 +287,7 @@ class FakeMergeRepository:
 
     def _require_space(self) -> None:
         if self._clone.is_disk_full:
-            raise RepositoryError("No space left on device; delete something")
+            raise RepositoryError(DISK_FULL_MESSAGE)
 
     def _sides(self, change: CommitChange) -> tuple[Tree, Tree]:
         self._require(*filter(None, change))

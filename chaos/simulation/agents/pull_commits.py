@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager
 
-from chaos.simulation.agents.repository import Clone
+from chaos.simulation.agents.repository import DISK_FULL_MESSAGE, Clone
 from cluster.agents.git.user_commits import SigningFailed
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.agents.policy.commits.model import CommitChange, CommitSigningSettings
@@ -34,7 +34,7 @@ class FakePullCommits:
     async def write(self, tree: str, parent: str, message: str, *, sign: bool, author_of: str | None = None) -> str:
         async with self._call("write"):
             if self._clone.is_disk_full:
-                raise RepositoryError("No space left on device; delete something")
+                raise RepositoryError(DISK_FULL_MESSAGE)
             if sign and not self.has_key:
                 raise SigningFailed("git cannot sign with your key: there is none")
             objects = self._objects

@@ -35,6 +35,7 @@ from swoosh.state import TaskRules
 
 IGNORED = "data/"
 """A folder in the user's checkout that git ignores."""
+DISK_FULL_MESSAGE = "No space left on device; delete something"
 
 
 @dataclass
@@ -152,7 +153,7 @@ class FakeWorkspace:
         """``save``, as a part of another call."""
         clone, objects = self._clone, self._clone.objects
         if clone.is_disk_full:
-            raise RepositoryError("No space left on device; delete something")
+            raise RepositoryError(DISK_FULL_MESSAGE)
         if self not in clone.workspaces:
             raise RepositoryError(f"{self.folder} is gone")
         files = {path: content for path, content in self.files.items() if not path.startswith(IGNORED)}
@@ -190,7 +191,7 @@ class FakeRepository:
 
     def _prepare_workspace(self) -> None:
         if self.clone.is_disk_full:
-            raise RepositoryError("No space left on device; delete something")
+            raise RepositoryError(DISK_FULL_MESSAGE)
         if self.clone.is_setup_broken:
             raise SetupFailed("the setup command failed: the package registry does not answer")
 

@@ -55,7 +55,7 @@ def _wait_for_members_with_low_disks() -> None:
 
 MUTANTS: dict[str, Mutant] = {
     "trust-the-clock-at-boot": Mutant(
-        "a node takes the time before its start for observed", _trust_the_clock_at_boot, kind="removed early", seed=6
+        "a node takes the time before its start for observed", _trust_the_clock_at_boot, kind="removed early", seed=3
     ),
     "tolerate-each-short-gap": Mutant(
         "short gaps add up to more than a tenth of the period",
