@@ -419,6 +419,7 @@ async def test_a_frame_that_arrives_slowly_is_reported_until_it_is_complete(arri
     await n1.notes.until_seen("message", "n2", ri(1))
     clock.advance(1.0)
     assert n1.notes.unfinished == ["n2", "n2"]
+    await member.leave()
 
 
 async def test_a_member_that_sends_no_hello_is_disconnected(arrive: Arrive, papers: Papers) -> None:

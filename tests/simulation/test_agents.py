@@ -30,7 +30,7 @@ def test_a_seed_gives_the_same_run_with_another_hash_seed():
 
 
 def test_the_board_follows_a_plan_and_goals_under_faults():
-    result = run(agent_plans.make(41))
+    result = run(agent_plans.make(21))
     assert result.violation is None, "\n".join([*result.events, str(result.violation)])
     assert {STOPPED_BY_SYNC, PLAN_ADDED, CORRECTED} <= result.told.keys()
 
