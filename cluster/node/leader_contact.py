@@ -81,7 +81,7 @@ class LeaderContactMonitor:
             await self._clock.sleep(CHECK_SECONDS if is_calm else RECHECK_SECONDS)
 
     def _find_isolation(self, majority_silence: float, leader_silence: float) -> Isolation | None:
-        if leader_silence < self._silence_max or self._raft.has_recent_leader():
+        if self._raft.has_recent_leader():
             return None
         if majority_silence >= self._silence_max:
             return Isolation.FROM_MAJORITY

@@ -80,6 +80,18 @@ def test_a_node_that_is_cut_off_answers_what_it_holds(group, lost_responses, who
     assert host.node.machine.read_outline("later") is None
 
 
+def test_a_follower_that_is_cut_off_together_with_its_leader_answers_what_it_holds():
+    with Group(1, nodes=5) as group:
+        leader = group.leading()
+        follower, *majority = group.others(leader)
+        group.run(1)
+        for host in (leader, follower):
+            silence(group, host, *majority)
+        read = start_read(group, follower)
+        group.run_until(read.done, 2)
+        assert read.result().reason.endswith("no contact with a majority")
+
+
 @pytest.mark.parametrize("nodes", [3, 5])
 @pytest.mark.parametrize("seed", range(3))
 def test_an_ordinary_election_passes_without_an_error(seed, nodes):
