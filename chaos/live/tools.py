@@ -18,7 +18,7 @@ SOURCES = {
 }
 """Where a program comes from, if not from the Debian package of its name."""
 
-LAST_RELEASE = "28e94203"
+LAST_RELEASE = "bd511b5f"
 """The commit with which the benchmarks and `make compare-rules` compare the working tree."""
 
 
