@@ -22,7 +22,7 @@
 #   why      what it does, for the manual and `swoosh transitions`; not part of the statechart's hash
 
 machine: SWOOSH
-version: "8"
+version: "9"
 
 # How the statechart is drawn. A box with `region` contains that region's phases.
 tree:
