@@ -299,8 +299,8 @@ whoosh-councils: $(STAMP) ## Take 20 councils of WHOOSH's agents through two cyc
 ##@ Benchmarks
 
 .PHONY: bench
-bench: $(STAMP) etcd ## Measure CPU time, throughput and latency of three real nodes, beside a release, etcd and Restate (ONLY=cpu, systems, headers, paths, callers or polls; QUICK=1)
-	@PATH="$$PATH:$(TOOLS)/etcd/bin" $(BIN)/python -m chaos bench $(if $(ONLY),--only $(ONLY)) $(if $(QUICK),--rounds 1 --seconds 1 --pairs 10)
+bench: $(STAMP) ## Measure CPU time, throughput and latency of three real nodes, beside a release, etcd and Restate (ONLY=cpu, systems, headers, paths, callers or polls; QUICK=1)
+	@$(BIN)/python -m chaos bench $(if $(ONLY),--only $(ONLY)) $(if $(QUICK),--rounds 1 --seconds 1 --pairs 10)
 
 .PHONY: bench-core
 bench-core: $(STAMP) ## Measure the transitions per second of the pure core, without disk or network
@@ -389,10 +389,6 @@ agent-tools: $(STAMP) test-tools ## Install the real coding agents from npm (AGE
 .PHONY: gitea
 gitea: ## Install Gitea from conda-forge for the slow suite, unless it is on PATH; needs micromamba
 	@$(call conda_install,gitea,gitea=1.25.5)
-
-.PHONY: etcd
-etcd: ## Install the newest etcd of conda-forge for the benchmarks, unless one is on PATH; needs micromamba
-	@$(call conda_install,etcd,etcd)
 
 .PHONY: go
 go: ## Install Go from conda-forge for the tests of the Go client, unless it is on PATH; needs micromamba

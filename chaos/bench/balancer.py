@@ -22,5 +22,4 @@ class Balancer(Haproxy):
         config.write_text(
             re.sub(r"use-server \S+ if", r"\g<0> !{ fe_name round_robin }", config.read_text()) + frontend
         )
-        variables = {f"SWOOSH_LB_NODE_{number}": node for number, node in enumerate(nodes, start=1)}
-        super().__init__(directory, config, {**variables, "SWOOSH_LB_BIND": self.address, **settings}, *ports)
+        super().__init__(directory, config, self.build_variables(nodes, ports[0]) | settings, *ports)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack, closing
+from functools import partial
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
@@ -16,15 +16,13 @@ from typing import NamedTuple
 from chaos.bench import etcd
 from chaos.bench.load import Figures, measure_until_answered
 from chaos.bench.nodes import Nodes
-from chaos.bench.peer import Peer
 from chaos.bench.ratios import compute_median_interval
-from chaos.bench.systems import ETCD, SWOOSH, create_projects, medians
-from chaos.bench.workloads import AGENTS, OWN_PROJECTS, WORKLOADS, Workload, callers
+from chaos.bench.systems import ETCD, SWOOSH, medians
+from chaos.bench.warm_servers import System, start_warm_servers
+from chaos.bench.workloads import BALANCED_AGENTS, SPREAD_AGENTS, WORKLOADS, Route
 from chaos.live.tools import LAST_RELEASE, lacks, unpacked
 from chaos.output import markdown_table
 
-BALANCED_AGENTS = AGENTS._replace(title="20 agents through HAProxy")
-SPREAD_AGENTS = AGENTS._replace(title="20 agents through HAProxy to any node")
 RATIO_MAX = 1.1
 """Limits the processor time of each workload, as a share of the release's."""
 
@@ -51,51 +49,24 @@ class CpuRatio(NamedTuple):
 
 
 async def run(rounds: int, seconds: float, directory: Path) -> Rounds:
-    """Measure all workloads at the leader, and then the agents through HAProxy, on clusters that trust it.
-
-    The most important workloads get two turns in each round, which narrows their confidence intervals.
-    """
+    """Measure all workloads at the leader, and then the agents through HAProxy, on clusters that trust it."""
     directory.mkdir()
     release = unpacked(LAST_RELEASE, directory / "release", "deploy/haproxy")
-    for reason in filter(None, map(lacks, ("etcd", "haproxy"))):
+    for reason in filter(None, (etcd.missing(), lacks("haproxy"))):
         print(f"Some figures are not measured: {reason}", flush=True)
-    found = await _measure_clusters([*WORKLOADS, OWN_PROJECTS, AGENTS], release, rounds, seconds, directory / "direct")
-    if not lacks("haproxy"):
-        balanced = [BALANCED_AGENTS, SPREAD_AGENTS, BALANCED_AGENTS]
-        found |= await _measure_clusters(balanced, release, rounds, seconds, directory / "balanced")
-    return found
-
-
-async def _measure_clusters(
-    workloads: Sequence[Workload], release: Path, rounds: int, seconds: float, directory: Path
-) -> dict[str, dict[str, list[Figures]]]:
-    directory.mkdir()
-    is_balanced = BALANCED_AGENTS in workloads
-    with ExitStack() as stack:
-        ours = stack.enter_context(closing(Nodes(directory / SWOOSH, trusts_proxy=is_balanced)))
-        earlier = stack.enter_context(
-            closing(Nodes(directory / LAST_RELEASE, trusts_proxy=is_balanced, version=release))
-        )
-        peers: dict[str, Peer] = {SWOOSH: ours, LAST_RELEASE: earlier}
-        if not lacks("etcd"):
-            peers[ETCD] = stack.enter_context(closing(etcd.Etcd(directory / ETCD)))
-        projects = {name: await create_projects(peer) for name, peer in peers.items()}
-        balancers = {
-            name: stack.enter_context(closing(peer.start_haproxy()))
-            for name, peer in peers.items()
-            if is_balanced and isinstance(peer, Nodes)
-        }
-        found: dict[str, dict[str, list[Figures]]] = {each.title: {name: [] for name in peers} for each in workloads}
-        for number in range(rounds):
-            print(f"round {number + 1} of {rounds}{' through HAProxy' * is_balanced}", flush=True)
-            for workload in workloads:
-                for name, peer in reversed(peers.items()) if number % 2 else peers.items():
-                    if (balancer := balancers.get(name)) is None:
-                        address = await peer.leader()
-                    else:
-                        address = balancer.any_node_address if workload is SPREAD_AGENTS else balancer.address
-                    async with callers(peer, address, workload, projects[name]) as requests:
-                        found[workload.title][name].append(await measure_until_answered(requests, peer.pids, seconds))
+    found: dict[str, dict[str, list[Figures]]] = {}
+    for workload in WORKLOADS if lacks("haproxy") else (*WORKLOADS, BALANCED_AGENTS, SPREAD_AGENTS):
+        print(f"CPU time: {workload.title}", flush=True)
+        nodes = partial(Nodes, trusts_proxy=workload.route is not Route.LEADER)
+        systems: dict[str, System] = {SWOOSH: nodes, LAST_RELEASE: partial(nodes, version=release)}
+        if not etcd.missing():
+            systems[ETCD] = etcd.Etcd
+        row = found[workload.title] = {name: [] for name in systems}
+        async with start_warm_servers(systems, workload, directory) as started:
+            for number in range(rounds):
+                for name, servers in reversed(started.items()) if number % 2 else started.items():
+                    async with servers.connect_callers() as requests:
+                        row[name].append(await measure_until_answered(requests, servers.peer.pids, seconds))
     return found
 
 

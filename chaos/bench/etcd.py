@@ -18,8 +18,11 @@ from chaos.bench.grpc import GrpcConnection, decode_fields, encode_field
 from chaos.bench.load import Unavailable
 from chaos.bench.peer import Project
 from chaos.bench.servers import Servers
+from chaos.live.tools import SOURCES, lacks
 from cluster.chaos.programs import find_free_ports
 
+OLDEST_VERSION = (3, 5)
+"""Earlier versions are slower, so a comparison with them would flatter SWOOSH."""
 TRANSACTION_MAX = 256  # operations: 64 transitions write 192 keys
 STATE, IDEMPOTENCY, RECORD = b"s" * 500, b"i" * 64, b"r" * 600
 
@@ -37,10 +40,22 @@ _RANGE_KVS = 2
 _KV_MOD_REVISION = 3
 
 
+def missing() -> str:
+    """Say why etcd cannot be measured here. The text is empty if it can."""
+    if reason := lacks("etcd"):
+        return reason
+    if tuple(map(int, (version := _read_version()).split(".")[:2])) < OLDEST_VERSION:
+        return f"etcd {version} is too old ({SOURCES['etcd']})"
+    return ""
+
+
 def describe_method() -> str:
     """Say which version of etcd is installed, and how it is called."""
-    version = subprocess.run(["etcd", "--version"], capture_output=True, text=True, check=True).stdout.split()[2]
-    return f"etcd {version} is called over gRPC, always at its leader, with a connection for each caller."
+    return f"etcd {_read_version()} is called over gRPC, always at its leader, with a connection for each caller."
+
+
+def _read_version() -> str:
+    return subprocess.run(["etcd", "--version"], capture_output=True, text=True, check=True).stdout.split()[2]
 
 
 class Etcd(Servers):

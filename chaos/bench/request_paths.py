@@ -26,45 +26,50 @@ PROJECTS = max(each.callers for each in MAIN_WORKLOADS)
 
 async def sdk_against_bare(pairs: int, directory: Path) -> dict[str, Ratio]:
     """The SDK's requests against bare ones, by the title of the workload."""
-    with closing(Nodes(directory)) as nodes:
-        leader, projects = await nodes.leader(), await nodes.projects(PROJECTS)
-        sdk, bare = (partial(callers, sender, leader) for sender in (nodes, nodes.with_form(BARE)))
-        comparisons = [
-            Comparison(each.title, partial(sdk, each, projects), partial(bare, each, projects))
-            for each in MAIN_WORKLOADS
-        ]
-        return await compare(comparisons, pairs)
+    found: dict[str, Ratio] = {}
+    for number, workload in enumerate(MAIN_WORKLOADS):
+        with closing(Nodes(directory / str(number))) as nodes:
+            leader, projects = await nodes.leader(), await nodes.projects(PROJECTS)
+            sdk, bare = (partial(callers, each, leader, workload, projects) for each in (nodes, nodes.with_form(BARE)))
+            found |= await compare([Comparison(workload.title, sdk, bare)], pairs)
+    return found
 
 
 async def paths_against_leader(pairs: int, directory: Path) -> dict[str, Ratio]:
     """Each other path against the SDK's requests to the leader, by the title of its row."""
+    if reason := lacks("haproxy"):
+        print(f"HAProxy is not measured: {reason}", flush=True)
+    found: dict[str, Ratio] = {}
+    for number, workload in enumerate((OWN_PROJECTS, AGENTS, READS)):
+        found |= await _compare_paths(workload, pairs, directory / str(number))
+    return found
+
+
+async def _compare_paths(workload: Workload, pairs: int, directory: Path) -> dict[str, Ratio]:
+    """Measure the paths of one workload, on new clusters."""
     token = secrets.token_urlsafe()
     with ExitStack() as stack:
         # A setting may slow down all requests of a cluster, so the baseline has a cluster with the defaults.
         default = stack.enter_context(closing(Nodes(directory / "default")))
         proxied = stack.enter_context(closing(Nodes(directory / "proxied", whoosh_token=token, trusts_proxy=True)))
-        with_token = stack.enter_context(closing(Nodes(directory / "with-token", read_token=token)))
-        leaders = {nodes: await nodes.leader() for nodes in (default, proxied, with_token)}
-        projects = {nodes: await nodes.projects(PROJECTS) for nodes in leaders}
-        paths = {"a follower": (default, next(each for each in default.addresses if each != leaders[default]))}
-        if reason := lacks("haproxy"):
-            print(f"HAProxy is not measured: {reason}", flush=True)
-        else:
+
+        async def through(nodes: Nodes, address: str) -> Load:
+            return partial(callers, nodes, address, workload, await nodes.projects(PROJECTS))
+
+        leader = await default.leader()
+        await proxied.leader()
+        loads = {"a follower": await through(default, next(each for each in default.addresses if each != leader))}
+        if not lacks("haproxy"):
             balancer = stack.enter_context(closing(proxied.start_haproxy()))
-            paths["HAProxy"] = (proxied, balancer.address)
-            paths["HAProxy to any node"] = (proxied, balancer.any_node_address)
-
-        def through(nodes: Nodes, address: str, workload: Workload) -> Load:
-            return partial(callers, nodes, address, workload, projects[nodes])
-
-        workloads = (OWN_PROJECTS, AGENTS, READS)
-        loads = [(name, each, through(*path, each)) for name, path in paths.items() for each in workloads]
-        loads.append(("a read token", READS, through(with_token, leaders[with_token], READS)))
-        loads += [(WHOOSH, each, partial(_whoosh, proxied, token, each)) for each in (AGENTS, READS)]
-        comparisons = [
-            Comparison(f"{name}: {workload.title}", load, through(default, leaders[default], workload))
-            for name, workload, load in loads
-        ]
+            loads["HAProxy"] = await through(proxied, balancer.address)
+            loads["HAProxy to any node"] = await through(proxied, balancer.any_node_address)
+        if workload is READS:
+            with_token = stack.enter_context(closing(Nodes(directory / "with-token", read_token=token)))
+            loads["a read token"] = await through(with_token, await with_token.leader())
+        if workload in (AGENTS, READS):
+            loads[WHOOSH] = partial(_whoosh, proxied, token, workload)
+        baseline = await through(default, leader)
+        comparisons = [Comparison(f"{name}: {workload.title}", load, baseline) for name, load in loads.items()]
         return await compare(comparisons, pairs)
 
 

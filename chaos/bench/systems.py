@@ -8,28 +8,23 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack, closing
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
 from chaos.bench import etcd, restate
-from chaos.bench.connection import connected
 from chaos.bench.load import Figures, Unavailable, cpu, measure
 from chaos.bench.nodes import Nodes
 from chaos.bench.peer import Peer, Project
-from chaos.bench.workloads import PROJECTS, WORKLOADS, callers
-from chaos.live.tools import lacks
+from chaos.bench.warm_servers import System, start_warm_servers
+from chaos.bench.workloads import ONE_CALLER, WORKLOADS
 
 POLL_SECONDS = 0.02
 ATTEMPT_SECONDS = 0.5
 IDLE_SECONDS = 5.0
 FAILOVER_PROJECTS = 16
 SWOOSH, RESTATE, ETCD = "SWOOSH", "Restate", "etcd"
-
-System = Callable[[Path], Peer]
-"""Starts the servers, which keep their files in the given directory."""
 
 
 class Results(NamedTuple):
@@ -55,7 +50,7 @@ class Results(NamedTuple):
 def installed() -> dict[str, System]:
     """The systems that can run on this machine. Prints what the others lack."""
     systems: dict[str, System] = {SWOOSH: Nodes}
-    for name, reason, system in ((RESTATE, restate.missing(), restate.Restate), (ETCD, lacks("etcd"), etcd.Etcd)):
+    for name, reason, system in ((RESTATE, restate.missing(), restate.Restate), (ETCD, etcd.missing(), etcd.Etcd)):
         if reason:
             print(f"{name} is not measured: {reason}", flush=True)
         else:
@@ -64,20 +59,21 @@ def installed() -> dict[str, System]:
 
 
 async def run(systems: Mapping[str, System], rounds: int, seconds: float, directory: Path) -> Results:
-    """Measure every workload in every round, on one system after the other, and the failover of each at the end."""
-    with ExitStack() as stack:
-        peers = {name: stack.enter_context(closing(start(directory / name))) for name, start in systems.items()}
-        projects = {name: await create_projects(peer) for name, peer in peers.items()}
-        idle = await _idle_cpu(peers)
-        found: dict[str, dict[str, list[Figures]]] = {work.title: {name: [] for name in peers} for work in WORKLOADS}
-        for _ in range(rounds):
-            for workload in WORKLOADS:
-                for name, peer in peers.items():
-                    async with callers(peer, await peer.leader(), workload, projects[name]) as requests:
-                        figures = await measure(requests, peer.pids, seconds)
+    """Measure every workload in turns, and at the end what each system uses when idle, and its failover."""
+    found: dict[str, dict[str, list[Figures]]] = {work.title: {name: [] for name in systems} for work in WORKLOADS}
+    for workload in WORKLOADS:
+        async with start_warm_servers(systems, workload, directory) as started:
+            for _ in range(rounds):
+                for name, servers in started.items():
+                    async with servers.connect_callers() as requests:
+                        figures = await measure(requests, servers.peer.pids, seconds)
                     print(f"{name}, {workload.title}: {figures.rate:,.0f} a second", flush=True)
                     found[workload.title][name].append(figures)
-        failovers = {name: await _failover(peer, projects[name][:FAILOVER_PROJECTS]) for name, peer in peers.items()}
+    async with start_warm_servers(systems, ONE_CALLER, directory) as started:
+        idle = await _idle_cpu({name: each.peer for name, each in started.items()})
+        failovers = {
+            name: await _failover(each.peer, each.projects[:FAILOVER_PROJECTS]) for name, each in started.items()
+        }
     return Results(found, idle, failovers)
 
 
@@ -85,12 +81,6 @@ def medians(rounds: Sequence[Figures]) -> Figures:
     """The median of each figure. Refusals are added up instead, since a median would hide those of a single round."""
     middle = {name: median(getattr(each, name) for each in rounds) for name in Figures.__struct_fields__}
     return Figures(**middle | {"retried": sum(each.retried for each in rounds)})
-
-
-async def create_projects(peer: Peer) -> list[Project]:
-    """Create as many projects as the largest workload needs."""
-    async with connected([await peer.leader()], 1, kind=peer.connection_type) as (connection,):
-        return await peer.create(connection, PROJECTS)
 
 
 async def _idle_cpu(peers: Mapping[str, Peer]) -> dict[str, float]:

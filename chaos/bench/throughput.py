@@ -8,17 +8,20 @@ from __future__ import annotations
 import math
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import StrEnum
+from operator import itemgetter
 from pathlib import Path
 from statistics import median
 
 from chaos.bench import cpu_time, etcd, request_paths, scaling, systems
 from chaos.bench.ratios import CONFIDENCE, Ratio
 from chaos.bench.systems import ETCD, RESTATE, SWOOSH, Results, medians
-from chaos.bench.workloads import AGENTS
+from chaos.bench.workloads import AGENTS, BALANCED_AGENTS, SPREAD_AGENTS
 from chaos.output import append, markdown_table
 from cluster.chaos.result import RunVerdict
 
 BUSY_CORES = 0.2
+ETCD_SPREAD_MAX = 0.25
+"""If etcd's processor time for one workload differs more between two parts of a run, the run proves nothing."""
 RATIOS_MIN = {
     **{workload.title: 0.95 for workload in request_paths.MAIN_WORKLOADS},
     f"{request_paths.WHOOSH}: {AGENTS.title}": 0.7,
@@ -80,8 +83,25 @@ async def conduct(parts: Collection[str], rounds: int, seconds: float, pairs: in
         lines += ratios_table("larger against smaller", "the smaller", sizes)
     misses = [*cpu_time.list_missed_limits(cpu), *missed(headers | paths | sizes)]
     ending = RunVerdict.VIOLATED if misses else RunVerdict.HELD
+    if spreads := compute_etcd_spreads(cpu, results.rounds if results else {}):
+        title, spread = max(spreads.items(), key=itemgetter(1))
+        lines.append(f"etcd's CPU time differs by up to {spread * 100:.0f} % between the parts of this run ({title}).")
+        if spread >= ETCD_SPREAD_MAX and not misses:
+            lines.append("That is too much for a comparison: measure again on an idle machine.")
+            ending = RunVerdict.INVALID
     print("", *lines, *misses, f"bench: {ending.name}", sep="\n")
     return ending
+
+
+def compute_etcd_spreads(*parts: cpu_time.Rounds) -> dict[str, float]:
+    """Return by what share etcd's highest CPU time exceeds its lowest, for each workload that it ran several times."""
+    times: dict[str, list[float]] = {}
+    for part in parts:
+        for title, row in part.items():
+            workload = AGENTS.title if title in (BALANCED_AGENTS.title, SPREAD_AGENTS.title) else title
+            if completed := [each for each in row.get(ETCD, ()) if each.rate]:
+                times.setdefault(workload, []).append(medians(completed).cpu_us)
+    return {workload: max(each) / min(each) - 1 for workload, each in times.items() if len(each) > 1}
 
 
 def missed(ratios: Mapping[str, Ratio]) -> Iterator[str]:

@@ -26,18 +26,29 @@ class Kind(Enum):
     READ = auto()
 
 
+class Route(Enum):
+    """Says how requests reach SWOOSH. Other systems are always called directly."""
+
+    LEADER = auto()
+    HAPROXY = auto()
+    ANY_NODE = auto()
+
+
 class Workload(NamedTuple):
     """A number of concurrent callers, each on a connection of its own."""
 
     title: str
     kind: Kind
     callers: int
+    route: Route = Route.LEADER
 
 
 ONE_CALLER = Workload("own project, 1 caller", Kind.OWN, 1)
 OWN_PROJECTS = Workload("own projects, 32 callers", Kind.OWN, 32)
 MANY_CALLERS = Workload("own projects, 128 callers", Kind.OWN, 128)
 AGENTS = Workload("20 agents on one project", Kind.BOARD, 20)
+BALANCED_AGENTS = AGENTS._replace(title="20 agents through HAProxy", route=Route.HAPROXY)
+SPREAD_AGENTS = AGENTS._replace(title="20 agents through HAProxy to any node", route=Route.ANY_NODE)
 READS = Workload("linearizable reads, 32 callers", Kind.READ, 32)
 WORKLOADS = (
     ONE_CALLER,

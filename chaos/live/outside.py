@@ -31,9 +31,15 @@ class Haproxy(BackgroundProgram):
     def of_nodes(cls, directory: Path, nodes: Sequence[str], **settings: str) -> Haproxy:
         """In front of three nodes, given by their base URLs. ``settings`` are further variables."""
         port, leader_port = find_free_ports(2)
-        addresses = {f"SWOOSH_LB_NODE_{number}": urlsplit(url).netloc for number, url in enumerate(nodes, start=1)}
-        bound = {"SWOOSH_LB_BIND": f"{LOOPBACK}:{port}", "SWOOSH_LB_LEADER_BIND": f"{LOOPBACK}:{leader_port}"}
-        return cls(directory, HAPROXY, addresses | bound | settings, port, leader_port)
+        variables = cls.build_variables([urlsplit(url).netloc for url in nodes], port)
+        variables["SWOOSH_LB_LEADER_BIND"] = f"{LOOPBACK}:{leader_port}"
+        return cls(directory, HAPROXY, variables | settings, port, leader_port)
+
+    @staticmethod
+    def build_variables(nodes: Sequence[str], port: int) -> dict[str, str]:
+        """Return the variables with which it listens on ``port``, in front of nodes given as ``host:port``."""
+        addresses = {f"SWOOSH_LB_NODE_{number}": node for number, node in enumerate(nodes, start=1)}
+        return addresses | {"SWOOSH_LB_BIND": f"{LOOPBACK}:{port}"}
 
     @classmethod
     def of_clusters(cls, directory: Path, first: str, second: str) -> Haproxy:

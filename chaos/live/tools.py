@@ -11,7 +11,7 @@ from cluster.chaos.programs import UnsupportedOnMachine
 
 SOURCES = {
     "nginx": "Debian: nginx-light",
-    "etcd": "make etcd, or Debian: etcd-server",
+    "etcd": "3.5 or newer; Debian 13: etcd-server",
     "promtool": "Debian: prometheus",
     "systemd-analyze": "Debian: systemd",
     "restate-server": "npm install --global @restatedev/restate-server",

@@ -392,3 +392,21 @@ def removal_run(p99_ms=15.0, refused=0, removed=500, stays=0, removed_tasks=9):
 )
 def test_each_missed_aim_of_retention_is_told(worse: dict[str, Any], said: list[str]) -> None:
     assert list(retention.missed(*removal_run(**worse))) == said
+
+
+def test_etcds_time_for_a_workload_is_compared_between_all_parts():
+    def row(cpu_us):
+        return {"etcd": [Figures(1.0, 1.0, 1.0, cpu_us, 0.0, 0.0)]}
+
+    cpu = {"20 agents on one project": row(600), "20 agents through HAProxy": row(400), "reads": row(100)}
+    spreads = throughput.compute_etcd_spreads(cpu, {"reads": row(125), "batches": row(1)})
+    assert spreads == {"20 agents on one project": 0.5, "reads": 0.25}
+
+
+@pytest.mark.parametrize(("version", "is_measured"), [("3.4.23", False), ("3.5.16", True), ("3.10.0-rc.1", True)])
+def test_an_old_etcd_is_not_measured(version, is_measured, tmp_path, monkeypatch):
+    (tmp_path / "etcd").write_text(f"#!/bin/sh\necho etcd Version: {version}\n")
+    (tmp_path / "etcd").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    reason = throughput.etcd.missing()
+    assert not reason if is_measured else f"{version} is too old" in reason

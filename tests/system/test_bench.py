@@ -11,7 +11,7 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from chaos.bench import cpu_time, etcd, ratios, request_paths, restate, scaling
+from chaos.bench import cpu_time, etcd, ratios, request_paths, restate, scaling, warm_servers
 from chaos.bench.load import Figures, Unavailable
 from chaos.bench.nodes import Nodes
 from chaos.bench.workloads import WORKLOADS
@@ -83,22 +83,26 @@ async def test_writes_reach_one_node_at_the_usual_address_and_all_at_the_other(t
                     await asyncio.sleep(0.1)
 
 
-@needs("etcd")
 @needs("haproxy")
-async def test_every_row_of_cpu_time_is_measured_on_all_three_systems(tmp_path, monkeypatch):
+@pytest.mark.timeout(900)
+async def test_every_row_of_cpu_time_is_measured_on_new_servers_of_each_system(tmp_path, monkeypatch):
+    measured = []
+
     async def one_request(requests, servers, seconds):
-        await done(requests[0])  # learns the state that an earlier workload has left
+        measured.extend(servers)
         return Figures(await done(requests[0]), 1.0, 1.0, cpu_us=len(servers), background=0.0, others=0.0)
 
     monkeypatch.setattr(cpu_time, "measure_until_answered", one_request)
+    monkeypatch.setattr(warm_servers, "WARM_UP_SECONDS", 0.1)
     try:
         found = await cpu_time.run(1, 0.0, tmp_path / "cpu")
     except UnsupportedOnMachine as error:
         pytest.skip(str(error))
     assert {title: [each[-1].rate for each in systems.values()] for title, systems in found.items()} == {
-        title: [64 if title.startswith("64 ") else 1] * 3
+        title: [64 if title.startswith("64 ") else 1] * (2 if etcd.missing() else 3)
         for title, *_ in (*WORKLOADS, cpu_time.BALANCED_AGENTS, cpu_time.SPREAD_AGENTS)
     }
+    assert len(set(measured)) == len(measured)
 
 
 async def test_both_sizes_of_a_poll_answer_with_a_full_page(tmp_path, monkeypatch):
