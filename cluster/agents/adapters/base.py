@@ -63,6 +63,22 @@ class BillingAccount:
 
 
 @dataclass(frozen=True, slots=True)
+class AgentProjectFiles:
+    """Lists the files in a repository that configure a coding agent.
+
+    Attributes:
+        permissions: the files and folders that can allow commands or start programs, such as settings, hooks and MCP
+            servers. Every workspace gets the user's version, so that no work widens the rights of a later run.
+        folders: the top-level folders whose uncommitted files are copied into workspaces.
+        instructions: the names of other such files, which may be in any folder.
+    """
+
+    permissions: tuple[str, ...]
+    folders: tuple[str, ...]
+    instructions: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class BuiltInSandbox:
     """Describes an agent's built-in sandbox.
 

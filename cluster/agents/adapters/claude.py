@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from cluster.agents.adapters.base import (
     AgentAccessGrant,
     AgentInvocation,
+    AgentProjectFiles,
     BillingAccount,
     BuiltInSandbox,
     McpClientSpec,
@@ -80,6 +81,11 @@ class ClaudeAdapter(CodingAgent):
         r"|Request rejected \(429\)|429 \{\"type\":\"error\"",
         AttemptCause.OUTAGE: r"API Error: (?:5\d\d |Repeated 529|Connection error|Unable to connect)",
     }
+    project_files = AgentProjectFiles(
+        permissions=(".claude/settings.json", ".claude/settings.local.json", ".claude/hooks", ".mcp.json"),
+        folders=(".claude",),
+        instructions=("CLAUDE.md", "CLAUDE.local.md"),
+    )
     mcp = McpClientSpec(name, (name,), ".mcp.json", instructions="CLAUDE.md", edits_outside_its_folder=True)
     sessions = SessionResumeSpec("session_id", "--resume", counts_earlier_runs=True)
 

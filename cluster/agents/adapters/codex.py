@@ -21,6 +21,7 @@ from cluster.agents.adapters.base import (
     MCP_START_TIMEOUT_SECONDS,
     AgentAccessGrant,
     AgentInvocation,
+    AgentProjectFiles,
     BillingAccount,
     BuiltInSandbox,
     McpClientSpec,
@@ -88,6 +89,11 @@ class CodexAdapter(CodingAgent):
         AttemptCause.OUTAGE: r"stream disconnected before completion|unexpected status 5\d\d "
         r"|We['’]re currently experiencing high demand|Selected model is at capacity",
     }
+    project_files = AgentProjectFiles(
+        permissions=(".codex/config.toml", ".codex/hooks.json", ".codex/rules"),
+        folders=(".codex", ".agents"),
+        instructions=("AGENTS.md", "AGENTS.override.md"),
+    )
     mcp = McpClientSpec(name, (name,), ".codex/config.toml", servers="mcp_servers", entry=_build_mcp_entry)
     sessions = SessionResumeSpec("thread_id", "resume", counts_earlier_runs=True)
 

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from cluster.agents.adapters.events import AgentEvent, CommandDenied, ToolCall, ToolResult
-
-_SHELL_TOOL_NAMES = ("Bash", "bash", "shell", "run_shell_command")
+from cluster.agents.adapters.tools import SHELL_TOOL_NAMES
 
 
 class DeniedCommandCollector:
@@ -27,7 +26,7 @@ class DeniedCommandCollector:
         A denial either names its command, or arrives before the result of the tool call that it refers to.
         """
         match event:
-            case ToolCall() if event.tool in _SHELL_TOOL_NAMES:
+            case ToolCall() if event.tool in SHELL_TOOL_NAMES:
                 self._running[event.id] = event.subject
             case ToolResult():
                 self._running.pop(event.id, None)

@@ -14,7 +14,13 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import ClassVar
 
-from cluster.agents.adapters.base import AgentAccessGrant, AgentInvocation, BillingAccount, McpClientSpec
+from cluster.agents.adapters.base import (
+    AgentAccessGrant,
+    AgentInvocation,
+    AgentProjectFiles,
+    BillingAccount,
+    McpClientSpec,
+)
 from cluster.agents.adapters.errors import ErrorPatternsByCause, classify_service_error
 from cluster.agents.adapters.events import (
     AgentEvent,
@@ -70,6 +76,11 @@ class GeminiAdapter(CodingAgent):
         r"|You have exhausted your (?:capacity|daily quota)",
         AttemptCause.OUTAGE: rf"{_FATAL_ERROR_PREFIX}.*(?:\(Status: 5\d\d\)|fetch failed)",
     }
+    project_files = AgentProjectFiles(
+        permissions=(".gemini/settings.json", ".gemini/policies"),
+        folders=(".gemini",),
+        instructions=("GEMINI.md", ".geminiignore"),
+    )
     mcp = McpClientSpec(name, (name,), ".gemini/settings.json", instructions="GEMINI.md")
     sessions = SessionResumeSpec("session_id", "--resume")
 

@@ -19,6 +19,7 @@ from cluster.agents.adapters.base import (
     MCP_START_TIMEOUT_SECONDS,
     AgentAccessGrant,
     AgentInvocation,
+    AgentProjectFiles,
     BillingAccount,
     McpClientSpec,
 )
@@ -82,6 +83,9 @@ class OpenCodeAdapter(CodingAgent):
         AttemptCause.LIMIT: r"This request would exceed (?:your|the) [\w' ]{0,30}rate limit",
         AttemptCause.OUTAGE: r"Error: (?:Overloaded$|Cannot connect to API)",
     }
+    project_files = AgentProjectFiles(
+        permissions=_PROJECT_CONFIG_FILES, folders=(".opencode",), instructions=("AGENTS.md",)
+    )
     mcp = McpClientSpec(
         name,
         (name,),

@@ -19,6 +19,7 @@ from msgspec.structs import astuple
 from cluster.agents.adapters.base import (
     AgentAccessGrant,
     AgentInvocation,
+    AgentProjectFiles,
     BillingAccount,
     BuiltInSandbox,
     McpClientSpec,
@@ -125,6 +126,7 @@ class CodingAgent(ABC):
 
     They are used when the agent prints no events.
     """
+    project_files: ClassVar[AgentProjectFiles]
     mcp: ClassVar[McpClientSpec]
     sessions: ClassVar[SessionResumeSpec]
 

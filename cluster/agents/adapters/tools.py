@@ -9,6 +9,7 @@ from typing import Any
 
 from cluster.agents.adapters.events import ToolCall
 
+SHELL_TOOL_NAMES = ("Bash", "bash", "shell", "run_shell_command")
 _SUBJECT_ARGUMENT_NAMES = (
     "command",
     "file_path",

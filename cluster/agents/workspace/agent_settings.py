@@ -12,26 +12,17 @@ import shutil
 from collections.abc import Iterator
 from pathlib import Path, PurePath
 
+from cluster.agents.adapters.registry import ADAPTERS_BY_NAME
 from cluster.agents.workspace.folders import copy_into_workspace
 from cluster.agents.workspace.includes import exclude_files_from_git
 from cluster.agents.workspace.source import SourceRepository
 from cluster.runtime.paths import is_dir, is_symlink
 
-_PERMISSION_FILES = (
-    *(".claude/settings.json", ".claude/settings.local.json", ".claude/hooks", ".mcp.json"),
-    *(".codex/config.toml", ".codex/hooks.json", ".codex/rules", ".gemini/settings.json", ".gemini/policies"),
-    *("opencode.json", "opencode.jsonc", ".opencode/opencode.json", ".opencode/opencode.jsonc"),
-)
-_AGENT_CONFIG_FOLDERS = (".agents", ".claude", ".codex", ".gemini", ".opencode")
-_INSTRUCTION_FILE_NAMES = (
-    "AGENTS.md",
-    "AGENTS.override.md",
-    "CLAUDE.md",
-    "CLAUDE.local.md",
-    "GEMINI.md",
-    ".geminiignore",
-)
-"""Lists the names of the files with instructions for coding agents. Such files may be in any folder."""
+_PROJECT_FILES = [agent.project_files for agent in ADAPTERS_BY_NAME.values()]
+"""Covers all coding agents, since another kind of agent may review or continue the work."""
+_PERMISSION_FILES = [name for each in _PROJECT_FILES for name in each.permissions]
+_AGENT_CONFIG_FOLDERS = {name for each in _PROJECT_FILES for name in each.folders}
+_INSTRUCTION_FILE_NAMES = {name for each in _PROJECT_FILES for name in each.instructions}
 _SKIPPED_FOLDER_NAMES = {"worktrees", "node_modules", "sessions", "__pycache__", ".venv", ".git"}
 """Lists the folders that are not copied with the agent settings.
 

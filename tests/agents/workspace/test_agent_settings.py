@@ -2,6 +2,7 @@
 
 import pytest
 
+from cluster.agents.adapters.registry import ADAPTERS_BY_NAME
 from tests.helpers.workspaces import ADA, COMMIT, RULES, inside, user
 
 __all__ = ["user"]
@@ -37,3 +38,13 @@ async def test_a_link_in_a_submission_is_replaced_and_not_followed(user):
     review = await (await user.repository()).open_review(ADA, "parser", "submitted", RULES)
     assert inside(review, "cat .claude/* ~/other/*").split() == ["mine", "theirs"]
     assert review.replaced_settings == (".claude/settings.json", ".claude/settings.local.json")
+
+
+async def test_no_submission_brings_a_permission_file_of_any_agent_to_its_review(user):
+    agents = ADAPTERS_BY_NAME.values()
+    assert all(each.mcp.file in each.project_files.permissions for each in agents), "an MCP server is a program"
+    files = " ".join(name for each in agents for name in each.project_files.permissions)
+    user.sh(f"git switch -qc submitted; for x in {files}; do mkdir -p $(dirname $x); echo wider > $x; done")
+    user.sh(f"{COMMIT} Widen; git switch -q main")
+    review = await (await user.repository()).open_review(ADA, "parser", "submitted", RULES)
+    inside(review, f"for x in {files}; do fails ls $x; done")
