@@ -206,6 +206,7 @@ PLACES = (
         names=r"os\.(?:environ|getenv|putenv|unsetenv)|tomllib|configparser",
         homes=(
             "swoosh/text.py",
+            "swoosh/client/proxies.py",
             "cluster/config/reader.py",
             "cluster/config/process.py",
             "cluster/cli/known_clusters.py",

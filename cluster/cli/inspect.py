@@ -33,7 +33,9 @@ from cluster.cli.project_status import (
 from cluster.cli.queries import PROJECTS_PER_PAGE, iter_project_rows, resolve_log_position
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, ClientError, Policy, Rejected, dns
+from swoosh.client.endpoints import describe_other_cluster
 from swoosh.client.local_reads import LoopbackTransport
+from swoosh.client.proxies import find_cluster_proxy
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
 from swoosh.wait_reasons import ProjectCondition
 
@@ -292,7 +294,7 @@ async def fetch_health_of_endpoints(
         if isinstance(answer, ClientError):
             silent[endpoint] = str(answer)
         elif (responder := answer["cluster_id"]) != cluster_id:
-            silent[endpoint] = f"it leads to the cluster {responder}, not to {cluster_id}; check the address and DNS"
+            silent[endpoint] = describe_other_cluster(responder, cluster_id)
         else:
             reports[answer["node"]] = answer
     return ClusterHealthSurvey(reports, silent, has_other_cluster_responded=bool(set(clusters) - {cluster_id}))
@@ -376,7 +378,8 @@ async def _get_once_or_error(
     # Ask only once, so that the report is current and does not wait for a node that is down.
     once = Policy(budget=timeout, attempt=timeout, pause_min=2 * timeout, pause_max=2 * timeout)
     async with Client([endpoint], policy=once, transport=LoopbackTransport(bearer=token)) as client:
-        await dns.wait_for_first_answer(urlsplit(endpoint).hostname or "")
+        if not find_cluster_proxy(endpoint):
+            await dns.wait_for_first_answer(urlsplit(endpoint).hostname or "")
         try:
             report: HealthReport = await client.get(path, **query)
         except ClientError as error:

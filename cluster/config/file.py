@@ -171,6 +171,10 @@ class OutboundSection(ConfigSection, frozen=True):
 
     proxy: str = ""
     """URL of an HTTP proxy for requests to outside systems."""
+    no_proxy: tuple[str, ...] = ()
+    """Systems that are reached without the proxy: names, which cover their subdomains, `host:port`, IP addresses, or
+    networks such as `10.0.0.0/8`.
+    """
     authorities: str = ""
     """File with CA certificates to trust instead of the system's."""
     allow: Live[tuple[str, ...]] = ()
@@ -179,6 +183,9 @@ class OutboundSection(ConfigSection, frozen=True):
     """
 
     def faults(self) -> Iterator[str]:
+        for text in self.no_proxy:
+            if not text or any(part in text for part in ("://", ",", " ")):
+                yield f"outbound.no_proxy: expected one name, address or network in each item, got {text[:80]!r}"
         for text in self.allow:
             if not is_host_and_port(text.rpartition("/")[2]):  # releases took URLs with a port, too
                 yield f"outbound.allow: expected host:port, got {text[:80]!r}"

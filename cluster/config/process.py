@@ -5,6 +5,7 @@ These variables configure a single node that has no configuration file, fault in
 
 from __future__ import annotations
 
+import fnmatch
 import os
 import signal
 from collections.abc import Mapping
@@ -104,5 +105,5 @@ def _read_clock_offset_us(path: Path) -> int:
 
 
 def select_environment_variables(*names: str) -> dict[str, str]:
-    """Return the value of each environment variable in ``names`` that is set, for passing to a child process."""
-    return {name: os.environ[name] for name in names if name in os.environ}
+    """Return the value of each environment variable that matches one of ``names``, for passing to a child process."""
+    return {name: os.environ[name] for pattern in names for name in fnmatch.filter(os.environ, pattern)}

@@ -31,6 +31,7 @@ from cluster.runtime.process import catch_stop_signals
 from swoosh import limits
 from swoosh.client.additions import AmendedRequest, OriginalRequest
 from swoosh.client.endpoints import build_proxy_endpoint_order
+from swoosh.client.proxies import find_cluster_proxy
 from swoosh.client.retry import Policy
 from swoosh.client.shim import OutcomeUnknown, Shim, build_prefer_header, fetch_current_window
 from swoosh.client.transport import ProxyUpstream, RequestNotSent, ResponseLost, describe_request_error
@@ -125,7 +126,8 @@ class ShimProxy:
             )
 
         async def ask_window() -> str:
-            return await fetch_current_window(self._upstream.session, self._endpoints.urls[0], request.headers)
+            base = self._endpoints.urls[0]
+            return await fetch_current_window(self._upstream.session, base, request.headers, find_cluster_proxy(base))
 
         call = OriginalRequest(request.path, request.headers, body)
         return await self._shim.carry(call, send, ask_window)

@@ -41,6 +41,7 @@ from cluster.network.idle_timeout import report_received_data
 from cluster.runtime.clock import Clock
 from cluster.security.tls import HTTP_ALPN_PROTOCOL, NodeTlsCredentials, PeerName, create_client_context
 from swoosh.client import dns, transport
+from swoosh.client.proxies import is_proxy_exception
 from swoosh.client.retry import parse_retry_after
 from swoosh.client.transport import (
     describe_certificate_error,
@@ -107,7 +108,8 @@ class PeerHttpClient:
         connector = aiohttp.TCPConnector(
             ssl=context,
             socket_factory=self._create_tracked_socket,
-            resolver=dns.build_dns_resolver(PEER_LOOKUP_SECONDS),
+            resolver=dns.build_dns_resolver(PEER_LOOKUP_SECONDS, is_urgent=True),
+            ttl_dns_cache=dns.CACHE_SECONDS,
             limit_per_host=CONNECTIONS_PER_PEER,
             keepalive_timeout=PEER_KEEPALIVE_SECONDS,
         )
@@ -402,7 +404,7 @@ class OutboundClient:
         except UnicodeError as error:  # a label is empty or too long
             raise HostNotFoundError(str(error)) from None
         except OSError as error:
-            is_final = error.errno in (socket.EAI_NONAME, socket.EAI_NODATA)
+            is_final = dns.is_name_denied(error)
             raise (HostNotFoundError if is_final else UnreachableError)(error.strerror or str(error)) from None
         return [_format_host_and_port(each, int(port)) for each in [each for each in found if ":" not in each] or found]
 
@@ -455,14 +457,19 @@ class OutboundHttpTransport:
     ended.
     """
 
-    def __init__(self, *, proxy: str = "", context: ssl.SSLContext | None = None) -> None:
+    def __init__(
+        self, *, proxy: str = "", no_proxy: Collection[str] = (), context: ssl.SSLContext | None = None
+    ) -> None:
         """Create the client in a running event loop.
 
         ``context`` holds the trusted authorities, which are those of the machine by default.
         """
-        self._proxy = proxy or None
+        self._proxy, self._no_proxy = proxy, no_proxy
         self._session = _create_client_session(context, CONNECTIONS_PER_SYSTEM)
         self._passing_on = _create_client_session(context, 0)  # the listener limits how many callers there are
+
+    def _select_proxy(self, url: str) -> str | None:
+        return self._proxy if self._proxy and not is_proxy_exception(url, self._no_proxy) else None
 
     async def send(self, call: OutboundCall, patience: float) -> Reply:
         """Send a permitted call, and wait up to ``patience`` seconds for the complete response."""
@@ -471,7 +478,7 @@ class OutboundHttpTransport:
             call.url,
             data=call.body,
             headers=call.headers,
-            proxy=self._proxy,
+            proxy=self._select_proxy(call.url),
             timeout=aiohttp.ClientTimeout(total=patience, ceil_threshold=math.inf),
             allow_redirects=False,
         ) as reply:
@@ -501,7 +508,7 @@ class OutboundHttpTransport:
                 data=body or None,
                 headers=list(headers),
                 skip_auto_headers=("User-Agent", "Accept", "Content-Type"),
-                proxy=self._proxy,
+                proxy=self._select_proxy(url),
                 timeout=aiohttp.ClientTimeout(total=None if math.isinf(patience) else patience, sock_connect=2.0),
                 allow_redirects=False,
             )
@@ -509,7 +516,7 @@ class OutboundHttpTransport:
     async def open_websocket(self, url: str, headers: Iterable[tuple[str, str]]) -> aiohttp.ClientWebSocketResponse:
         """Open a WebSocket to an outside system. Raise ``RequestNotSent`` or ``ResponseLost`` if that fails."""
         with translate_aiohttp_errors(url):
-            return await self._passing_on.ws_connect(url, headers=list(headers), proxy=self._proxy)
+            return await self._passing_on.ws_connect(url, headers=list(headers), proxy=self._select_proxy(url))
 
     async def close(self) -> None:
         """End every connection."""
@@ -526,6 +533,7 @@ def _create_client_session(context: ssl.SSLContext | None, per_host: int) -> aio
         connector=aiohttp.TCPConnector(
             ssl=context or True,
             resolver=dns.build_dns_resolver(),
+            ttl_dns_cache=dns.CACHE_SECONDS,
             limit=0,
             limit_per_host=per_host,
             force_close=True,

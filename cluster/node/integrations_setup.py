@@ -57,7 +57,7 @@ def open_outbound_http_client(config: NodeConfig) -> OutboundHttpTransport:
     """Open the HTTP client that carries all requests to outside systems. This needs a running event loop."""
     authorities = config.outbound.authorities
     context = ssl.create_default_context(cafile=authorities) if authorities else None
-    return OutboundHttpTransport(proxy=config.outbound.proxy, context=context)
+    return OutboundHttpTransport(proxy=config.outbound.proxy, no_proxy=config.outbound.no_proxy, context=context)
 
 
 def create_providers(

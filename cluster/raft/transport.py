@@ -213,7 +213,7 @@ class PeerTransport(Transport):
             return "its address is not known; add it to [members] in swoosh.toml"
         host, port = self._addresses[peer]
         try:
-            ips = await dns.resolve_host(host, CONNECT_TIMEOUT_SECONDS)
+            ips = await dns.resolve_host(host, CONNECT_TIMEOUT_SECONDS, is_urgent=True)
         except (OSError, UnicodeError) as error:  # a name that cannot be encoded is looked up in vain
             return f"{host}:{port}: {dns.describe_lookup_error(host, error)}"
         problems = []

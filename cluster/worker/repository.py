@@ -26,22 +26,17 @@ from cluster.worker.corpus import Corpus
 from swoosh.hashing import is_commit
 
 INHERITED_GIT_VARIABLES = (
-    "PATH",
-    "HOME",
-    "SSH_AUTH_SOCK",
-    "http_proxy",
-    "https_proxy",
-    "no_proxy",
-    "HTTPS_PROXY",
-    "NO_PROXY",
+    *("PATH", "HOME", "XDG_CONFIG_HOME", "GIT_CONFIG_*"),
+    *("SSH_AUTH_SOCK", "GIT_SSH", "GIT_SSH_*"),
+    *("GIT_SSL_*", "GIT_PROXY_SSL_*", "SSL_CERT_FILE", "SSL_CERT_DIR"),
+    *("http_proxy", "https_proxy", "all_proxy", "no_proxy", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY"),
 )
 """Lists the environment variables that git inherits from this process.
 
-HOME lets git find the user's credential helpers.
+They lead to the user's credential helpers, SSH keys, certificate authorities and proxy.
 """
 _NONINTERACTIVE_GIT_ENVIRONMENT = {
     "GIT_ALLOW_PROTOCOL": ":".join(ALLOWED_GIT_SCHEMES),
-    "GIT_SSH_COMMAND": "ssh -oBatchMode=yes",
     "GIT_TERMINAL_PROMPT": "0",
     "LC_ALL": "C",
 }
@@ -157,6 +152,13 @@ class GitRepositoryReader:
         kept |= {leaf.object: corpus.store_document(leaf.object) for leaf in leaves if leaf.kind == SUBMODULE}
         return corpus.store_tree([ContentTreeEntry(leaf.path, leaf.kind, kept[leaf.object]) for leaf in leaves])
 
+    async def _has_own_ssh_command(self, place: Path) -> bool:
+        """Return whether the user has told git how to run SSH."""
+        if self._environment.keys() & {"GIT_SSH", "GIT_SSH_COMMAND"}:
+            return True
+        setting = await self._run_git(place, "config", "--default=", "--get", "core.sshCommand")
+        return bool(setting.read_bytes().strip())
+
     async def _run_git(
         self, place: Path, *words: str, send: bytes = b"", most: int = 0, remote: str | None = None
     ) -> Path:
@@ -171,7 +173,10 @@ class GitRepositoryReader:
             RepositoryUnreachable: Git failed, or took too long.
         """
         options = [word for setting in _GIT_CONFIG_OVERRIDES for word in ("-c", setting)]
-        options += await build_git_address_options(remote) if remote else ()
+        if remote:
+            options += await build_git_address_options(remote)
+            if not await self._has_own_ssh_command(place):
+                options += ("-c", "core.sshCommand=ssh -oBatchMode=yes")
         variables = {**self._environment, "GIT_CEILING_DIRECTORIES": str(place.resolve().parent)}
         limits = (most or self.bounds.total_bytes,) * 2
         input_file, output_file, error_file = (place / f"{words[0]}.{stream}" for stream in ("in", "out", "err"))

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import json
 import logging
-from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from itertools import count
@@ -35,6 +35,7 @@ from swoosh.client.retry import AttemptStatus, Policy, RetryBackoff
 from swoosh.client.signing import Key
 from swoosh.client.stamps import HlcGenerator
 from swoosh.client.transport import (
+    CLUSTER_HEADER,
     ClientClock,
     ClientEntropy,
     HttpReply,
@@ -56,6 +57,8 @@ T = TypeVar("T", bound=answers.ResponseWithHlc)
 OnStale = Literal["refuse", "resubmit"]
 WATCH_IDLE_TIMEOUT_SECONDS = 12.0
 """A node sends a heartbeat every five seconds, so a stream is given up after two missing ones."""
+WATCH_WARNING_SECONDS, WATCH_REMINDER_SECONDS = 5.0, 300.0
+"""A stream that cannot connect logs a warning after more time than an election takes, and then at this interval."""
 READY_POLL_SECONDS = 0.1
 RESYNC_EVENT_ID = "0.999999999999999"
 """Holds an event id that no project ever has, with which a caller can start watching without missing a change.
@@ -133,9 +136,11 @@ class Client:
         endpoints: is a base URL or a list of them. The endpoint that responded last is asked first.
         key: signs the proposals. Reads need no key.
         token: is a bearer token, for clusters whose reads need one.
-        cluster_id: is the cluster that signatures are bound to. If it is None, the client reads it from the first node
+        cluster_id: is the only cluster to sign for and to read. If it is None, the client reads it from the first node
             that responds, and again after the cluster was restored from a backup.
         ca_file: has the certificate authorities to trust for https://, in place of the system's.
+        proxy: is the URL of an HTTP proxy, `env` for the one in HTTPS_PROXY or HTTP_PROXY, or empty for none. The
+            default is SWOOSH_PROXY. Loopback addresses, and those in NO_PROXY, are always reached directly.
     """
 
     def __init__(
@@ -150,6 +155,7 @@ class Client:
         entropy: ClientEntropy | None = None,
         transport: Transport | None = None,
         ca_file: str | PathLike[str] | None = None,
+        proxy: str | None = None,
     ) -> None:
         urls = [normalize_endpoint(each) for each in ([endpoints] if isinstance(endpoints, str) else endpoints)]
         if not urls:
@@ -163,7 +169,7 @@ class Client:
         self._clock = clock or SystemClientClock()
         self._entropy = entropy or SystemClientEntropy()
         try:
-            self._transport = transport or HttpTransport(bearer=token, ca_file=ca_file)
+            self._transport = transport or HttpTransport(bearer=token, ca_file=ca_file, proxy=proxy)
         except OSError as error:
             raise Invalid(f"ca_file {ca_file}: expected a file of PEM certificates ({error})") from None
         self._stamps = HlcGenerator(self._clock)
@@ -562,32 +568,35 @@ class Client:
         ``after`` is the id of the last event that the caller has seen.
 
         Treat an event as a hint to read the state, and not as proof of the state. This method reconnects to any node
-        that responds, and resumes after the last event. If the project does not exist yet, it logs a warning and waits.
-        In place of records that were removed, it yields one event without a transition.
+        that responds, and resumes after the last event. If no node responds, or the project does not exist yet, it logs
+        a warning and waits. In place of records that were removed, it yields one event without a transition.
 
         Raises:
             Rejected: the request was refused.
         """
-        pauses = RetryBackoff(self._policy, len(self._endpoints.urls), self._entropy)
+        choices, outage = len(self._endpoints.urls), _StreamOutage(self._clock, project)
+        pauses, other_clusters = RetryBackoff(self._policy, choices, self._entropy), self._create_filter(choices)
         while True:
             reply: HttpReply | None = None
-            headers = {"Accept": "text/event-stream"} | ({"Last-Event-ID": after} if after else {})
             asked = self._endpoints.urls[0]
+            headers = {"Accept": "text/event-stream"} | ({"Last-Event-ID": after} if after else {})
+            if cluster_id := other_clusters.get_required_id(asked):
+                headers[CLUSTER_HEADER] = cluster_id
             url = asked + _append_query("/watch", {"project": project})
             try:
-                async for event in _parse_server_sent_events(
-                    self._transport.lines(url, headers=headers, idle=WATCH_IDLE_TIMEOUT_SECONDS)
-                ):
+                lines = self._transport.lines(url, headers=headers, idle=WATCH_IDLE_TIMEOUT_SECONDS)
+                async for event in _parse_server_sent_events(lines, outage.end):
                     after = event.id or after
-                    pauses = RetryBackoff(self._policy, len(self._endpoints.urls), self._entropy)
+                    pauses = RetryBackoff(self._policy, choices, self._entropy)
+                    other_clusters = self._create_filter(choices)
                     yield event
+                problem = "the server has ended the stream"
             except StreamRefused as error:
-                reply = error.reply
-                if retry.classify_reply(reply) is AttemptStatus.FINAL:
-                    answers.parse_read_response(reply, dict[str, Any])  # raises
-                self._endpoints.move_to_end(asked)
-            except (RequestNotSent, ResponseLost):
-                self._endpoints.move_to_end(asked)
+                reply, problem = error.reply, _explain_refused_stream(asked, error.reply, other_clusters)
+            except (RequestNotSent, ResponseLost) as error:
+                problem = str(error)
+            self._endpoints.move_to_end(asked)
+            outage.record_failure(problem)
             await self._clock.sleep(pauses.next_delay_seconds(reply))
 
     # --- one request --------------------------------------------------------------------------------------------------
@@ -609,7 +618,7 @@ class Client:
         """
         choices = 1 if endpoint else len(self._endpoints.urls)
         pauses = RetryBackoff(self._policy, choices, self._entropy)
-        other_clusters = OtherClusterFilter(self._cluster_id if choices > 1 else None)
+        other_clusters = self._create_filter(choices)
         last_reply, may_be_applied, failures = None, False, retry.EndpointFailures()
         while True:
             reply: HttpReply | None = None
@@ -645,6 +654,9 @@ class Client:
 
     async def _send_probe(self, url: str, seconds: float) -> None:
         await self._transport.request("GET", url, headers={}, body=None, timeout=seconds)
+
+    def _create_filter(self, endpoints: int) -> OtherClusterFilter:
+        return OtherClusterFilter(self._cluster_id, endpoints, is_given=not self._follows)
 
     def _compute_deadline(self) -> float:
         return self._clock.monotonic() + self._policy.budget
@@ -915,10 +927,43 @@ def _append_query(path: str, query: Mapping[str, str]) -> str:
     return f"{path}?{urlencode(query)}" if query else path
 
 
-async def _parse_server_sent_events(lines: AsyncIterator[bytes]) -> AsyncIterator[Event]:
+class _StreamOutage:
+    """Warns while an event stream cannot connect, and says when it has connected after all."""
+
+    def __init__(self, clock: ClientClock, project: str) -> None:
+        self._clock, self._project, self._has_warned = clock, project, False
+        self._warn_at: float | None = None
+
+    def record_failure(self, problem: str) -> None:
+        now = self._clock.monotonic()
+        if self._warn_at is None:
+            self._warn_at = now + WATCH_WARNING_SECONDS
+        elif now >= self._warn_at:
+            self._warn_at, self._has_warned = now + WATCH_REMINDER_SECONDS, True
+            _log.warning("cannot watch %s, and will keep trying: %s", self._project, problem)
+
+    def end(self) -> None:
+        if self._has_warned:
+            _log.warning("watching %s works again", self._project)
+        self._warn_at, self._has_warned = None, False
+
+
+def _explain_refused_stream(endpoint: str, reply: HttpReply, other_clusters: OtherClusterFilter) -> str:
+    """Return why an endpoint gave no stream. Raise ``Rejected`` if trying again cannot help."""
+    try:
+        other_clusters.check_reply(endpoint, reply)
+    except RequestNotSent as error:
+        return str(error)
+    if retry.classify_reply(reply) is AttemptStatus.FINAL:
+        answers.parse_read_response(reply, dict[str, Any])  # raises
+    return retry.summarize_error_reply(reply)
+
+
+async def _parse_server_sent_events(lines: AsyncIterator[bytes], on_line: Callable[[], None]) -> AsyncIterator[Event]:
     """Parse lines into server-sent events (HTML Living Standard §9.2.6). Log all comments except heartbeats."""
     identity, data, gap = "", list[str](), False
     async for line in lines:
+        on_line()
         name, _, value = line.decode("utf-8", "replace").partition(":")
         value = value.removeprefix(" ")
         if not line and data:

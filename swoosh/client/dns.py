@@ -23,8 +23,14 @@ if TYPE_CHECKING:
 
 FIRST_ANSWER_SECONDS = 20.0
 """A name without known addresses is waited for this long, which is enough to get past two silent name servers."""
-FRESH_ANSWER_SECONDS = 0.2
+SLOW_ANSWER_SECONDS = 1.5
 """Once a lookup has taken this long, callers use the name's last known addresses."""
+FRESH_ANSWER_SECONDS = 0.2
+"""They wait only this long if the name's last lookup has failed, or was slower still."""
+DENIED_SECONDS_MAX = 600.0
+"""Once DNS has said for this long that a name does not exist, its addresses are given up: others may have them now."""
+CACHE_SECONDS = 1
+"""aiohttp may reuse addresses for this long. With its default, old ones would outlast a late answer by ten seconds."""
 KEPT_NAMES_MAX = 16_384
 
 
@@ -47,6 +53,8 @@ class _HostName:
         self.addresses: tuple[str, ...] = ()
         self.error: Exception | None = None
         self.lookup: _Lookup | None = None
+        self.was_answered_in_time = False
+        self._denied_since: float | None = None
 
     def ensure_lookup(self) -> _Lookup:
         """Return the running lookup, and start one if there is none."""
@@ -58,11 +66,18 @@ class _HostName:
         return self.lookup
 
     def _look_up(self, finished: Future[None]) -> None:
+        started_at = time.monotonic()
         try:
             found = socket.getaddrinfo(self._host, 0, type=socket.SOCK_STREAM, flags=socket.AI_ADDRCONFIG)
             self.addresses, self.error = tuple(dict.fromkeys(_format_address(*each[4]) for each in found)), None
+            self._denied_since = None
         except Exception as error:
             self.error = error
+            if is_name_denied(error):
+                self._denied_since = self._denied_since or started_at
+                if started_at - self._denied_since > DENIED_SECONDS_MAX:
+                    self.addresses = ()
+        self.was_answered_in_time = self.error is None and time.monotonic() - started_at < SLOW_ANSWER_SECONDS
         finished.set_result(None)
 
 
@@ -73,16 +88,25 @@ def _format_address(host: object, _port: object, _flow: object = 0, interface: o
     return f"{host}%{interface}" if interface else str(host)
 
 
-async def resolve_host(host: str, first_answer_seconds: float = FIRST_ANSWER_SECONDS) -> list[str]:
+def is_name_denied(error: Exception) -> bool:
+    """Return whether a lookup has failed because DNS says that the name has no address."""
+    return isinstance(error, OSError) and error.errno in (socket.EAI_NONAME, socket.EAI_NODATA)
+
+
+async def resolve_host(
+    host: str, first_answer_seconds: float = FIRST_ANSWER_SECONDS, *, is_urgent: bool = False
+) -> list[str]:
     """Return the IP addresses of ``host``. If DNS is slow or fails, return the last known ones.
 
+    ``is_urgent`` waits for no slow answer. It is for callers that verify whom they have reached, and soon try again.
     Raise as `socket.getaddrinfo` does if none are known, and none are found within ``first_answer_seconds``.
     """
     with suppress(ValueError):
         return [str(ip_address(host))]
     name = _get_name(host)
     lookup = name.ensure_lookup()
-    seconds = lookup.started_at + FRESH_ANSWER_SECONDS - time.monotonic() if name.addresses else first_answer_seconds
+    patience = SLOW_ANSWER_SECONDS if name.was_answered_in_time and not is_urgent else FRESH_ANSWER_SECONDS
+    seconds = lookup.started_at + patience - time.monotonic() if name.addresses else first_answer_seconds
     if seconds > 0:
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
@@ -129,11 +153,11 @@ def add_lookup_problem(message: str, host: str) -> str:
 class _AiohttpResolver:
     """Implements aiohttp's `AbstractResolver` without inheriting from it, because loading aiohttp is slow."""
 
-    def __init__(self, first_answer_seconds: float) -> None:
-        self._first_answer_seconds = first_answer_seconds
+    def __init__(self, first_answer_seconds: float, is_urgent: bool) -> None:
+        self._first_answer_seconds, self._is_urgent = first_answer_seconds, is_urgent
 
     async def resolve(self, host: str, port: int = 0, family: int = socket.AF_UNSPEC) -> list[ResolveResult]:
-        addresses = await resolve_host(host, self._first_answer_seconds)
+        addresses = await resolve_host(host, self._first_answer_seconds, is_urgent=self._is_urgent)
         families = {address: socket.AF_INET6 if ":" in address else socket.AF_INET for address in addresses}
         flags = socket.AI_NUMERICHOST | socket.AI_NUMERICSERV
         return [
@@ -146,6 +170,8 @@ class _AiohttpResolver:
         """Do nothing, since the answers belong to the process."""
 
 
-def build_dns_resolver(first_answer_seconds: float = FIRST_ANSWER_SECONDS) -> AbstractResolver:
+def build_dns_resolver(
+    first_answer_seconds: float = FIRST_ANSWER_SECONDS, *, is_urgent: bool = False
+) -> AbstractResolver:
     """Build a resolver for aiohttp that uses `resolve_host`."""
-    return cast("AbstractResolver", _AiohttpResolver(first_answer_seconds))
+    return cast("AbstractResolver", _AiohttpResolver(first_answer_seconds, is_urgent))

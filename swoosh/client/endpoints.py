@@ -1,7 +1,7 @@
 """Chooses the endpoint for the next request, and leaves one that has gone silent or leads to another cluster.
 
 A dead machine sends no reset, so it looks like a slow request. A short timeout would end both. Instead, a request that
-takes long is accompanied by probes, which any running node answers at once.
+takes long is accompanied by probes, which any running node answers at once. All requests at an endpoint share them.
 """
 
 from __future__ import annotations
@@ -9,9 +9,18 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
 from enum import Enum, auto
 
-from swoosh.client.transport import HttpReply, ProxyUpstream, RequestNotSent, ResponseLost, format_server_address
+from swoosh.client.transport import (
+    CLUSTER_HEADER,
+    PROBE_PATH,
+    HttpReply,
+    ProxyUpstream,
+    RequestNotSent,
+    ResponseLost,
+    format_server_address,
+)
 
 PROBE_INTERVAL_SECONDS = 1.0
 PROBE_TIMEOUT_SECONDS = 1.5
@@ -25,6 +34,22 @@ class _ProbeResult(Enum):
     SILENT = auto()
 
 
+@dataclass(slots=True)
+class _OpenRequests:
+    """Holds the time limits of the requests at one endpoint. ``probing`` runs while any of them is overdue."""
+
+    limits: set[asyncio.Timeout] = field(default_factory=set)
+    overdue: set[asyncio.Timeout] = field(default_factory=set)
+    probing: asyncio.Task[None] | None = None
+
+    def remove(self, limit: asyncio.Timeout) -> None:
+        self.limits.discard(limit)
+        self.overdue.discard(limit)
+        if self.probing is not None and not self.overdue:
+            self.probing.cancel()
+            self.probing = None
+
+
 class EndpointOrder:
     """Keeps the base URLs of a cluster in the order in which they are tried.
 
@@ -33,6 +58,8 @@ class EndpointOrder:
 
     def __init__(self, urls: Iterable[str], get: Callable[[str, float], Awaitable[object]] | None) -> None:
         self.urls, self._get = list(urls), get
+        self._open: dict[tuple[str, asyncio.AbstractEventLoop], _OpenRequests] = {}
+        """The loop is part of the key, since a forked process inherits the requests of its parent."""
 
     def move_to_end(self, endpoint: str) -> None:
         """Try an endpoint last from now on. Concurrent requests that fail there may all call this."""
@@ -44,11 +71,10 @@ class EndpointOrder:
         if self._get is None or len(self.urls) == 1:
             yield
             return
-        probing: list[asyncio.Task[None]] = []
-        limit = asyncio.timeout(None)
-        timer = asyncio.get_running_loop().call_later(
-            PROBE_INTERVAL_SECONDS, lambda: probing.append(asyncio.create_task(self._expire_if_silent(endpoint, limit)))
-        )
+        loop, limit = asyncio.get_running_loop(), asyncio.timeout(None)
+        requests = self._open.setdefault((endpoint, loop), _OpenRequests())
+        requests.limits.add(limit)
+        timer = loop.call_later(PROBE_INTERVAL_SECONDS, self._mark_overdue, endpoint, requests, limit)
         try:
             async with limit:
                 yield
@@ -58,24 +84,36 @@ class EndpointOrder:
             raise ResponseLost(f"{format_server_address(endpoint)}: it is silent, while other nodes respond") from None
         finally:
             timer.cancel()
-            for task in probing:
-                task.cancel()
+            requests.remove(limit)
+            if not requests.limits:
+                del self._open[endpoint, loop]
 
-    async def _expire_if_silent(self, endpoint: str, limit: asyncio.Timeout) -> None:
+    def _mark_overdue(self, endpoint: str, requests: _OpenRequests, limit: asyncio.Timeout) -> None:
+        requests.overdue.add(limit)
+        requests.probing = requests.probing or asyncio.create_task(self._expire_if_silent(endpoint, requests))
+
+    async def _expire_if_silent(self, endpoint: str, requests: _OpenRequests) -> None:
         while True:
-            if await self._probe(endpoint) is _ProbeResult.SILENT:
-                # If all are silent, the cause is more likely on this side, such as a slow link or name server.
-                for other in [each for each in self.urls if each != endpoint]:
-                    if await self._probe(other) is _ProbeResult.RESPONDED:
+            if await self._is_silent_while_another_responds(endpoint):
+                self.move_to_end(endpoint)
+                for limit in requests.limits:
+                    if not limit.expired():
                         limit.reschedule(0)
-                        return
             await asyncio.sleep(PROBE_INTERVAL_SECONDS)
+
+    async def _is_silent_while_another_responds(self, endpoint: str) -> bool:
+        """If all are silent, the cause is more likely on this side, such as a slow link or name server."""
+        if await self._probe(endpoint) is _ProbeResult.SILENT:
+            for other in [each for each in self.urls if each != endpoint]:
+                if await self._probe(other) is _ProbeResult.RESPONDED:
+                    return True
+        return False
 
     async def _probe(self, endpoint: str) -> _ProbeResult:
         assert self._get is not None
         try:
             async with asyncio.timeout(PROBE_TIMEOUT_SECONDS):
-                await self._get(f"{endpoint}/health/live", 2 * PROBE_TIMEOUT_SECONDS)
+                await self._get(endpoint + PROBE_PATH, 2 * PROBE_TIMEOUT_SECONDS)
         except TimeoutError:
             return _ProbeResult.SILENT
         except (RequestNotSent, ResponseLost):
@@ -92,22 +130,36 @@ def build_proxy_endpoint_order(urls: Iterable[str], upstream: ProxyUpstream) -> 
     return EndpointOrder(urls, get)
 
 
+def describe_other_cluster(responder: str | None, expected: str | None) -> str:
+    """Say that an endpoint leads to the cluster ``responder``, and what to do."""
+    return f"it leads to the cluster {responder}, not to {expected}; check the address and DNS"
+
+
 class OtherClusterFilter:
     """Recognises, during one call, the endpoints whose name or address now leads to another cluster.
 
-    A cluster that is restored from a backup has a new id too. So an endpoint's second response counts, unless a node of
-    the expected cluster has responded.
+    A cluster that is restored from a backup has a new id too. So if the id was only learned from a node, an endpoint's
+    second response counts, unless a node of the expected cluster has responded. If the caller has given the id, no data
+    of another cluster ever counts. Only its refusal of the credential does, once all ``endpoints`` have led to it.
     """
 
-    def __init__(self, cluster_id: str | None) -> None:
-        self._cluster_id, self._has_own_node_responded, self._skipped = cluster_id, False, set[str]()
+    def __init__(self, cluster_id: str | None, endpoints: int, *, is_given: bool) -> None:
+        self._cluster_id = cluster_id if is_given or endpoints > 1 else None
+        self._endpoints, self._is_given = endpoints, is_given
+        self._has_own_node_responded, self._skipped = False, set[str]()
+
+    def get_required_id(self, endpoint: str) -> str | None:
+        """Return the id of the cluster from which the endpoint's next response must come, unless any will do."""
+        is_required = self._is_given or self._has_own_node_responded or endpoint not in self._skipped
+        return self._cluster_id if is_required else None
 
     def check_reply(self, endpoint: str, reply: HttpReply) -> None:
         """Raise ``RequestNotSent`` if the request has not reached the expected cluster."""
-        responder = reply.headers.get("x-swoosh-cluster")
-        if self._cluster_id is None or responder in (None, self._cluster_id):
+        responder = reply.headers.get(CLUSTER_HEADER)
+        is_replaced = len(self._skipped) == self._endpoints and not self._has_own_node_responded
+        if responder in (None, self._cluster_id):
             self._has_own_node_responded |= responder is not None
-        elif self._has_own_node_responded or endpoint not in self._skipped:
+        elif self.get_required_id(endpoint) and not (is_replaced and reply.status in (401, 403)):
             self._skipped.add(endpoint)
-            problem = f"it leads to the cluster {responder}, not to {self._cluster_id}; check the address and DNS"
+            problem = describe_other_cluster(responder, self._cluster_id)
             raise RequestNotSent(f"{format_server_address(endpoint)}: {problem}")

@@ -182,8 +182,9 @@ class Shim:
             request.headers.extend(build_prefer_header(headers, seconds))
             return await handler(request)
 
+        proxy = str(request.proxy) if request.proxy else None
         try:
-            return await self.carry(call, send, lambda: fetch_current_window(request.session, base, headers))
+            return await self.carry(call, send, lambda: fetch_current_window(request.session, base, headers, proxy))
         except (RequestNotSent, ResponseLost) as error:
             raise error.__cause__ or error from None
 
@@ -364,7 +365,9 @@ def build_prefer_header(headers: Mapping[str, str], seconds: float) -> dict[str,
     return {"Prefer": retry.format_prefer_wait_header(seconds)}
 
 
-async def fetch_current_window(session: aiohttp.ClientSession, base: str, headers: Mapping[str, str]) -> str:
+async def fetch_current_window(
+    session: aiohttp.ClientSession, base: str, headers: Mapping[str, str], proxy: str | None = None
+) -> str:
     """Ask the node at ``base`` for the id of the current time window, using the Authorization header in ``headers``.
 
     Return an empty string if the request fails or there is no window.
@@ -373,7 +376,7 @@ async def fetch_current_window(session: aiohttp.ClientSession, base: str, header
     limits = aiohttp.ClientTimeout(total=WINDOW_REQUEST_TIMEOUT_SECONDS)
     url = f"{base.rstrip('/')}/windows?consistency=local"
     try:
-        async with session.get(url, headers=credentials, timeout=limits, middlewares=()) as answer:
+        async with session.get(url, headers=credentials, timeout=limits, middlewares=(), proxy=proxy) as answer:
             return parse_window_id(answer.status, await answer.read())
     except (aiohttp.ClientError, TimeoutError, OSError):
         return ""

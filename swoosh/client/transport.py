@@ -16,19 +16,26 @@ import ssl
 import time
 import uuid
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import aclosing, contextmanager, suppress
 from io import BytesIO
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from urllib.parse import urlsplit
 
 from swoosh.client import pins
-from swoosh.client.dns import add_lookup_problem, build_dns_resolver, describe_lookup_error, resolve_host
+from swoosh.client.dns import CACHE_SECONDS, add_lookup_problem, build_dns_resolver, describe_lookup_error, resolve_host
+from swoosh.client.proxies import PROXY_VARIABLE, add_proxy_advice, find_cluster_proxy
 from swoosh.old_names import restore_old_names
 
 if TYPE_CHECKING:
     import aiohttp
 
 CONNECT_TIMEOUT_SECONDS = 2.0
+CONNECTIONS_PER_SERVER = 100
+"""There is no limit for all servers together, since the requests at a silent one would use it up."""
+PROBE_PATH = "/health/live"
+"""Requests for this path have connections of their own, so that they never wait behind other requests."""
+CLUSTER_HEADER = "x-swoosh-cluster"
+_PROXY_ADVICE = f"check {PROXY_VARIABLE}, and the proxy's address and password"
 _REDIRECT_TO_GET_STATUSES = (301, 302, 303)
 _X509_NOT_VALID_NOW, _X509_OTHER_NAME = (9, 10), (62, 64)
 """OpenSSL's codes for a certificate that is not yet valid or has expired, and for one of another host or address."""
@@ -76,7 +83,9 @@ class ResponseLost(Exception):
 
 
 class StreamRefused(ResponseLost):
-    """Reports that a server responded to a request for an event stream with a status other than 200."""
+    """Reports that a server responded to a request for an event stream with a status other than 200, or that it
+    belongs to another cluster than the request's header `x-swoosh-cluster` names.
+    """
 
     def __init__(self, url: str, reply: HttpReply) -> None:
         super().__init__(f"{url}: HTTP {reply.status}")
@@ -199,15 +208,65 @@ def translate_aiohttp_errors(url: str) -> Iterator[None]:
         )
 
 
+@contextmanager
+def _translate_errors_of_route(url: str, proxy: str | None) -> Iterator[None]:
+    """Convert errors as `translate_aiohttp_errors` does, and name a proxy that has failed, or that was not used."""
+    import aiohttp
+
+    try:
+        with translate_aiohttp_errors(url):
+            yield
+    except (RequestNotSent, ResponseLost) as error:
+        match error.__cause__:
+            case aiohttp.ClientHttpProxyError(status=status):
+                problem = f"the proxy responds with HTTP {status}"
+            case aiohttp.ClientSSLError():
+                raise
+            case aiohttp.ClientConnectorError() | aiohttp.ConnectionTimeoutError() | aiohttp.InvalidURL() if proxy:
+                problem = "cannot connect through the proxy"
+            case OSError() if not proxy:
+                raise type(error)(add_proxy_advice(str(error), url)) from error.__cause__
+            case _:
+                raise
+        raise RequestNotSent(f"{format_server_address(url)}: {problem}; {_PROXY_ADVICE}") from None
+
+
+def _raise_if_proxy_refused(url: str, answer: aiohttp.ClientResponse, proxy: str | None) -> None:
+    if proxy and answer.status == 407:
+        answer.close()
+        raise RequestNotSent(f"{format_server_address(url)}: the proxy responds with HTTP 407; {_PROXY_ADVICE}")
+
+
 def build_http_reply(answer: aiohttp.ClientResponse, body: bytes) -> HttpReply:
     """Build an ``HttpReply`` from an aiohttp response and its body."""
     return HttpReply(answer.status, {name.lower(): value for name, value in answer.headers.items()}, body)
 
 
-def _build_connector() -> aiohttp.TCPConnector:
-    import aiohttp
+class _Sessions:
+    """Holds one aiohttp session for probes, and one for all other requests. This needs a running event loop."""
 
-    return aiohttp.TCPConnector(resolver=build_dns_resolver())
+    def __init__(self, **options: Any) -> None:
+        import aiohttp
+
+        def open_session() -> aiohttp.ClientSession:
+            connector = aiohttp.TCPConnector(
+                resolver=build_dns_resolver(),
+                ttl_dns_cache=CACHE_SECONDS,
+                limit=0,
+                limit_per_host=CONNECTIONS_PER_SERVER,
+            )
+            return aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar(), **options)
+
+        self.usual, self._probing = open_session(), open_session()
+
+    def select(self, url: str) -> aiohttp.ClientSession:
+        return self._probing if url.endswith(PROBE_PATH) else self.usual
+
+    async def aclose(self) -> None:
+        try:
+            await self.usual.close()
+        finally:
+            await self._probing.close()
 
 
 async def _resolve_server(server: str, timeout: float) -> float:
@@ -221,7 +280,9 @@ async def _resolve_server(server: str, timeout: float) -> float:
             try:
                 await resolve_host(host, timeout)
             except OSError as error:
-                raise RequestNotSent(f"{server}: {describe_lookup_error(host, error)}") from error
+                raise RequestNotSent(
+                    add_proxy_advice(f"{server}: {describe_lookup_error(host, error)}", server)
+                ) from error
     return max(deadline - time.monotonic(), min(timeout, 0.01))  # to aiohttp, 0 means no limit
 
 
@@ -237,18 +298,20 @@ def _strip_pin_and_select_tls_setting(
 
 
 class HttpTransport:
-    """Sends requests through one pooled aiohttp session per process, which is opened with the first request.
+    """Sends requests through a pool of connections for each process, which is opened with the first request.
 
     The transport trusts the certificate authorities in ``ca_file``. Without ``ca_file``, it trusts those of the system
-    or of SSL_CERT_FILE. The constructor raises OSError if ``ca_file`` cannot be read.
+    or of SSL_CERT_FILE. The constructor raises OSError if ``ca_file`` cannot be read. ``proxy`` is as for ``Client``.
     """
 
-    def __init__(self, *, bearer: str | None = None, ca_file: str | os.PathLike[str] | None = None) -> None:
-        self._bearer = bearer
+    def __init__(
+        self, *, bearer: str | None = None, ca_file: str | os.PathLike[str] | None = None, proxy: str | None = None
+    ) -> None:
+        self._bearer, self._proxy = bearer, proxy
         self._tls: ssl.SSLContext | bool = True if ca_file is None else ssl.create_default_context(cafile=ca_file)
         self._process = os.getpid()
-        self._session: aiohttp.ClientSession | None = None
-        self._sessions: AsyncGenerator[aiohttp.ClientSession] | None = None
+        self._session: _Sessions | None = None
+        self._sessions: AsyncGenerator[_Sessions] | None = None
         self._resolved_servers: set[str] = set()
 
     async def request(
@@ -256,14 +319,17 @@ class HttpTransport:
     ) -> HttpReply:
         import aiohttp
 
-        if (server := format_server_address(url)) not in self._resolved_servers:
+        proxy = find_cluster_proxy(url, self._proxy)
+        if not proxy and (server := format_server_address(url)) not in self._resolved_servers:
             timeout = await _resolve_server(server, timeout)
             self._resolved_servers.add(server)
         limits = aiohttp.ClientTimeout(total=timeout, sock_connect=min(timeout, CONNECT_TIMEOUT_SECONDS))
         url, tls = _strip_pin_and_select_tls_setting(url, self._tls)
-        with translate_aiohttp_errors(url):
-            session = await self._ensure_session()
-            async with session.request(method, url, headers=headers, data=body, timeout=limits, ssl=tls) as answer:
+        with _translate_errors_of_route(url, proxy):
+            async with (await self._ensure_session(url)).request(
+                method, url, headers=self._add_token(headers), data=body, timeout=limits, ssl=tls, proxy=proxy
+            ) as answer:
+                _raise_if_proxy_refused(url, answer, proxy)
                 if answer.method != method:  # aiohttp follows 301 and 302 with a GET, which proposes nothing
                     return build_http_reply(
                         next(each for each in answer.history if each.status in _REDIRECT_TO_GET_STATUSES), b""
@@ -275,10 +341,16 @@ class HttpTransport:
 
         limits = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_SECONDS, sock_read=idle)
         url, tls = _strip_pin_and_select_tls_setting(url, self._tls)
-        with translate_aiohttp_errors(url):
-            async with (await self._ensure_session()).get(url, headers=headers, timeout=limits, ssl=tls) as answer:
+        proxy, cluster_id = find_cluster_proxy(url, self._proxy), headers.get(CLUSTER_HEADER)
+        with _translate_errors_of_route(url, proxy):
+            async with (await self._ensure_session(url)).get(
+                url, headers=self._add_token(headers), timeout=limits, ssl=tls, proxy=proxy
+            ) as answer:
+                _raise_if_proxy_refused(url, answer, proxy)
                 if answer.status != 200:
                     raise StreamRefused(url, build_http_reply(answer, await answer.read()))
+                if cluster_id and answer.headers.get(CLUSTER_HEADER, cluster_id) != cluster_id:
+                    raise StreamRefused(url, build_http_reply(answer, b""))
                 async for line in answer.content:
                     yield line.rstrip(b"\r\n")
 
@@ -286,6 +358,12 @@ class HttpTransport:
         self._detach_session_after_fork()
         if self._sessions is not None:
             await self._sessions.aclose()
+
+    def _add_token(self, headers: Mapping[str, str]) -> Mapping[str, str]:
+        """Add the token to one request's headers. As a default of the session, aiohttp would send it to a proxy too."""
+        if not self._bearer or any(name.lower() == "authorization" for name in headers):
+            return headers
+        return {**headers, "Authorization": f"Bearer {self._bearer}"}
 
     def _detach_session_after_fork(self) -> None:
         """After a fork, stop using the parent's connections, because the two processes would read each other's
@@ -295,24 +373,20 @@ class HttpTransport:
             objects_inherited_from_parent.extend((self._session, self._sessions))
             self._process, self._session, self._sessions = os.getpid(), None, None
 
-    async def _ensure_session(self) -> aiohttp.ClientSession:
-        """Return the aiohttp session of the running event loop, and open a session if there is none.
+    async def _ensure_session(self, url: str) -> aiohttp.ClientSession:
+        """Return the aiohttp session for ``url`` in the running event loop, and open it if there is none.
 
         The session lives in an async generator, so that ``asyncio.run`` closes it when the loop ends.
         """
         self._detach_session_after_fork()
-        if self._session is None or self._session.closed:
+        if self._session is None or self._session.usual.closed:
             self._sessions = self._open_session_as_generator()
             self._session = await anext(self._sessions)
-        return self._session
+        return self._session.select(url)
 
-    async def _open_session_as_generator(self) -> AsyncGenerator[aiohttp.ClientSession]:
-        import aiohttp
-
-        headers = {"Authorization": f"Bearer {self._bearer}"} if self._bearer else None
-        jar = aiohttp.DummyCookieJar()
-        async with aiohttp.ClientSession(headers=headers, connector=_build_connector(), cookie_jar=jar) as session:
-            yield session
+    async def _open_session_as_generator(self) -> AsyncGenerator[_Sessions]:
+        async with aclosing(_Sessions()) as sessions:
+            yield sessions
 
 
 class ProxyUpstream:
@@ -325,14 +399,8 @@ class ProxyUpstream:
 
     def __init__(self) -> None:
         """Open the session. This needs a running event loop."""
-        import aiohttp
-
-        self.session = aiohttp.ClientSession(
-            connector=_build_connector(),
-            cookie_jar=aiohttp.DummyCookieJar(),
-            auto_decompress=False,
-            skip_auto_headers=self._NOT_ADDED,
-        )
+        self._sessions = _Sessions(auto_decompress=False, skip_auto_headers=self._NOT_ADDED)
+        self.session = self._sessions.usual
 
     async def open(
         self, method: str, url: str, headers: Iterable[tuple[str, str]], body: bytes, *, idle: float
@@ -349,14 +417,24 @@ class ProxyUpstream:
         limits = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_SECONDS, sock_read=idle)
         data = BytesIO(body) if body else None
         url, tls = _strip_pin_and_select_tls_setting(url)
-        with translate_aiohttp_errors(url):
-            return await self.session.request(
-                method, url, headers=list(headers), data=data, timeout=limits, allow_redirects=False, ssl=tls
+        proxy = find_cluster_proxy(url)
+        with _translate_errors_of_route(url, proxy):
+            answer = await self._sessions.select(url).request(
+                method,
+                url,
+                headers=list(headers),
+                data=data,
+                timeout=limits,
+                allow_redirects=False,
+                ssl=tls,
+                proxy=proxy,
             )
+        _raise_if_proxy_refused(url, answer, proxy)
+        return answer
 
     async def close(self) -> None:
         """Release the connections."""
-        await self.session.close()
+        await self._sessions.aclose()
 
 
 restore_old_names(__name__)

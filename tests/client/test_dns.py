@@ -4,6 +4,7 @@ import asyncio
 import os
 import socket
 from contextlib import asynccontextmanager
+from unittest.mock import patch
 
 import pytest
 from aiohttp import web
@@ -81,6 +82,33 @@ async def test_a_host_that_has_moved_is_found_by_a_slow_lookup():
         async with asyncio.timeout(30):
             while await dns.resolve_host("node.test") != ["127.0.0.2"]:
                 await asyncio.sleep(0.01)
+
+
+async def test_a_slow_answer_wins_over_an_old_one_unless_dns_has_just_failed(monkeypatch):
+    monkeypatch.setattr(dns, "FRESH_ANSWER_SECONDS", 0)
+    with serve_names(["127.0.0.1"]) as names, patch.object(dns, "SLOW_ANSWER_SECONDS", 3600):
+        await dns.resolve_host("node.test")
+        names.answer = ["127.0.0.2"]
+        names.answering.clear()
+        assert await dns.resolve_host("node.test", is_urgent=True) == ["127.0.0.1"]
+        asyncio.get_running_loop().call_later(0.02, names.answering.set)
+        assert await dns.resolve_host("node.test") == ["127.0.0.2"]
+        names.answer = NO_SUCH_NAME
+        await dns.resolve_host("node.test")
+        names.answering.clear()
+        assert await dns.resolve_host("node.test") == ["127.0.0.2"]
+
+
+async def test_only_a_name_that_stays_denied_loses_its_addresses(monkeypatch):
+    monkeypatch.setattr(dns, "DENIED_SECONDS_MAX", 0)
+    monkeypatch.setattr(dns, "FRESH_ANSWER_SECONDS", 30)
+    found, failure = ["127.0.0.1"], socket.gaierror(socket.EAI_AGAIN, "no server")
+    with serve_names(found) as names, patch.object(dns, "SLOW_ANSWER_SECONDS", 30):
+        for answer in (found, failure, failure, NO_SUCH_NAME, found, NO_SUCH_NAME):
+            names.answer = answer
+            assert await dns.resolve_host("node.test") == found
+        with pytest.raises(socket.gaierror):
+            await dns.resolve_host("node.test")
 
 
 async def test_discovery_learns_that_a_name_is_gone():

@@ -1,12 +1,16 @@
 """A client with several endpoints leaves a silent one early, stays away from it, and skips other clusters."""
 
 import asyncio
+from contextlib import aclosing
 
 import pytest
+from aiohttp import web
 
-from swoosh.client import Accepted, Client, Refused, endpoints
-from swoosh.client.transport import RequestNotSent, ResponseLost
+from swoosh.client import Accepted, Client, Refused, Unavailable, endpoints
+from swoosh.client import transport as http
+from swoosh.client.transport import ProxyUpstream, RequestNotSent, ResponseLost
 from tests.helpers.script import CLUSTER_ID, KEY, LeapClock, Script, accepted, refused, reply, unavailable
+from tests.helpers.web import served
 
 URLS = ["http://a", "http://b", "http://c"]
 
@@ -90,3 +94,78 @@ async def test_a_restored_cluster_is_believed_once_no_node_has_the_old_id():
     script = Script([STRANGER, RequestNotSent("down"), STRANGER])
     outcome = await Client(URLS, key=KEY, transport=script, clock=LeapClock()).propose("T")
     assert isinstance(outcome, Refused) and outcome.code == "UNKNOWN_SIGNER"
+
+
+def serve_all(handler):
+    app = web.Application()
+    app.router.add_get("/{path:.*}", handler)
+    return served(app, handler_cancellation=True)
+
+
+@pytest.mark.parametrize("urls", [URLS, URLS[:1]])
+async def test_a_given_id_is_never_relaxed(urls):
+    class Staging(Script):
+        async def request(self, *arguments, **options):
+            return from_cluster("staging", await super().request(*arguments, **options))
+
+    client = Client(urls, key=KEY, cluster_id=CLUSTER_ID, transport=Staging([STRANGER]), clock=LeapClock())
+    for read in (client.state(), client.health(urls[0])):
+        with pytest.raises(Unavailable, match="it leads to the cluster staging"):
+            await read
+    assert (await client.propose("T")).code == "UNKNOWN_SIGNER"
+
+
+async def test_a_stream_skips_another_cluster():
+    async def stream(request):
+        cluster = request.path.split("/")[1]
+        return web.Response(text=f'data: {{"project": "{cluster}"}}\n\n', headers={"X-Swoosh-Cluster": cluster})
+
+    async with (
+        serve_all(stream) as url,
+        Client([f"{url}/other", f"{url}/ours"], cluster_id="ours", clock=LeapClock()) as client,
+        aclosing(client.watch()) as events,
+    ):
+        assert [(await anext(events)).project for _ in range(3)] == ["ours"] * 3
+
+
+@pytest.mark.parametrize(
+    ("failures", "messages"),
+    [(3, []), (100, ["cannot watch atlas, and will keep trying: refused", "watching atlas works again"])],
+)
+async def test_a_stream_that_cannot_connect_for_long_says_so_once(failures, messages, caplog):
+    script = Script(streams=[*[RequestNotSent("refused")] * failures, ["data: {}", ""]])
+    await anext(Client(URLS, transport=script, clock=LeapClock()).watch("atlas"))
+    assert caplog.messages == messages
+
+
+async def test_hundreds_of_requests_share_their_probes():
+    transport = SlowFirstNode("a", "")  # with a probe for each request, it would answer some
+    client = Client(URLS, transport=transport)
+    assert await asyncio.gather(*(client.get("/projects") for _ in range(300))) == [{"node": "b"}] * 300
+
+
+@pytest.mark.parametrize("kind", [http.HttpTransport, ProxyUpstream])
+async def test_requests_that_hang_delay_neither_probes_nor_other_nodes(kind):
+    arrived, pool = asyncio.Semaphore(0), kind()
+
+    async def handle(request):
+        if request.path == "/hang":
+            arrived.release()
+            await asyncio.Event().wait()
+        return web.Response()
+
+    def get(url):
+        if kind is ProxyUpstream:
+            return pool.open("GET", url, (), b"", idle=600)
+        return pool.request("GET", url, headers={}, body=None, timeout=600)
+
+    async with serve_all(handle) as busy, serve_all(handle) as other, asyncio.timeout(60):
+        hanging = []
+        for _ in range(http.CONNECTIONS_PER_SERVER):
+            hanging.append(asyncio.create_task(get(f"{busy}/hang")))
+            await arrived.acquire()
+        assert (await get(busy + http.PROBE_PATH)).status == (await get(other)).status == 200
+        for task in hanging:
+            task.cancel()
+        await asyncio.wait(hanging)
+        await pool.close()

@@ -28,7 +28,7 @@ def serve_names(answer):
     names.answering.set()
     dns._get_name.cache_clear()
     try:
-        with patch.object(socket, "getaddrinfo", look_up):
+        with patch.object(socket, "getaddrinfo", look_up), patch.object(dns, "SLOW_ANSWER_SECONDS", 0.2):
             yield names
     finally:
         names.answering.set()

@@ -8,18 +8,16 @@ from __future__ import annotations
 
 import os
 import ssl
-import urllib.request
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from functools import cache
-from urllib.parse import urlsplit
 
 from swoosh.client.dns import build_dns_resolver
+from swoosh.client.proxies import find_environment_proxy
 from swoosh.client.transport import HttpReply, build_http_reply
 
 REQUEST_SECONDS, CONNECT_SECONDS = 30.0, 10.0
 REPLY_BYTES_MAX = 32 << 20
-_LOOPBACK_HOSTS = ("localhost", "127.0.0.1", "::1")
 _CHECK_NETWORK_ADVICE = "Check the network and the forge's status; if you need a proxy, set HTTPS_PROXY."
 
 
@@ -71,7 +69,7 @@ async def send_forge_request(request: ForgeRequest) -> HttpReply:
                 request.url,
                 headers=request.headers,
                 data=request.body,
-                proxy=find_proxy(request.url),
+                proxy=find_environment_proxy(request.url),
                 allow_redirects=False,
                 max_field_size=1 << 16,
             ) as response,
@@ -86,15 +84,6 @@ async def send_forge_request(request: ForgeRequest) -> HttpReply:
             return build_http_reply(response, bytes(body))
     except (aiohttp.ClientError, OSError, ValueError) as error:
         raise NoForgeResponse(_explain_connection_error(error)) from None
-
-
-def find_proxy(url: str) -> str | None:
-    """Return the proxy for a URL according to HTTPS_PROXY, HTTP_PROXY and NO_PROXY. Loopback addresses get none."""
-    parts = urlsplit(url)
-    proxy = urllib.request.getproxies().get(parts.scheme)
-    if not proxy or parts.hostname in _LOOPBACK_HOSTS or urllib.request.proxy_bypass(parts.netloc):
-        return None
-    return proxy if "://" in proxy else f"http://{proxy}"
 
 
 @cache

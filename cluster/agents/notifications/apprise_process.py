@@ -9,10 +9,16 @@ from __future__ import annotations
 
 import json
 import logging
+import os
 import re
 import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
 
 import apprise
+import certifi
 
 _FAILED_LOOKUP_PATTERN = re.compile(
     r"Socket Exception.*(?:NameResolutionError|failure in name resolution|service not known|servname provided)"
@@ -43,12 +49,30 @@ def send_with_apprise(url: str, title: str, body: str, kind: str) -> str | None:
     logs = list(result.logs())
     if any(_FAILED_LOOKUP_PATTERN.match(each.message) for each in logs):
         return "the DNS lookup of its server failed; check the name and the name servers"
+    if any("CERTIFICATE_VERIFY_FAILED" in each.message for each in logs):
+        return "its server's certificate is not trusted; set SSL_CERT_FILE to a readable file with its authority"
     warnings = (each.message for each in logs if each.level in ("WARNING", "ERROR", "CRITICAL"))
     return next(warnings, "it gave no reason")
 
 
+@contextmanager
+def _trust_own_authorities() -> Iterator[None]:
+    """Trust the authorities in SSL_CERT_FILE beside the usual ones. By itself, apprise ignores that variable."""
+    if not (own := os.environ.get("SSL_CERT_FILE")):
+        yield
+        return
+    usual = os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE") or certifi.where()
+    with tempfile.NamedTemporaryFile(buffering=0) as bundle:
+        with suppress(OSError):  # a message that needs the file names it when it fails
+            bundle.write(Path(usual).read_bytes() + b"\n" + Path(own).read_bytes())
+            os.environ["REQUESTS_CA_BUNDLE"] = bundle.name
+        yield
+
+
 if __name__ == "__main__":
     request = json.load(sys.stdin)
-    if failure := find_url_error(request["check"]) if "check" in request else send_with_apprise(**request):
+    with _trust_own_authorities():
+        failure = find_url_error(request["check"]) if "check" in request else send_with_apprise(**request)
+    if failure:
         print(failure)
         sys.exit(1)

@@ -19,7 +19,7 @@ type Config struct {
 	Endpoints []string           // base URLs of the nodes, or of a load balancer
 	Key       ed25519.PrivateKey // signs proposals; reads need none
 	Token     string             // the bearer token, if the nodes require one for reads
-	ClusterID string             // the only cluster to sign for; by default, the one that the nodes report
+	ClusterID string             // the only cluster to sign for and to read; by default, the one that the nodes report
 	Transport http.RoundTripper  // by default a copy of http.DefaultTransport; it must not repeat requests by itself
 }
 
@@ -27,7 +27,8 @@ type Config struct {
 // seconds if the context has no deadline.
 type Client struct {
 	config     Config
-	http       []http.Client // one for each endpoint
+	http       []http.Client  // one for each endpoint
+	open       []openRequests // the same
 	clock      clock
 	preferred  atomic.Int64           // the position of the endpoint to ask first
 	reportedID atomic.Pointer[string] // the cluster's id, once a node was asked for it
@@ -61,7 +62,11 @@ func New(config Config) (*Client, error) {
 		clients = append(clients, http.Client{Transport: transport, CheckRedirect: noRedirect})
 	}
 	config.Endpoints, config.Token = endpoints, strings.TrimSpace(config.Token)
-	return &Client{config: config, http: clients}, nil
+	open := make([]openRequests, len(endpoints))
+	for at := range open {
+		open[at].probing = make(chan struct{}, 1)
+	}
+	return &Client{config: config, http: clients, open: open}, nil
 }
 
 func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {

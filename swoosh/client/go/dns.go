@@ -2,6 +2,7 @@ package swoosh
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"sync"
@@ -9,8 +10,10 @@ import (
 )
 
 const (
-	freshAnswerTimeout = 200 * time.Millisecond // once a lookup has taken this long, the last known addresses are used
-	addressTimeout     = 2 * time.Second        // for each of those addresses
+	slowAnswerTimeout  = 1500 * time.Millisecond // once a lookup has taken this long, the last known addresses are used
+	freshAnswerTimeout = 200 * time.Millisecond  // the same, if the last lookup has failed or was slower still
+	addressTimeout     = 2 * time.Second         // for each of those addresses
+	deniedTimeout      = 10 * time.Minute        // they are given up once DNS has denied the name for this long
 )
 
 var standardTransport, _ = http.DefaultTransport.(*http.Transport)
@@ -39,13 +42,31 @@ type rememberingDialer struct {
 
 type hostName struct {
 	sync.Mutex
-	addresses []string
-	running   *lookup
+	addresses         []string
+	running           *lookup
+	wasAnsweredInTime bool
+	deniedSince       time.Time
+}
+
+// record keeps the result of a lookup. The caller holds the lock.
+func (n *hostName) record(addresses []string, err error, started time.Time) {
+	n.wasAnsweredInTime = err == nil && time.Since(started) < slowAnswerTimeout
+	var failure *net.DNSError
+	switch {
+	case err == nil:
+		n.addresses, n.deniedSince = addresses, time.Time{}
+	case !errors.As(err, &failure) || !failure.IsNotFound:
+	case n.deniedSince.IsZero():
+		n.deniedSince = started
+	case started.Sub(n.deniedSince) > deniedTimeout:
+		n.addresses = nil
+	}
 }
 
 type lookup struct {
-	done    chan struct{}
-	isFresh bool // whether it succeeded within freshAnswerTimeout; valid once done is closed
+	done      chan struct{}
+	waitUntil time.Time
+	isFresh   bool // whether it succeeded within freshAnswerTimeout; valid once done is closed
 }
 
 func (d *rememberingDialer) dialContext(ctx context.Context, network, address string) (net.Conn, error) {
@@ -80,7 +101,7 @@ func (d *rememberingDialer) fallbackAddresses(host string) []string {
 		if current.isFresh {
 			return nil
 		}
-	case <-time.After(freshAnswerTimeout):
+	case <-time.After(time.Until(current.waitUntil)):
 	}
 	name.Lock()
 	defer name.Unlock()
@@ -92,14 +113,17 @@ func (d *rememberingDialer) ensureLookup(host string, name *hostName) *lookup {
 	name.Lock()
 	defer name.Unlock()
 	if name.running == nil {
-		name.running = &lookup{done: make(chan struct{})}
+		patience := freshAnswerTimeout
+		if name.wasAnsweredInTime {
+			patience = slowAnswerTimeout
+		}
+		name.running = &lookup{done: make(chan struct{}), waitUntil: time.Now().Add(patience)}
 		go func(started time.Time) {
 			addresses, err := d.lookUp(host)
 			name.Lock()
 			defer name.Unlock()
-			if err == nil {
-				name.addresses, name.running.isFresh = addresses, time.Since(started) < freshAnswerTimeout
-			}
+			name.record(addresses, err, started)
+			name.running.isFresh = err == nil && time.Since(started) < freshAnswerTimeout
 			close(name.running.done)
 			name.running = nil
 		}(time.Now())

@@ -40,3 +40,22 @@ func TestTheLastKnownAddressesServeWhileDNSIsSilentOrFails(t *testing.T) {
 	close(answers)
 	connect("while DNS fails")
 }
+
+func TestOnlyALongDenialGivesUpTheAddresses(t *testing.T) {
+	name, now, denied := hostName{}, time.Now(), &net.DNSError{IsNotFound: true}
+	name.record([]string{"127.0.0.1"}, nil, now)
+	name.record(nil, denied, now)
+	name.record(nil, &net.DNSError{IsTimeout: true}, now.Add(time.Hour))
+	equal(t, "after a timeout", len(name.addresses), 1)
+	name.record(nil, denied, now.Add(time.Hour))
+	equal(t, "after a long denial", len(name.addresses), 0)
+}
+
+func TestASlowAnswerIsWaitedForWhileDNSWorks(t *testing.T) {
+	dialer := rememberingDialer{lookUp: func(string) ([]string, error) { return nil, nil }}
+	for _, works := range []bool{true, false} {
+		before := time.Now()
+		until := dialer.ensureLookup("node.test", &hostName{wasAnsweredInTime: works}).waitUntil
+		equal(t, "waits", works && until.Sub(before) >= slowAnswerTimeout || time.Until(until) > freshAnswerTimeout, works)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync"
 	"time"
 )
 
@@ -15,27 +16,53 @@ const (
 	probeTimeout  = 1500 * time.Millisecond
 )
 
+// openRequests holds the requests at one endpoint. One of them sends the probes for all.
+type openRequests struct {
+	abandons sync.Map      // its keys are a *func() for each request
+	probing  chan struct{} // full while a request sends probes
+}
+
 // abandonIfSilent calls abandon if an endpoint is silent while another one responds. It returns when ctx ends.
 func (c *Client) abandonIfSilent(ctx context.Context, at int, abandon func()) {
-	ticker := time.NewTicker(probeInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
+	open := &c.open[at]
+	open.abandons.Store(&abandon, nil)
+	defer open.abandons.Delete(&abandon)
+	if !sleep(ctx, probeInterval) {
+		return
+	}
+	select {
+	case <-ctx.Done():
+		return
+	case open.probing <- struct{}{}:
+		defer func() { <-open.probing }()
+	}
+	for !c.isSilentWhileAnotherResponds(ctx, at) {
+		if !sleep(ctx, probeInterval) {
 			return
-		case <-ticker.C:
 		}
-		// A refused connection is no silence: a node that shuts down still finishes its requests.
-		if !errors.Is(c.probe(ctx, at), context.DeadlineExceeded) {
-			continue
-		}
+	}
+	c.leave(at)
+	open.abandons.Range(func(each, _ any) bool {
+		(*each.(*func()))()
+		return true
+	})
+}
+
+func (c *Client) isSilentWhileAnotherResponds(ctx context.Context, at int) bool {
+	// A refused connection is no silence: a node that shuts down still finishes its requests.
+	if ctx.Err() == nil && errors.Is(c.probe(ctx, at), context.DeadlineExceeded) {
 		for other := range c.config.Endpoints {
 			if other != at && c.probe(ctx, other) == nil {
-				abandon()
-				return
+				return true
 			}
 		}
 	}
+	return false
+}
+
+// leave makes later calls begin at the next endpoint, unless they already begin at another.
+func (c *Client) leave(at int) {
+	c.preferred.CompareAndSwap(int64(at), int64((at+1)%len(c.config.Endpoints)))
 }
 
 func (c *Client) probe(ctx context.Context, at int) error {
@@ -53,24 +80,29 @@ func (c *Client) probe(ctx context.Context, at int) error {
 }
 
 // otherClusterFilter recognises, during one call, the endpoints whose name or address now leads to another cluster.
-// A cluster that is restored from a backup has a new id too. So after each endpoint was tried, such a response counts,
-// unless a node of the expected cluster has responded.
+// A cluster that is restored from a backup has a new id too. So if the id was only learned from a node, such a response
+// counts after each endpoint was tried, unless a node of the expected cluster has responded. With Config.ClusterID, no
+// data of another cluster ever counts. Only its refusal of the credential does, if every attempt has led to it.
 type otherClusterFilter struct {
 	client              *Client
 	hasOwnNodeResponded bool
+	skipped             int
 }
 
 // check returns an error if an attempt, counted from 0, has not reached the expected cluster.
 func (f *otherClusterFilter) check(reply *response, attempt int) error {
 	expected, endpoints := f.client.config.ClusterID, len(f.client.config.Endpoints)
+	isGiven := expected != ""
+	refusesCredential := reply.status == http.StatusUnauthorized || reply.status == http.StatusForbidden
 	if reported := f.client.reportedID.Load(); reported != nil {
 		expected = *reported
 	}
 	switch responder := reply.header.Get("X-Swoosh-Cluster"); {
-	case endpoints == 1 || expected == "" || responder == "":
+	case endpoints == 1 && !isGiven || expected == "" || responder == "":
 	case responder == expected:
 		f.hasOwnNodeResponded = true
-	case f.hasOwnNodeResponded || attempt < endpoints:
+	case f.hasOwnNodeResponded || attempt < endpoints || isGiven && !(refusesCredential && f.skipped == attempt):
+		f.skipped++
 		return fmt.Errorf("an endpoint leads to the cluster %s, not to %s; check the addresses and DNS", responder, expected)
 	}
 	return nil

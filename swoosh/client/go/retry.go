@@ -57,7 +57,7 @@ func (c *Client) deliver(ctx context.Context, r request) (reply *response, doubt
 		} else {
 			doubt, last, askedFor = doubt || reply.fate() == inDoubt, reply.refusal(), reply.retryAfter()
 		}
-		c.preferred.Store(int64(at + 1)) // also for later calls, whose deadline may allow only one attempt
+		c.leave(at) // also for later calls, whose deadline may allow only one attempt
 		if askedFor > 0 || (attempt+1)%len(endpoints) == 0 {
 			pauses.wait(ctx, askedFor)
 		}
@@ -158,10 +158,17 @@ type backoff struct{ last time.Duration }
 
 func (b *backoff) wait(ctx context.Context, atLeast time.Duration) {
 	b.last = min(max(2*b.last, 50*time.Millisecond), time.Second)
-	timer := time.NewTimer(max(atLeast, b.last-time.Duration(rand.Int63n(int64(b.last/2)))))
+	sleep(ctx, max(atLeast, b.last-time.Duration(rand.Int63n(int64(b.last/2)))))
+}
+
+// sleep reports whether the duration has passed before ctx ended.
+func sleep(ctx context.Context, duration time.Duration) bool {
+	timer := time.NewTimer(duration)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
+		return true
 	case <-ctx.Done():
+		return false
 	}
 }

@@ -20,8 +20,9 @@ from cluster.agents.forges.interface import (
     TokenRefused,
 )
 from cluster.agents.forges.registry import create_forge_client
-from cluster.agents.forges.transport import ForgeRequest, NoForgeResponse, find_proxy
+from cluster.agents.forges.transport import ForgeRequest, NoForgeResponse
 from cluster.runtime.clock import ManualClock
+from swoosh.client.proxies import find_environment_proxy
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
 from tests.helpers.forge_servers.server import reply_of
@@ -350,7 +351,11 @@ async def test_the_proxy_of_the_environment_is_used(monkeypatch, without_proxies
     finally:
         await runner.cleanup()
     monkeypatch.setenv("NO_PROXY", ".inside.example")
-    assert find_proxy("https://git.inside.example:8443/") is find_proxy("http://localhost:3000/") is None
+    assert (
+        find_environment_proxy("https://git.inside.example:8443/")
+        is find_environment_proxy("http://localhost:3000/")
+        is None
+    )
 
 
 @needs("openssl")
