@@ -183,11 +183,11 @@ class RepositoryHome(NamedTuple):
 
     def store_cluster_membership(self, membership: ClusterMembershipFile, key: Key, token: str | None = None) -> None:
         """Store the cluster's address, the person's key and that key's read ``token``, replacing any earlier ones."""
-        _write_private_file(self.folder / "key.pem", key.pem())  # the person may have no other copy
+        replace_private_file(self.folder / "key.pem", key.pem())  # the person may have no other copy
         if token is not None:
-            _write_private_file(self.folder / _TOKEN_FILE, token.encode())
+            replace_private_file(self.folder / _TOKEN_FILE, token.encode())
             membership = msgspec.structs.replace(membership, token_file=_TOKEN_FILE)
-        _write_private_file(self.cluster_file, msgspec.structs.replace(membership, key="key.pem").to_toml())
+        replace_private_file(self.cluster_file, msgspec.structs.replace(membership, key="key.pem").to_toml())
 
     def load_or_create_invitation_key(self, invitation: str) -> Key:
         """Return the key with which this repository accepts an invitation, and create the key on first use.
@@ -204,7 +204,7 @@ class RepositoryHome(NamedTuple):
         """
         current = self.folder / "key.pem"
         if exists(current) and (key := Key.load(current)).principal != new_key.principal:
-            _write_private_file(self._get_stored_key_path(key.principal), key.pem())
+            replace_private_file(self._get_stored_key_path(key.principal), key.pem())
             self.delete_agent_keys()
 
     def delete_agent_keys(self) -> None:
@@ -224,7 +224,7 @@ class RepositoryHome(NamedTuple):
 
     def record_admin_keys(self, admins: Iterable[str]) -> None:
         """Store the public keys of the cluster's admins, replacing any earlier ones."""
-        _write_private_file(self.folder / _ADMINS, "".join(f"{key}\n" for key in admins).encode())
+        replace_private_file(self.folder / _ADMINS, "".join(f"{key}\n" for key in admins).encode())
 
     def list_trusted_keys(self) -> list[str]:
         """Return the public keys that `swoosh audit` trusts here: the person's key and those of the cluster's admins.
@@ -333,11 +333,11 @@ class RepositoryHome(NamedTuple):
 def _load_or_create_key(path: Path) -> Key:
     """Load the key from a file. If the file is missing or empty, generate a key and store it there first."""
     if not exists(path) or not path.stat().st_size:  # older versions left it empty when they were killed
-        _write_private_file(path, Key.generate().pem())
+        replace_private_file(path, Key.generate().pem())
     return Key.load(path)
 
 
-def _write_private_file(path: Path, data: bytes) -> None:
+def replace_private_file(path: Path, data: bytes) -> None:
     """Replace a file with one that only its owner may read.
 
     The data is on the disk when this returns, so a crash cannot lose a key that the cluster already knows.

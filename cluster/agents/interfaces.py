@@ -25,6 +25,7 @@ from cluster.agents.policy.submissions.findings import SubmissionEvidence
 from swoosh.state import AgentInputRequest, AttemptRole, TaskRules, Usage
 
 if TYPE_CHECKING:
+    from cluster.agents.policy.applications.databases import SharedDatabase
     from cluster.agents.policy.runs import FinishedAgentRun
     from cluster.agents.policy.submissions.gate_rules import FileChange
     from cluster.agents.policy.submissions.pushes import PushScanOptions
@@ -230,11 +231,32 @@ class SubmissionDiff:
 
 @dataclass(frozen=True, slots=True)
 class PreparedCommand:
-    """Describes a command that is ready to start. It includes the sandbox's wrapper and the complete environment."""
+    """Describes a command that is ready to start. It includes the sandbox's wrapper and the complete environment.
+
+    ``secrets`` are redacted wherever SWOOSH quotes the command's output.
+    """
 
     arguments: tuple[str, ...]
     folder: Path
     environment: Mapping[str, str]
+    secrets: tuple[str, ...] = field(default=(), repr=False)
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class ApplicationEnvironment:
+    """Describes what a workspace provides for running the project's application.
+
+    Attributes:
+        ports: those that are reserved for it.
+        variables: those of ``--env``, with the workspace's name and ports filled in.
+        secrets: the passwords and keys in these variables and in its copies of files such as ``.env``.
+        shared_databases: those outside it that its variables and files name. Only an agent's workspace lists them.
+    """
+
+    ports: range = range(0)
+    variables: Mapping[str, str] = field(default_factory=dict)
+    secrets: tuple[str, ...] = ()
+    shared_databases: tuple[SharedDatabase, ...] = ()
 
 
 class Workspace(Protocol):
@@ -271,6 +293,11 @@ class Workspace(Protocol):
     @property
     def offline_variables(self) -> Mapping[str, str]:
         """Return the environment variables that make the project's tools work without a network."""
+        ...
+
+    @property
+    def application(self) -> ApplicationEnvironment:
+        """Return the ports and variables with which the project's application can run here."""
         ...
 
     @property
@@ -331,7 +358,7 @@ class Workspace(Protocol):
         ...
 
     async def remove(self) -> None:
-        """Delete the workspace.
+        """Run the teardown command, and delete the workspace.
 
         Raises:
             RepositoryError: part of it is left. ``Repository.recover_abandoned_workspaces`` tries again.

@@ -20,6 +20,7 @@ from pathlib import Path
 
 from cluster.agents.interfaces import PreparedCommand
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
+from cluster.agents.policy.scrubbing import redact_known_secrets
 from cluster.agents.policy.text import CHARS, LINES, sanitize_last_lines
 from cluster.runtime import system
 from cluster.runtime.children import ChildProcess
@@ -76,6 +77,8 @@ class CommandOutputFile:
 
     def __init__(self, path: Path, on_line: Callable[[str], None] | None = None, *, append: bool = False) -> None:
         self.path, self.on_line = path, on_line
+        self.secrets: Sequence[str] = ()
+        """Those of the command that writes here. Only the file itself has them."""
         path.parent.mkdir(parents=True, exist_ok=True)
         with path.open("a+b" if append else "w+b") as file:
             if file.tell() and os.pread(file.fileno(), 1, file.tell() - 1) != b"\n":
@@ -87,7 +90,7 @@ class CommandOutputFile:
         return sanitize_last_lines(self.read_raw_tail(max(chars, _TAIL_BYTES)), lines, chars)
 
     def read_raw_tail(self, size: int = _TAIL_BYTES) -> str:
-        """Return the last ``size`` bytes of the command's output as unsanitized text.
+        """Return the last ``size`` bytes of the command's output. Only its known secrets are redacted.
 
         Start at the beginning of a line if possible.
         """
@@ -97,8 +100,12 @@ class CommandOutputFile:
             start = file.seek(max(end - size, first))
             data = file.read(size)
             whole = data.partition(b"\n")[2] if start > first else data
-            return (whole if whole.strip() else data).decode(errors="replace")
+            return self.decode(whole if whole.strip() else data)
         return ""
+
+    def decode(self, data: bytes) -> str:
+        """Return a part of the output as text, without the command's secrets."""
+        return redact_known_secrets(data.decode(errors="replace"), self.secrets)
 
 
 class CommandPipes:
@@ -237,7 +244,7 @@ class _OutputReader:
         *ends, rest = data.split(b"\n")
         for end in ends:
             if self._line is not None:
-                self._output.on_line((self._line + end)[:LINE_BYTES_MAX].decode(errors="replace").removesuffix("\r"))
+                self._output.on_line(self._output.decode((self._line + end)[:LINE_BYTES_MAX]).removesuffix("\r"))
             self._line = b""
         if self._line is not None and len(self._line) < LINE_BYTES_MAX:
             self._line += rest
@@ -249,7 +256,7 @@ class _OutputReader:
         If somebody has deleted the output file meanwhile, write the file again.
         """
         if self._line and self._output.on_line:
-            self._output.on_line(self._line[:LINE_BYTES_MAX].decode(errors="replace"))
+            self._output.on_line(self._output.decode(self._line[:LINE_BYTES_MAX]))
         if self._freed > HEAD_BYTES:
             self._cut_out_middle_of_file()
         if not exists(self._output.path):
@@ -310,6 +317,7 @@ async def run_command(
     Raises:
         OSError: The command could not be started, or the disk is full.
     """
+    output.secrets = command.secrets
     with (
         output.path.open("a+b", buffering=0) as log,
         stop_tree_if_parent_dies(command.folder, pass_fds) as watchdog,

@@ -9,14 +9,22 @@ from pathlib import Path
 
 import click
 from click.core import ParameterSource
+from msgspec import UnsetType
 
 from cluster.agents.policy.rules import CHECK_SECONDS
-from cluster.cli.agent_options import allow_commands_option, memory_option, run_budget_option
+from cluster.cli.agent_options import (
+    allow_commands_option,
+    env_option,
+    memory_option,
+    run_budget_option,
+    teardown_option,
+)
 from cluster.cli.connection import add_endpoint_options, token_option
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.project_options import create_key_option
 from cluster.cli.queries import iter_project_rows
+from cluster.cli.questions import ask_yes_or_no, is_user_present
 from swoosh import limits
 from swoosh.client import Key
 from swoosh.state import Budget
@@ -97,6 +105,8 @@ label_option = click.option(
     help="Review the work of others instead of doing tasks. COMMAND ends with the line APPROVE or REJECT: REASON. "
     "If it prints no verdict, it approves by exiting with 0.",
 )
+@teardown_option
+@env_option
 @allow_commands_option
 @memory_option
 @run_budget_option
@@ -138,6 +148,8 @@ def agent(
     role: str | None,
     labels: tuple[str, ...],
     review: bool,
+    teardown: str | UnsetType | None,
+    variables: dict[str, str] | UnsetType,
     allow_commands: bool,
     memory: int | None,
     run_budget: Budget | None,
@@ -170,6 +182,7 @@ def agent(
     from cluster.agents.home import RepositoryHome, find_repository_home
     from cluster.agents.interfaces import RepositoryError, SandboxMode
     from cluster.agents.local.cluster_member import ClusterAccess, CouncilMemberRunner
+    from cluster.agents.local.databases import confirm_shared_databases
     from cluster.agents.local.forge_use import set_up_forge_token
     from cluster.agents.local.readiness import check_agent_readiness
     from cluster.agents.policy.status.usage import format_money_only_budget_warning
@@ -178,6 +191,8 @@ def agent(
     from cluster.agents.runner.run_budget import RunBudget
     from cluster.agents.runner.start import AgentTeam, run_agents
     from cluster.agents.workspace.sandbox import choose_sandbox_mode, get_default_sandbox_mode
+    from cluster.agents.workspace.settings import WorkspaceOptions
+    from cluster.agents.workspace.teardown import Teardowns
     from cluster.runtime.clock import SystemClock
     from swoosh.state import AttemptRole
 
@@ -222,6 +237,10 @@ def agent(
 
         async def run_team(home: RepositoryHome) -> bool:
             prefix = f"{home.read_membership().project}: " if access else ""
+            WorkspaceOptions(variables, teardown).store(home)
+            confirm = ask_yes_or_no if is_user_present() and not access else None
+            await confirm_shared_databases(home, lambda text: print_message(prefix + text), confirm)
+            await Teardowns(home, SystemClock()).retry_failed()
             launcher = AgentProcessLauncher(
                 adapter,
                 home.folder / "logs",

@@ -1,9 +1,11 @@
-"""Defines the options of `swoosh up` and `swoosh agent` that limit the commands and resources of their agents."""
+"""Defines the options of `swoosh up` and `swoosh agent` for the commands, resources and workspaces of their agents."""
 
 from __future__ import annotations
 
 import click
+from msgspec import UNSET, UnsetType
 
+from cluster.agents.policy.applications.variables import WORKSPACE_NAME_VARIABLE, parse_variable_templates
 from cluster.agents.policy.attempts.memory import parse_memory_size
 from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG
 from cluster.cli.usage import BudgetType
@@ -16,6 +18,44 @@ def _parse_size_option(_context: click.Context, _option: click.Parameter, value:
         raise click.BadParameter(str(error)) from None
 
 
+def _parse_variables(
+    _context: click.Context, _option: click.Parameter, values: tuple[str, ...]
+) -> dict[str, str] | UnsetType:
+    try:
+        return parse_variable_templates(values) if values else UNSET
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
+
+
+def _parse_teardown(_context: click.Context, _option: click.Parameter, value: str | None) -> str | UnsetType | None:
+    require_no_placeholder("--teardown", value)
+    return UNSET if value is None else value.strip() or None
+
+
+def require_no_placeholder(option: str, command: str | None) -> None:
+    """Refuse a command with a placeholder of ``--env``, which would give all workspaces the same name."""
+    if command and "{workspace}" in command.replace("${workspace}", ""):
+        raise click.UsageError(f"{option} is a shell command: write ${WORKSPACE_NAME_VARIABLE} for {{workspace}}")
+
+
+env_option = click.option(
+    "--env",
+    "variables",
+    multiple=True,
+    metavar="NAME=VALUE",
+    callback=_parse_variables,
+    help="Set a variable in each workspace, also in its copy of .env. In VALUE, {workspace} is the workspace's unique "
+    "name, {port} its port, and {port+1} its next port. May be repeated; replaces earlier ones; '' for none. It is "
+    "remembered, only on this machine.",
+)
+teardown_option = click.option(
+    "--teardown",
+    metavar="COMMAND",
+    callback=_parse_teardown,
+    help=f"The command that undoes a workspace's setup, such as 'dropdb --if-exists ${WORKSPACE_NAME_VARIABLE}'; '' "
+    "for none. It runs in an empty folder, with the variables that the setup had, for at most a minute. It is "
+    "remembered, only on this machine.",
+)
 allow_commands_option = click.option(
     ALLOW_COMMANDS_FLAG,
     is_flag=True,

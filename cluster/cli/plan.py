@@ -154,6 +154,7 @@ def _run_swoosh_up_for_planning(home: RepositoryHome, name: str, options: Sequen
     print_message(f"`swoosh up` is not running, so {options[1]} is started for the planning alone.")
     up = ChildProcess(
         build_swoosh_command("up", home.top, *options, "--detach", "--plan-only", name),
+        stdin=StdioTarget.INHERITED,  # it may have to ask about a shared database
         stdout=StdioTarget.INHERITED,
         stderr=StdioTarget.INHERITED,
         group=ProcessGroupMode.INHERITED,

@@ -11,6 +11,7 @@ import click
 
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError, SandboxMode
+from cluster.agents.local.databases import confirm_shared_databases
 from cluster.agents.local.records import load_run_record
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line
 from cluster.agents.receipts.format import ReceiptIdentity
@@ -28,6 +29,7 @@ from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json
 from cluster.cli.project_options import project_option
+from cluster.cli.questions import ask_yes_or_no, is_user_present
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key
 from swoosh.client.tasks import BoardSnapshot
@@ -97,6 +99,8 @@ def take(
         mode = await choose_sandbox_mode(
             SandboxMode(sandbox) if sandbox else _read_last_sandbox_mode(home), SandboxMode.PROTECT, print_message
         )
+        if (board.rules.check or board.rules.setup) and not (dry_run or (no_check and no_verify)):
+            await confirm_shared_databases(home, print_message, ask_yes_or_no if is_user_present() else None)
         return await MergedWorkTaker(
             WorkspaceFactory(home, SystemClock(), mode),
             board,

@@ -24,7 +24,14 @@ from cluster.agents.policy.rules import (
     is_inside_repository,
 )
 from cluster.cli.agent import check_timeout_option, evidence_option, label_option
-from cluster.cli.agent_options import allow_commands_option, memory_option, run_budget_option
+from cluster.cli.agent_options import (
+    allow_commands_option,
+    env_option,
+    memory_option,
+    require_no_placeholder,
+    run_budget_option,
+    teardown_option,
+)
 from cluster.cli.connection import parse_endpoint
 from cluster.cli.council_options import (
     DEFAULT_BRIEF_FILE_NAME,
@@ -161,6 +168,8 @@ def _parse_ip_address(_context: click.Context, _option: click.Parameter, value: 
 @check_timeout_option
 @evidence_option
 @click.option("--setup", help="The command that prepares each workspace, such as 'npm ci'; '' for none.")
+@teardown_option
+@env_option
 @click.option(
     "--protect",
     multiple=True,
@@ -282,6 +291,8 @@ def up(
     check_timeout: float,
     evidence: str | None,
     setup: str | None,
+    teardown: str | UnsetType | None,
+    variables: dict[str, str] | UnsetType,
     protect: tuple[str, ...],
     cache: tuple[str, ...],
     allow_commands: bool,
@@ -310,7 +321,7 @@ def up(
     the agents. Ctrl-C stops it, and the next `swoosh up` continues from there.
 
     Later runs remember --check, --setup, --protect, --cache, --base, --approvals, --tries, --follow-ups, --forge,
-    --stack, --council, --roles, --listen and the budgets.
+    --stack, --council, --roles, --listen, --env, --teardown and the budgets.
     """
     from cluster.agents.evidence.policy.conclusions import EvidenceMode
     from cluster.agents.local.council import CouncilOptions
@@ -318,6 +329,7 @@ def up(
     from cluster.agents.local.membership import ClusterJoinOptions, LocalClusterOptions
     from cluster.agents.local.teams import AgentOptions
     from cluster.agents.local.up import UpOptions
+    from cluster.agents.workspace.settings import WorkspaceOptions
     from cluster.cli import acting
     from cluster.config.values import is_host_name
 
@@ -326,6 +338,8 @@ def up(
         if context.get_parameter_source(name) is ParameterSource.COMMANDLINE:
             option = next(each.opts[0] for each in context.command.params if each.name == name)
             raise click.UsageError(f"{option} needs --agent, such as --agent claude")
+    if variables or teardown:
+        require_no_placeholder("--setup", setup)
     if council is False and (brief or role_file):
         raise click.UsageError("--brief and --roles are for a council: leave them out with --no-council")
     if brief and goal:
@@ -398,7 +412,7 @@ def up(
         repository, lists, rules, cluster, agents, mode, detach, page_port, tag=tag,
         on_terminal=sys.stderr.isatty(), notify=notify, goal=new_goal, plan_only=plan_only, forge=at_forge,
         check_seconds=check_timeout, confirm=ask_yes_or_no if is_user_present() else None, council=for_council,
-        brief=brief, auto_accept=yes, only_milestones=milestones,
+        brief=brief, auto_accept=yes, only_milestones=milestones, workspaces=WorkspaceOptions(variables, teardown),
     )  # fmt: skip
     _run_up_with_options(request)
 

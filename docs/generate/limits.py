@@ -11,6 +11,7 @@ from cluster.agents.evidence.policy.conclusions import SLOW_CHECK_SECONDS
 from cluster.agents.evidence.reporting import REPORT_BYTES_MAX
 from cluster.agents.git.outgoing import SCANNED_FILE_BYTES_MAX
 from cluster.agents.plans.reading import MARKDOWN_LINES_MAX, PLAN_BYTES_MAX
+from cluster.agents.policy.applications.variables import PORTS_PER_WORKSPACE
 from cluster.agents.policy.scheduling.review_limits import REVIEWS_WITHOUT_VERDICT_MAX
 from cluster.agents.policy.submissions.gate_rules import LARGE_FILE_BYTES
 from cluster.agents.process import LOG_BYTES_MAX
@@ -21,7 +22,6 @@ from cluster.agents.runner.worker import CONFLICT_RESOLUTIONS_MAX
 from cluster.agents.transcripts.files import TRANSCRIPTS_TOTAL_BYTES_MAX
 from cluster.agents.workspace.gate import UNSQUASHED_COMMITS_MAX
 from cluster.agents.workspace.gate_hooks import HOOK_TIMEOUT_SECONDS
-from cluster.agents.workspace.ports import PORTS_PER_WORKSPACE
 from cluster.agents.workspace.prepared import CACHED_SETUP_RESULTS_MAX
 from cluster.agents.workspace.resources import FREE_DISK_BYTES_MIN
 from cluster.agents.workspace.workspace import SETUP_TIMEOUT_SECONDS

@@ -5,7 +5,7 @@ import json
 import os
 from dataclasses import replace
 
-from cluster.agents.interfaces import AgentIdentity, AgentJob, PreparedCommand
+from cluster.agents.interfaces import AgentIdentity, AgentJob, ApplicationEnvironment, PreparedCommand
 from cluster.agents.transcripts.files import get_entries_file_path
 from swoosh.state import AttemptRole
 
@@ -23,6 +23,7 @@ class Folder:
     def __init__(self, root):
         self.folder, self.scratch_folder, self.writable = root / "folder", root / "scratch", ()
         self.caches, self.offline_variables, self.replaced_settings = (), {}, ()
+        self.application = ApplicationEnvironment()
         self.folder.mkdir(parents=True)
         self.scratch_folder.mkdir()
 

@@ -73,6 +73,7 @@ class FakeChecker:
         with_report: bool,
         reinstall: bool = False,
         invalid: InvalidFiles | None = None,
+        is_final: bool = False,
     ) -> RunResult:
         world, chance, files = self._world, self._world.context.chance, self._objects.files(commit)
         self._runs += 1

@@ -249,6 +249,7 @@ class FakeMergeRepository:
         on_start: Callable[[], Awaitable[None]] | None = None,
         *,
         reinstall: bool = True,
+        is_final: bool = False,
     ) -> CheckResult:
         async with self._call("check"):
             self._require(commit)

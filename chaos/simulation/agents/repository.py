@@ -14,6 +14,7 @@ from pathlib import Path
 from chaos.simulation.agents.git import Link, Objects, Refs, Tree, added_lines, changed_paths
 from cluster.agents.interfaces import (
     AgentIdentity,
+    ApplicationEnvironment,
     GateRefusal,
     PreparedCommand,
     PullRequestHistory,
@@ -106,6 +107,7 @@ class FakeWorkspace:
     caches: tuple[Path, ...] = ()
     offline_variables: dict[str, str] = field(default_factory=dict)
     replaced_settings: tuple[str, ...] = ()
+    application: ApplicationEnvironment = field(default_factory=ApplicationEnvironment)
 
     def __post_init__(self) -> None:
         self._clone = self.repository.clone

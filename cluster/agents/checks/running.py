@@ -9,9 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from cluster.agents.checks.caches import CheckCaches
+from cluster.agents.checks.interference import AgentInterference
 from cluster.agents.checks.output import get_running_output_path, store_check_output
 from cluster.agents.checks.result import CheckResult, CheckStartCallback, CheckStatus
 from cluster.agents.checks.turns import CheckLock
@@ -46,22 +48,31 @@ async def run_check(
     on_start: CheckStartCallback = None,
     *,
     reinstall: bool = True,
+    is_final: bool = False,
 ) -> CheckResult:
     """Create a workspace, call ``on_start``, and run the setup command and then the check for at most ``seconds``.
 
     If the check fails while another check was running, the two may have disturbed each other, so it is repeated alone.
+    The same goes for running agents: see ``AgentInterference``, also for ``is_final``.
     Only without ``reinstall`` may a cached result replace the setup command.
 
     Raises:
         RepositoryError, OSError: the workspace cannot be created, or the output cannot be written.
     """
     lock = CheckLock(workspaces.home, workspaces.clock, seconds)
+    run = partial(_run_check_once, workspaces, commit, rules, seconds, on_start, reinstall=reinstall)
+    interference = AgentInterference(workspaces.home, workspaces.clock)
     async with lock.hold_shared() as was_alone:
-        result = await _run_check_once(workspaces, commit, rules, seconds, on_start, reinstall=reinstall)
-        if result.passed or was_alone():
-            return result
-    async with lock.hold_exclusive():
-        return await _run_check_once(workspaces, commit, rules, seconds, on_start, reinstall=reinstall)
+        result = await run()
+        is_confirmed = result.passed or was_alone()
+    if not is_confirmed:
+        async with lock.hold_exclusive():
+            result = await run()
+    if not result.passed and await interference.may_explain_failure(result.text, is_final=is_final):
+        async with interference.exclude_agents(), lock.hold_exclusive():
+            if (result := await run()).passed:
+                interference.confirm()
+    return result
 
 
 async def _run_check_once(
@@ -109,6 +120,7 @@ async def run_setup_and_check(
         outputs[path] = script
         return CommandOutputFile(path, on_line)
 
+    workspace.record_teardown()
     if setup:
         output = open_output(setup)
         if not (ended := await workspace.run_or_restore_setup_script(setup, output, reinstall=reinstall)).succeeded:

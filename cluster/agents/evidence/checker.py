@@ -7,10 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from tempfile import mkdtemp
 
 from cluster.agents import process
+from cluster.agents.checks.interference import AgentInterference
 from cluster.agents.checks.output import get_running_output_path
 from cluster.agents.checks.running import choose_stricter_sandbox_mode, list_modified_tracked_files
 from cluster.agents.checks.turns import CheckLock
@@ -106,8 +108,32 @@ class GitEvidenceChecker:
         with_report: bool,
         reinstall: bool = False,
         invalid: InvalidFiles | None = None,
+        is_final: bool = False,
     ) -> RunResult:
         """Run the setup command and then ``command`` in a new workspace."""
+        run = partial(
+            self._run_once, commit, rules, command, invalid, alone=alone, with_report=with_report, reinstall=reinstall
+        )
+        interference = AgentInterference(self._home, self._clock)
+        first = await run()
+        if not (alone and first.failed and await interference.may_explain_failure(first.output, is_final=is_final)):
+            return first
+        async with interference.exclude_agents():
+            if (result := await run()).passed:
+                interference.confirm()
+        return result.add_starts_and_time_of(first)
+
+    async def _run_once(
+        self,
+        commit: str,
+        rules: TaskRules,
+        command: str,
+        invalid: InvalidFiles | None,
+        *,
+        alone: bool,
+        with_report: bool,
+        reinstall: bool,
+    ) -> RunResult:
         workspaces, lock = self._choose_workspaces(), CheckLock(self._home, self._clock, self._seconds)
         async with lock.hold_exclusive() if alone else lock.hold_shared():
             began = self._clock.monotonic()

@@ -51,6 +51,7 @@ class ExaminedWork:
     diff: ClassifiedDiff
     rules: TaskRules
     acceptance: str | None = None
+    is_last_try: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -354,6 +355,7 @@ class SubmissionExaminer:
                 alone=alone,
                 with_report=with_report,
                 reinstall=reinstall or alone,
+                is_final=work.is_last_try and files == work.commit,
             )
         except SetupFailureUnexplained as error:
             if files == work.commit and not await checker.do_dependencies_differ(work.base, work.commit):

@@ -65,12 +65,14 @@ class PreReviewTestRunner(Protocol):
         with_report: bool,
         reinstall: bool = False,
         invalid: InvalidFiles | None = None,
+        is_final: bool = False,
     ) -> RunResult:
         """Run the setup command and then ``command`` on ``commit``, in a new workspace and in the check's sandbox.
 
         With ``alone``, no other check of the repository runs meanwhile. With ``with_report``, test runners are asked to
         report individual tests. If the setup fails, the result's ``starts`` is 0, because ``command`` was never
         started. With ``reinstall``, no cached result replaces the setup command. The ``invalid`` files exist only in
-        the workspace, and count as ``rewritten`` unless the run has restored them.
+        the workspace, and count as ``rewritten`` unless the run has restored them. ``is_final`` says that a failure
+        would use up the task's last try, so it counts only if no agent has run meanwhile.
         """
         ...

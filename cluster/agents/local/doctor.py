@@ -27,6 +27,7 @@ from cluster.agents.local.files import get_check_disabled_marker_path, get_forge
 from cluster.agents.local.forge_use import FORGE_SETUP_ERRORS, ForgeConnector, ForgeOptions, describe_forge_connection
 from cluster.agents.local.readiness import probe_built_in_sandbox, run_probe_command
 from cluster.agents.local.records import load_run_record, read_last_base_branch
+from cluster.agents.policy.applications.databases import format_shared_database_warning
 from cluster.agents.policy.attempts import memory
 from cluster.agents.policy.startup.trial_run import (
     describe_suggested_check,
@@ -35,6 +36,7 @@ from cluster.agents.policy.startup.trial_run import (
 )
 from cluster.agents.policy.text import sanitize_text, to_one_line, to_short_line
 from cluster.agents.workspace import ports, resources, sandbox
+from cluster.agents.workspace.shared_databases import find_shared_databases
 from cluster.network.ports import is_port_in_use
 from cluster.runtime import system
 from cluster.runtime.clock import Clock
@@ -81,7 +83,10 @@ async def run_diagnostics(
             found.append(await _check_repository(home))
             if commit := await Git(home.top).resolve_revision("HEAD"):
                 found.append(await _check_test_command(home, commit))
-        except GitError as error:
+            if databases := await find_shared_databases(home):
+                warning = to_one_line(format_shared_database_warning(databases))
+                found.append(DoctorFinding("database", DoctorSeverity.WARNING, warning))
+        except RepositoryError as error:
             found.append(DoctorFinding("repository", DoctorSeverity.WARNING, str(error)))
     # This check comes first, since it takes the token out of the environment.
     if home and (forge or exists(get_forge_settings_path(home))):

@@ -18,6 +18,7 @@ from cluster.agents.local.files import get_passed_trial_path
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.includes import list_worktreeinclude_files
 from cluster.agents.workspace.private import find_hooks_folder
+from cluster.agents.workspace.settings import WorkspaceSettings
 from cluster.agents.workspace.source import SourceRepository
 from cluster.runtime.durable import replace_file_atomically
 from cluster.runtime.paths import is_dir
@@ -43,7 +44,17 @@ async def hash_trial_inputs(workspaces: WorkspaceFactory, commit: str, rules: Ta
         *(source.top / name for name in await list_worktreeinclude_files(source)),
     ]
     tree = await source.git("rev-parse", f"{commit}^{{tree}}")
-    settings = version("swoosh"), rules.setup, rules.check, rules.caches, workspaces.sandbox, seconds
+    own = WorkspaceSettings.read(workspaces.home)
+    settings = (
+        version("swoosh"),
+        own.variables,
+        own.teardown,
+        rules.setup,
+        rules.check,
+        rules.caches,
+        workspaces.sandbox,
+        seconds,
+    )
     return compute_hex_digest("trial", ascii((tree, settings, [*map(_fingerprint_path, files)])).encode())
 
 

@@ -46,6 +46,7 @@ from cluster.agents.policy.startup.trial_run import (
 from cluster.agents.policy.text import sanitize_text, to_short_line
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
+from cluster.agents.workspace.teardown import Teardowns
 from cluster.runtime.together import cancel_and_wait
 from swoosh.hlc import duration_text
 from swoosh.state import TaskRules
@@ -304,6 +305,8 @@ class TrialRunner:
             return await run_trial(self.workspaces, commit, rules, self.check_seconds, progress)
         finally:
             await cancel_and_wait([showing])
+            if warning := Teardowns(self.workspaces.home, self.workspaces.clock).describe_failures():
+                self.say(f"Warning: {warning}")
 
     async def _report_progress(self, progress: TrialProgress) -> None:
         """Print what the trial is doing: often at first, and then once a minute."""

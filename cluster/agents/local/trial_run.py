@@ -14,10 +14,13 @@ from cluster.agents.checks.running import run_setup_and_check
 from cluster.agents.git.command import MERGER_NAME, Git
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError
+from cluster.agents.policy.applications.databases import COPIED_DATABASE_CAUTION, format_shared_database_warning
 from cluster.agents.policy.submissions import gate_rules
 from cluster.agents.policy.text import format_name_list, to_short_line
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.gate_hooks import CommitHookRunner, HookRefused, find_installed_hooks
+from cluster.agents.workspace.settings import WorkspaceSettings
+from cluster.agents.workspace.shared_databases import find_databases_in_files
 from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
 
@@ -97,6 +100,7 @@ async def run_trial(
     except OSError as error:
         raise RepositoryError(f"the trial run cannot be made: {error}") from None
     finally:
+        progress.begin_step("removing the workspace")
         await workspace.remove_ignoring_errors()
 
 
@@ -116,6 +120,10 @@ async def _format_failed_check_warning(home: RepositoryHome, workspace: GitWorks
         "If it passes in your checkout, install what it needs with `--setup COMMAND`, or name the ignored "
         "files that it needs in .worktreeinclude. Otherwise fix it, or choose another with `--check COMMAND`."
     )
+    if databases := find_databases_in_files(home.top, missing, WorkspaceSettings.read(home).variables):
+        lines.append(f"Take care if you copy these files. {format_shared_database_warning(databases)}")
+    else:
+        lines.append(COPIED_DATABASE_CAUTION)
     return "\n".join(lines)
 
 
@@ -139,7 +147,10 @@ async def _try_commit_hooks(workspaces: WorkspaceFactory, workspace: GitWorkspac
         return []
     await workspace.check_out_commit(workspace.base)
     hooks, warnings = CommitHookRunner(workspace, workspaces.clock, installed, MERGER_NAME, rules), []
-    remedy = "with `--setup COMMAND`, or name the ignored files that it needs in .worktreeinclude"
+    remedy = (
+        "with `--setup COMMAND`, or name the ignored files that it needs in .worktreeinclude. "
+        + COPIED_DATABASE_CAUTION
+    )
     if absent := sorted(set(installed.names) - set(await hooks.list_present_hooks())):
         warnings.append(
             f"a workspace lacks your hook {format_name_list(absent)}, so it would not see the work of agents. "
@@ -150,14 +161,14 @@ async def _try_commit_hooks(workspaces: WorkspaceFactory, workspace: GitWorkspac
         await hooks.run_pre_commit_hook()
     except HookRefused as refusal:
         warnings.append(
-            f"even without any change, {refusal}\nSo all work would be refused. Install what the hook needs {remedy}."
+            f"even without any change, {refusal}\nSo all work would be refused. Install what the hook needs {remedy}"
         )
     try:
         await hooks.run_message_hooks(gate_rules.build_gate_commit_message("Try the commit hooks", "trial"))
     except HookRefused as refusal:
         warnings.append(
             f"with a task's title as the commit message, {refusal}\nIf it wants a certain form, agents must propose a "
-            f"subject, so describe the form in their instructions. If it cannot run, install what it needs {remedy}."
+            f"subject, so describe the form in their instructions. If it cannot run, install what it needs {remedy}"
         )
     return warnings
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import RepositoryHome
 from cluster.agents.plans.reading import derive_plan_name, list_plan_files
+from cluster.agents.policy.applications.databases import COPIED_DATABASE_CAUTION
 from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.startup.mentioned_files import find_mentioned_paths
 from cluster.agents.policy.text import format_path_list
@@ -115,5 +116,5 @@ def _format_uncommitted_warning(paths: Iterable[str]) -> str:
     return (
         f"tasks refer to files that are not committed, so agents do not see them: {format_path_list(sorted(paths))}. "
         "Commit "
-        f"them, or if git ignores them, name them in {WORKTREE_INCLUDE_FILE}."
+        f"them, or if git ignores them, name them in {WORKTREE_INCLUDE_FILE}. {COPIED_DATABASE_CAUTION}"
     )

@@ -17,6 +17,7 @@ from functools import partial
 from pathlib import Path
 
 from cluster.agents.actions.goals import add_goal_if_missing
+from cluster.agents.checks.interference import forget_interference, list_interference_notices
 from cluster.agents.connecting import open_repository_client
 from cluster.agents.git.version import require_supported_git
 from cluster.agents.home import RepositoryHome, find_repository_home
@@ -27,6 +28,7 @@ from cluster.agents.local.background import hold_swoosh_up_lock, raise_if_called
 from cluster.agents.local.brief_sync import BriefSync
 from cluster.agents.local.check_adoption import CheckAdopter
 from cluster.agents.local.council import CouncilOptions, apply_council_options
+from cluster.agents.local.databases import confirm_shared_databases
 from cluster.agents.local.delivery import AcceptedWorkDeliverer, apply_delivery_options, format_missing_forge_warning
 from cluster.agents.local.files import get_check_disabled_marker_path
 from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions
@@ -80,6 +82,8 @@ from cluster.agents.runner.status import AgentStatus
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.agents.workspace.sandbox import choose_sandbox_mode, get_default_sandbox_mode
+from cluster.agents.workspace.settings import WorkspaceOptions
+from cluster.agents.workspace.teardown import Teardowns
 from cluster.runtime.clock import Clock
 from cluster.runtime.paths import exists
 from cluster.runtime.process import catch_stop_signals
@@ -126,6 +130,7 @@ class UpOptions:
     brief: Path | None = None
     auto_accept: bool = False
     only_milestones: bool = False
+    workspaces: WorkspaceOptions = field(default_factory=WorkspaceOptions)
 
 
 async def run_swoosh_up(
@@ -163,6 +168,10 @@ async def run_swoosh_up(
             log.log_and_keep_warning(text)
         if (folder := resolve_start_folder(home, request.repository)).parts:
             log.log_and_keep_warning(format_subfolder_warning(folder))
+        request.workspaces.store(home)
+        await confirm_shared_databases(home, log.log_and_keep_warning, request.confirm)
+        forget_interference(home)
+        await Teardowns(home, clock).retry_failed()
         forge = ForgeConnector(home, request.forge, clock)
         await forge.prepare_forge_for_startup(request.rules.base or read_last_base_branch(home) or base, log.say)
         home = forge.home
@@ -430,8 +439,11 @@ class _SwooshUpRun:
 
     def _collect_notices(self, deliverer: AcceptedWorkDeliverer) -> list[UserNotice]:
         own = [*self.notices.values(), *(self.nodes.notices.values() if self.nodes else ())]
+        if warning := Teardowns(self.home, self.clock).describe_failures():
+            own.append(UserNotice(NoticeKind.TEARDOWN, warning))
         return [
             *own,
+            *list_interference_notices(self.home),
             *deliverer.list_user_notices(),
             *self.plans.notices,
             *(self.brief.notices if self.brief else ()),

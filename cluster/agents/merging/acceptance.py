@@ -15,6 +15,7 @@ from cluster.agents.checks.result import CheckResult
 from cluster.agents.merging.backoff import RetryBackoff
 from cluster.agents.merging.interfaces import MergeRepository, TrialMerge
 from cluster.agents.merging.log import QueueSnapshot
+from cluster.agents.policy.rules import is_last_try
 from cluster.agents.policy.submissions.findings import get_test_run_of_kind
 from cluster.runtime.clock import Clock
 from swoosh.state import RunKind, RunOutcome
@@ -75,7 +76,9 @@ class AcceptanceRunner:
         rules = replace(snapshot.rules, check=task.acceptance)
         result = await self._repository.check(merged.commit, rules, self._seconds, reinstall=False)
         if not result.passed:
-            result = await self._repository.check(merged.commit, rules, self._seconds)
+            result = await self._repository.check(
+                merged.commit, rules, self._seconds, is_final=is_last_try(task, rules)
+            )
         if not result.has_command_finished:
             advice = f"Give it what it needs on this machine, or send the work back: swoosh task retry {name}"
             raise self._backoff.begin_pause(key, f"its acceptance command has no result: {result.text}\n{advice}")

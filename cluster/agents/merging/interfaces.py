@@ -279,11 +279,13 @@ class MergeRepository(Protocol):
         on_start: CheckStartCallback = None,
         *,
         reinstall: bool = True,
+        is_final: bool = False,
     ) -> CheckResult:
         """Run the setup command and the check once, in a new workspace with the files of ``commit``.
 
         ``on_start`` is called once the workspace exists, before any command runs. Only without ``reinstall`` may a
-        cached result replace the setup command.
+        cached result replace the setup command. ``is_final`` says that a failure would leave a task or the queue
+        waiting for a person, so it counts only if no agent has run meanwhile.
         """
         ...
 

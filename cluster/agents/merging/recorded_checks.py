@@ -11,6 +11,7 @@ from cluster.agents.merging.interfaces import MergeRepository, TrialMerge
 from cluster.agents.merging.log import MergerLog, QueueSnapshot
 from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.policy.merging.problems import MergerProblem, build_rewritten_files_warning
+from cluster.agents.policy.rules import is_last_try
 from cluster.agents.policy.text import format_name_list
 from cluster.runtime.clock import Clock
 from swoosh.client.tasks import FinishedCheck
@@ -70,7 +71,9 @@ class CheckRecorder:
         rules, result, began = snapshot.rules, CheckResult(), self._clock.monotonic()
         if rules.check or rules.setup:
             self._backoff.raise_while_paused(key := (merged.tree, rules.check_hash, purpose))
-            result = await self._repository.check(merged.commit, rules, self._seconds, announce)
+            may_blame_task = purpose is CheckPurpose.BATCH and len(tasks) == 1
+            is_final = is_last_try(snapshot.waiting[tasks[0]], rules) if may_blame_task else not (tasks or retest)
+            result = await self._repository.check(merged.commit, rules, self._seconds, announce, is_final=is_final)
             if tasks and await self._may_be_outage(result, onto, merged):
                 advice = (
                     "It is unknown whether the work is the cause, so SWOOSH keeps trying. If it is, send it back with "

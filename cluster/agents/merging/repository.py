@@ -248,6 +248,9 @@ class GitMergeRepository:
         on_start: CheckStartCallback = None,
         *,
         reinstall: bool = True,
+        is_final: bool = False,
     ) -> CheckResult:
         """Run the setup command and the check in a new workspace with the files of ``commit``."""
-        return await run_check(self._workspaces, commit, rules, seconds, on_start, reinstall=reinstall)
+        return await run_check(
+            self._workspaces, commit, rules, seconds, on_start, reinstall=reinstall, is_final=is_final
+        )

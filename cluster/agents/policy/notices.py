@@ -31,6 +31,10 @@ class NoticeKind(StrEnum):
     """A notification was not sent."""
     UNCOMMITTED = "uncommitted"
     """Tasks refer to uncommitted files, which agents do not see."""
+    TEARDOWN = "teardown"
+    """The teardown command has failed for some workspaces."""
+    INTERFERENCE = "interference"
+    """A check has passed only while no agent was running."""
 
 
 class NoticeHeading(NamedTuple):

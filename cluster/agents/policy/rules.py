@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from msgspec import UNSET, UnsetType, structs
 
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.state import Budget, TaskRules, TaskState
+from swoosh.state import BoardTask, Budget, TaskRules, TaskState
 
 WORKERS, WORKERS_PER_REVIEWER = 3, 4
 ATTEMPT_SECONDS, CHECK_SECONDS = 3_600.0, 1_800.0
@@ -114,3 +114,8 @@ def find_sufficiently_approved_tasks(board: BoardSnapshot, approvals: int, revok
         for name in board.in_state(TaskState.DONE)
         if not board.tasks[name].holds and len(board.tasks[name].verdicts.keys() - set(revoked)) >= approvals
     ]
+
+
+def is_last_try(task: BoardTask, rules: TaskRules) -> bool:
+    """Return whether one more failed attempt would leave the task waiting for a person."""
+    return task.failures + 1 >= rules.tries

@@ -8,7 +8,7 @@ repository.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Mapping
 
 from cluster.agents.policy.text import get_secret_scanner, strip_terminal_effects
 from cluster.shhh.scanner import REDACTED_PLACEHOLDER
@@ -56,6 +56,43 @@ _UNFINISHED_WORD_PATTERN = re.compile(r"(?<!\S)(?![^\W\d_]{1,20}[.!?…]\Z)\S++\
 
 An ordinary word that ends a sentence does not match.
 """
+_NON_SECRET_NAME_PATTERN = re.compile(r"_(?:FILE|PATH|DIR|SOCK|URL|NAME|TYPE|METHOD)$|^GIT_CONFIG_KEY_", re.IGNORECASE)
+_EMBEDDED_PASSWORD_PATTERNS = (
+    re.compile(r"://[^/\s:@]*+:([^\s]+)@"),
+    re.compile(r"(?i)\b(?:password|pwd)=([^\s;&]+)"),
+)
+_DEFAULT_PASSWORDS = ("password", "postgres")
+"""These are also ordinary words in the output of tests, so they are redacted only where a password stands."""
+
+
+def is_secret_variable(name: str) -> bool:
+    """Return whether a variable's name says that its value is a secret."""
+    is_named = re.search(rf"{SECRET_NAME_PATTERN}|^MYSQL_PWD$", name, re.IGNORECASE)
+    return bool(is_named) and not _NON_SECRET_NAME_PATTERN.search(name)
+
+
+def list_secret_values(variables: Mapping[str, str]) -> Iterator[str]:
+    """Yield the values of the variables that are named like secrets, and the passwords in connection strings."""
+    for name, value in variables.items():
+        if value and is_secret_variable(name):
+            yield value
+        yield from (found for pattern in _EMBEDDED_PASSWORD_PATTERNS for found in pattern.findall(value))
+
+
+def is_distinctive_secret(value: str) -> bool:
+    """Return whether a secret can be redacted wherever it occurs, without harm to ordinary text."""
+    return len(value) >= SECRET_VALUE_CHARS_MIN and value not in _DEFAULT_PASSWORDS
+
+
+def redact_known_secrets(text: str, secrets: Iterable[str]) -> str:
+    """Redact these ``secrets``, and change nothing else. A short one is redacted only in a URL or after its name."""
+    for secret in sorted((each for each in secrets if each in text), key=len, reverse=True):
+        if is_distinctive_secret(secret):
+            text = text.replace(secret, REDACTED_PLACEHOLDER)
+        else:
+            named = rf"""((?i:pass(?:word)?|pwd)["']? ?[=:] ?["']?){re.escape(secret)}(?!\w)"""
+            text = re.sub(named, rf"\1{REDACTED_PLACEHOLDER}", text).replace(f":{secret}@", f":{REDACTED_PLACEHOLDER}@")
+    return text
 
 
 class SecretScrubber:

@@ -42,6 +42,7 @@ from cluster.agents.policy.attempts.permissions import format_denied_command_adv
 from cluster.agents.policy.commits.message_body import format_commit_body
 from cluster.agents.policy.ecosystems.source_files import list_previously_ignored_sources, list_still_missing_sources
 from cluster.agents.policy.refusals import explain_unaccepted_step, is_refused_by_old_statechart
+from cluster.agents.policy.rules import is_last_try
 from cluster.agents.policy.scheduling import members, scheduler
 from cluster.agents.policy.submissions.findings import format_finding
 from cluster.agents.policy.submissions.gate_rules import fit_notes_to_board_limits
@@ -354,7 +355,12 @@ class TaskAttempt:
         board = self._connection.latest_snapshot.board
         diff, acceptance = ClassifiedDiff(submission.files, board.rules), board.tasks[self.name].acceptance or None
         return ExaminedWork(
-            submission.base or saved.base, submission.commit or saved.base, diff, board.rules, acceptance
+            submission.base or saved.base,
+            submission.commit or saved.base,
+            diff,
+            board.rules,
+            acceptance,
+            is_last_try(board.tasks[self.name], board.rules),
         )
 
     async def run_checks_on_submission(

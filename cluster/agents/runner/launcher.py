@@ -29,12 +29,14 @@ from cluster.agents.runner.access import (
     choose_granted_shell_access,
     format_access_prompt_paragraphs,
 )
+from cluster.agents.runner.application_prompt import format_database_paragraphs
 from cluster.agents.runner.run_budget import RunBudget
 from cluster.agents.runner.supervisor import WorkStopped, await_unless_stopped
 from cluster.agents.transcripts import files
 from cluster.agents.transcripts.scrubbing import build_transcript_scrubber
 from cluster.agents.transcripts.writer import TranscriptWriter
 from cluster.agents.workspace import cloud_credentials
+from cluster.agents.workspace.agent_runs import AgentRunLock
 from cluster.runtime.clock import Clock
 from cluster.runtime.paths import is_dir, is_file, is_symlink
 from swoosh import limits
@@ -109,7 +111,8 @@ class AgentProcessExecution:
     def __init__(self, launcher: AgentProcessLauncher, job: AgentJob, workspace: Workspace) -> None:
         self._launcher, self._job, self._workspace = launcher, job, workspace
         self.transcript = files.get_raw_output_path(launcher.logs, job.log_name)
-        self._scrubber = build_transcript_scrubber(launcher.logs)
+        self._scrubber = build_transcript_scrubber(launcher.logs, workspace.application.secrets)
+        self._lock = AgentRunLock(launcher.logs.parent, launcher.clock)
         self._writer: TranscriptWriter | None = None
         self._reader = launcher.adapter.create_output_reader()
         self._used, self._seconds = Usage(), 0.0
@@ -127,7 +130,9 @@ class AgentProcessExecution:
     @property
     def activity(self) -> str:
         """Return what the agent is doing now, as one line without secrets."""
-        return self._writer.activity if self._writer else ""
+        if self._writer:
+            return self._writer.activity
+        return "waits until a failed check has been repeated without agents" if self._lock.are_runs_held_back else ""
 
     @property
     def usage(self) -> Usage:
@@ -175,13 +180,17 @@ class AgentProcessExecution:
             WorkStopped: The ``--run-budget`` of this process is spent.
         """
         if (budget := self._launcher.budget) is None:
-            return await self._run_with_transcript()
+            return await self._run_when_allowed()
         if stop := budget.find_reason_to_stop_runs():
             raise WorkStopped(stop)
         with budget.track_execution_usage(self):
             return await await_unless_stopped(
-                self._launcher.clock, self._run_with_transcript(), budget.find_reason_to_stop_runs
+                self._launcher.clock, self._run_when_allowed(), budget.find_reason_to_stop_runs
             )
+
+    async def _run_when_allowed(self) -> FinishedAgentRun:
+        async with self._lock.hold_for_run():
+            return await self._run_with_transcript()
 
     async def _run_with_transcript(self) -> FinishedAgentRun:
         launcher, job = self._launcher, self._job
@@ -248,6 +257,7 @@ class AgentProcessExecution:
             *format_access_prompt_paragraphs(
                 job, adapter.resolve_shell_access(offered), access.tools, workspace.replaced_settings
             ),
+            *format_database_paragraphs(workspace.application),
             invocation.note,
         )
         prompt += "".join(f"\n{each}\n" for each in additions if each)
@@ -298,7 +308,8 @@ class AgentProcessExecution:
             removed.update(cloud_credentials.list_credential_variables_to_hide(account.clouds))
         command = self._workspace.command(invocation.words, writable=invocation.writable, hidden=hidden)
         inherited = {name: value for name, value in command.environment.items() if name not in removed}
-        return replace(command, environment={**inherited, **invocation.variables, **variables})
+        # Events must be parsed as they are. The scrubber knows the secrets.
+        return replace(command, environment={**inherited, **invocation.variables, **variables}, secrets=())
 
     def _poll_pending_request(self) -> bool:
         """Update the pending request from the conversation with the agent's program.

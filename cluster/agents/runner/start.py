@@ -31,6 +31,7 @@ from cluster.agents.runner.status import AgentStatus
 from cluster.agents.runner.worker import Worker
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
+from cluster.agents.workspace.teardown import Teardowns
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends_then_cancel_in_order
@@ -120,6 +121,7 @@ async def run_agents(
             else:
                 agents.append(await starter.start_team(team, pools[team.launcher]))
         everybody = [agent for team in agents for agent in team]
+        stack.callback(_warn_of_failed_teardowns, Teardowns(home, clock), say)
         for sentence in await repository.recover_abandoned_workspaces([agent.identity for agent in everybody]):
             say(sentence)
         if home.remote and everybody:
@@ -129,6 +131,11 @@ async def run_agents(
             working = asyncio.ensure_future(_run_teams(agents, options))
             await run_until_first_ends_then_cancel_in_order(working, *(keeper.run() for keeper in starter.seat_keepers))
             return working.result()
+
+
+def _warn_of_failed_teardowns(teardowns: Teardowns, say: Callable[[str], None]) -> None:
+    if warning := teardowns.describe_failures():
+        say(f"Warning: {warning}")
 
 
 @dataclass(frozen=True, slots=True)

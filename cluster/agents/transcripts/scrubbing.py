@@ -3,38 +3,26 @@
 from __future__ import annotations
 
 import os
-import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
 from cluster.agents.credentials import FORGE_CREDENTIALS
 from cluster.agents.home import ClusterMembershipFile
-from cluster.agents.policy.scrubbing import SECRET_NAME_PATTERN, SecretScrubber
+from cluster.agents.policy.scrubbing import SecretScrubber, is_distinctive_secret, list_secret_values
 
 _TOKEN_FILE_BYTES_MAX = 8 << 10
-_SECRET_VARIABLE_PATTERN = re.compile(SECRET_NAME_PATTERN, re.IGNORECASE)
-_NON_SECRET_VARIABLE_PATTERN = re.compile(
-    r"_(?:FILE|PATH|DIR|SOCK|URL|NAME|TYPE|METHOD)$|^GIT_CONFIG_KEY_", re.IGNORECASE
-)
-_URL_PASSWORD_PATTERN = re.compile(r"://[^/\s:@]*+:([^/\s@]++)@")
 
 
-def build_transcript_scrubber(logs: Path) -> SecretScrubber:
+def build_transcript_scrubber(logs: Path, workspace_secrets: Iterable[str] = ()) -> SecretScrubber:
     """Build the scrubber that removes secrets from the transcripts in a repository's folder ``logs``.
 
     The scrubber knows the repository's tokens, the forge's tokens, and the secrets in this process's environment, which
     agents inherit.
     """
-    return SecretScrubber([*_find_environment_secrets(), *FORGE_CREDENTIALS.tokens, *_read_token_files(logs.parent)])
-
-
-def _find_environment_secrets() -> Iterator[str]:
-    for name, value in os.environ.items():
-        is_path = value.startswith("/") and os.path.lexists(value)
-        if _SECRET_VARIABLE_PATTERN.search(name) and not _NON_SECRET_VARIABLE_PATTERN.search(name) and not is_path:
-            yield value
-        yield from _URL_PASSWORD_PATTERN.findall(value)
+    inherited = {name: value for name, value in os.environ.items() if not (value[:1] == "/" and os.path.lexists(value))}
+    secrets = filter(is_distinctive_secret, (*list_secret_values(inherited), *workspace_secrets))
+    return SecretScrubber([*secrets, *FORGE_CREDENTIALS.tokens, *_read_token_files(logs.parent)])
 
 
 def _read_token_files(folder: Path) -> Iterator[str]:

@@ -74,10 +74,10 @@ def build_hook_command(hook: Path, *arguments: str) -> tuple[str, ...]:
     return "git", "-c", "alias.swoosh-hook=!:; exec", "swoosh-hook", str(hook), *arguments
 
 
-async def copy_worktreeinclude_files(git: Git, source: SourceRepository) -> None:
-    """Copy the ignored files of the user's checkout that match a pattern in its ``.worktreeinclude``."""
-    if names := await list_worktreeinclude_files(source):
-        await _copy_and_git_ignore_files(git, source, names)
+async def copy_worktreeinclude_files(git: Git, source: SourceRepository) -> list[str]:
+    """Copy the ignored files of the user's checkout that match a pattern in its ``.worktreeinclude``, and list them."""
+    names = await list_worktreeinclude_files(source)
+    return await _copy_and_git_ignore_files(git, source, names) if names else []
 
 
 async def list_worktreeinclude_files(source: SourceRepository) -> list[str]:
@@ -105,8 +105,8 @@ async def list_worktreeinclude_files_under(git: Git, paths: Sequence[str]) -> li
     return await select_git_ignored_paths(git, named)
 
 
-async def _copy_and_git_ignore_files(git: Git, source: SourceRepository, names: Sequence[str]) -> None:
-    """Copy the files ``names`` from the user's checkout into the workspace.
+async def _copy_and_git_ignore_files(git: Git, source: SourceRepository, names: Sequence[str]) -> list[str]:
+    """Copy the files ``names`` from the user's checkout into the workspace, and return those that were copied.
 
     Make git ignore the copies, even if the agent rewrites .gitignore.
     """
@@ -118,6 +118,7 @@ async def _copy_and_git_ignore_files(git: Git, source: SourceRepository, names: 
     copied.sort(key=lambda name: name.count("/"))  # secrets lie near the top, and packages deep down
     deep = copied[_REDUNDANT_EXCLUDE_RULES_MAX:]
     exclude_files_from_git(git.folder, sorted(set(copied) - set(await select_git_ignored_paths(git, deep))))
+    return copied
 
 
 def exclude_files_from_git(workspace: Path, names: Sequence[str]) -> None:

@@ -11,8 +11,8 @@ import socket
 from dataclasses import dataclass
 
 from cluster.agents.interfaces import RepositoryError
+from cluster.agents.policy.applications.variables import PORTS_PER_WORKSPACE
 
-PORTS_PER_WORKSPACE = 19
 FIRST, LAST = 28_000, 32_000
 """Below the ports that Linux gives to outgoing connections."""
 
@@ -25,9 +25,14 @@ class PortReservation:
     descriptor: int
 
     @property
+    def ports(self) -> range:
+        """Return the reserved ports."""
+        return range(self.first, self.first + PORTS_PER_WORKSPACE)
+
+    @property
     def environment_variables(self) -> dict[str, str]:
         """Return the environment variables that tell a command in the workspace which ports it may use."""
-        return {"SWOOSH_PORT": str(self.first), "SWOOSH_PORTS": f"{self.first}-{self.first + PORTS_PER_WORKSPACE - 1}"}
+        return {"SWOOSH_PORT": str(self.first), "SWOOSH_PORTS": f"{self.first}-{self.ports[-1]}"}
 
     def release_ports(self) -> None:
         """Release the reserved ports by closing the reserving socket. Call this method only once."""

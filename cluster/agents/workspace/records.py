@@ -68,6 +68,7 @@ class WorkspaceRecord:
         author: the name in the commits that are made there.
         start: None unless the workspace belongs to an attempt and is ready. Without it, there is nothing to save.
         submitted: the last submission that was published from it.
+        name: its name in ``SWOOSH_WORKSPACE``. Workspaces of earlier releases have none.
     """
 
     path: str
@@ -78,6 +79,7 @@ class WorkspaceRecord:
     author: str
     start: AttemptStartState | None = None
     submitted: WorkspaceSubmissionRecord | None = None
+    name: str | None = None
 
     @property
     def folder(self) -> Path:

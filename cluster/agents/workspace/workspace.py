@@ -10,7 +10,7 @@ import errno
 import os
 import stat
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
@@ -20,6 +20,7 @@ from cluster.agents.git.settings import GitSetting
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import (
     AgentIdentity,
+    ApplicationEnvironment,
     PreparedCommand,
     RepositoryError,
     ResumedWork,
@@ -29,12 +30,15 @@ from cluster.agents.interfaces import (
     SetupFailureUnexplained,
     SetupInterrupted,
 )
+from cluster.agents.policy.applications.variables import WORKSPACE_NAME_VARIABLE, fill_placeholders
 from cluster.agents.policy.ecosystems.failures import ADVICE_BY_SETUP_FAILURE, SetupFailureCause, classify_setup_failure
 from cluster.agents.policy.ecosystems.setups import RecognizedSetupCommand, recognize_setup_command
 from cluster.agents.policy.rules import NOTIFY_URLS_VARIABLE, join_check_commands
 from cluster.agents.policy.runs import CommandExit
+from cluster.agents.policy.scrubbing import list_secret_values
 from cluster.agents.process import CommandOutputFile, run_command
-from cluster.agents.workspace import agent_settings, includes, ports, private
+from cluster.agents.workspace import agent_settings, env_files, includes, ports, private
+from cluster.agents.workspace.agent_runs import AgentRunLock
 from cluster.agents.workspace.folders import delete_folders
 from cluster.agents.workspace.ignored import list_ignored_source_files
 from cluster.agents.workspace.location import choose_workspace_root
@@ -49,14 +53,18 @@ from cluster.agents.workspace.records import (
 from cluster.agents.workspace.resume import EarlierWork, resume_earlier_work
 from cluster.agents.workspace.sandbox import Sandbox
 from cluster.agents.workspace.saving import WorkspaceSaver
+from cluster.agents.workspace.settings import WorkspaceSettings
 from cluster.agents.workspace.setup import SetupRun, build_setup_environment
+from cluster.agents.workspace.shared_databases import find_shared_databases
 from cluster.agents.workspace.snapshot import diff_tree_entries, write_working_files_as_tree
 from cluster.agents.workspace.source import SourceRepository
 from cluster.agents.workspace.submodules import check_out_submodules
+from cluster.agents.workspace.teardown import Teardowns
 from cluster.agents.workspace.tool_caches import ToolCaches
 from cluster.agents.workspace.transfer import transfer_commits
 from cluster.runtime.clock import Clock
 from cluster.runtime.paths import is_dir, is_symlink
+from cluster.runtime.randomness import SystemEntropy
 from swoosh.state import TaskRules
 
 SETUP_TIMEOUT_SECONDS = 1_800.0
@@ -80,7 +88,12 @@ class GitWorkspace:
         self._home, self._clock, self._source, self._agent = home, clock, source, agent
         self._records, self.record = WorkspaceRecordStore(home), record
         self._sandbox = Sandbox(record.sandbox, home, source, record)
-        self._port_variables: dict[str, str] = {}
+        self.application = ApplicationEnvironment()
+        self._variables: dict[str, str] = {}
+        """Its name, its ports, and the variables of ``--env``."""
+        self._teardowns = Teardowns(home, clock)
+        self._teardown_command: str | None = None
+        self._has_setup_run = False
         self._setup: RecognizedSetupCommand | None = None
         self._is_removed = self._has_log = self._is_overwritten = False
         self._resumed_files: dict[str, int | None] = {}
@@ -148,15 +161,17 @@ class GitWorkspace:
                 {name: value for name, value in build_inherited_environment().items() if name not in removed}
             ),
             **build_author_variables(self.record.author),
-            **self._port_variables,
             **build_python_path_variables(self._source.top, self.folder),
+            **self._variables,
             **dict.fromkeys(("PWD", "OLDPWD", "SWOOSH_FOLDER"), str(self.folder)),
             "GIT_CEILING_DIRECTORIES": str(self.folder.parent),
         }
         if self._setup:
             environment = build_setup_environment(self._setup, self.folder, environment)
         sandbox = replace(self._sandbox, caches=(self._tool_caches.folder,))
-        return PreparedCommand(sandbox.wrap_command(words, writable, hidden), self.folder, environment)
+        return PreparedCommand(
+            sandbox.wrap_command(words, writable, hidden), self.folder, environment, self.application.secrets
+        )
 
     def read(self, name: str, bytes_max: int) -> bytes | None:
         """Read up to ``bytes_max`` bytes from the start of the workspace's file ``name``.
@@ -218,8 +233,9 @@ class GitWorkspace:
         Raises:
             SetupFailed: The command failed, or took too long.
         """
-        if rules.setup:
-            with self._convert_to_repository_error("cannot be made"):
+        with self._convert_to_repository_error("cannot be made"):
+            self.record_teardown()
+            if rules.setup:
                 output = self._open_setup_log(on_line)
                 ended = await self.run_or_restore_setup_script(rules.setup, output, reinstall=reinstall)
                 _raise_if_failed(f"the setup command `{rules.setup}`", rules.setup, ended, output)
@@ -230,8 +246,12 @@ class GitWorkspace:
         """Run the setup command ``script``, and return how it ended.
 
         If SWOOSH recognizes the script as a setup command that it has chosen itself, a cached result may be copied
-        instead, unless ``reinstall`` is set.
+        instead, unless ``reinstall`` is set. If a setup has already run here, its teardown runs first.
         """
+        if self._has_setup_run:
+            await self._run_teardown()
+        self.record_teardown()
+        self._has_setup_run = True
         is_untouched = self._setup is None and not self._is_overwritten
         self._setup = recognize_setup_command(script)
         command = self.command(("sh", "-c", script))
@@ -250,6 +270,15 @@ class GitWorkspace:
         return await installation.install_packages(
             SETUP_TIMEOUT_SECONDS, is_untouched=is_untouched, reinstall=reinstall
         )
+
+    def record_teardown(self) -> None:
+        """Make sure that the user's teardown command will run. Call this before any command of the project runs."""
+        if self._teardown_command and self.record.name:
+            self._teardowns.record(self.record.name, self._teardown_command, self._variables)
+
+    async def _run_teardown(self) -> None:
+        if self.record.name:
+            await self._teardowns.run_if_recorded(self.record.name)
 
     async def do_dependencies_differ(self, before: str, after: str) -> bool:
         """Return whether the files of ``after`` may need other packages from a registry than those of ``before``."""
@@ -313,11 +342,12 @@ class GitWorkspace:
                 self._records.write(self.record)
 
     async def remove(self) -> None:
-        """Delete the workspace, its refs and its record."""
+        """Run the teardown, and delete the workspace, its refs and its record."""
         if self._is_removed:  # the folder may belong to a newer workspace by now
             return
         with self.held, self._convert_to_repository_error("cannot be deleted"):
             self._records.mark_as_being_removed(self.folder)
+            await self._run_teardown()
             await delete_folders(self.folder, self.scratch_folder)
             if left := [path for path in (self.folder, self.scratch_folder) if os.path.lexists(path)]:
                 raise RepositoryError(f"{left[0]} cannot be deleted; it may have files of root, so use `sudo rm -r`")
@@ -341,10 +371,12 @@ class GitWorkspace:
         """Create the folder and its private repository, and check out the base."""
         commits = (self.base, *([earlier.commit] if earlier else []))
         with self._convert_to_repository_error("cannot be made"):
+            # Databases and Compose accept this form. It is random, since many machines may use one server.
+            name = f"swoosh_{SystemEntropy().generate_token_bytes(8).hex()}"
+            self.record = replace(self.record, name=name)
             self._records.write(self.record)
             reserved = ports.reserve_port_range()
             self.held.callback(reserved.release_ports)
-            self._port_variables = reserved.environment_variables
             pins = "".join(
                 f"update {ref} {commit}\n" for ref, commit in zip(self.record.pin_refs, commits, strict=False)
             )
@@ -357,8 +389,21 @@ class GitWorkspace:
             git = self._create_git_runner(downloads=True)
             await private.check_out_detached(git, self.base)
             await includes.copy_git_hooks(git, self._source)
-            await includes.copy_worktreeinclude_files(git, self._source)
+            await self._set_variables(name, reserved, await includes.copy_worktreeinclude_files(git, self._source))
             await check_out_submodules(git, self._source)
+
+    async def _set_variables(self, name: str, reserved: ports.PortReservation, copied: Sequence[str]) -> None:
+        """Set the variables of ``--env`` for all commands, and in the ``copied`` files that have them too."""
+        settings = WorkspaceSettings.read(self._home)
+        variables = fill_placeholders(settings.variables, name, reserved.first)
+        secrets = {*list_secret_values(variables)}
+        for file in (self.folder / each for each in copied if env_files.is_env_file(each)):
+            env_files.override_variables(file, variables)
+            secrets |= {*list_secret_values(env_files.read_env_file(file))}
+        shared = await find_shared_databases(self._home) if self._agent else ()
+        self.application = ApplicationEnvironment(reserved.ports, variables, tuple(secrets), tuple(shared))
+        self._variables = {**variables, **reserved.environment_variables, WORKSPACE_NAME_VARIABLE: name}
+        self._teardown_command = settings.teardown
 
     async def run_checkout_hook_and_setup(self, rules: TaskRules) -> None:
         """Run the user's post-checkout hook, as `git worktree add` would, and then the setup command."""
@@ -445,9 +490,10 @@ class GitWorkspace:
 
     async def _run_setup_command(self, command: PreparedCommand, output: CommandOutputFile) -> CommandExit:
         held = [self._agent.lock] if self._agent and self._agent.lock is not None else []
-        return await run_command(
-            command, output=output, seconds=SETUP_TIMEOUT_SECONDS, clock=self._clock, pass_fds=held
-        )
+        async with AgentRunLock(self._home.folder, self._clock).hold_for_run() if self._agent else nullcontext():
+            return await run_command(
+                command, output=output, seconds=SETUP_TIMEOUT_SECONDS, clock=self._clock, pass_fds=held
+            )
 
     def _create_git_runner(self, *, downloads: bool = False) -> Git:
         """Return a ``Git`` that runs in the workspace's sandbox.

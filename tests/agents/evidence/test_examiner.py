@@ -58,7 +58,7 @@ class Checker:
             files.restored[0], "old_tests"
         )
 
-    async def run_command_on_commit(self, commit, rules, command, *, alone, with_report, reinstall):
+    async def run_command_on_commit(self, commit, rules, command, *, alone, with_report, reinstall, is_final):
         name = commit if command == rules.check else f"accept_{commit}"
         self.calls.append(name + " alone" * alone)
         await asyncio.sleep(0)

@@ -30,6 +30,7 @@ from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.old_worktrees import find_legacy_worktrees
 from cluster.agents.workspace.records import WorkspaceRecordStore
 from cluster.agents.workspace.repository import GitRepository
+from cluster.agents.workspace.teardown import Teardowns
 from cluster.network.ports import is_closed_local_port
 from cluster.runtime.clock import Clock
 from cluster.runtime.paths import exists
@@ -126,6 +127,21 @@ def _list_workspace_items(home: RepositoryHome, clock: Clock) -> Iterator[Cleanu
         partial(_recover_workspaces, home, clock),
     )
     yield build_cleanup_item_from_paths("workspaces in use", Removability.KEPT, folders[False])
+    teardowns = Teardowns(home, clock)
+    yield build_cleanup_item_from_paths(
+        "failed teardowns, after a last try",
+        Removability.UNNEEDED,
+        map(teardowns.get_record_path, teardowns.read_failures()),
+        partial(_give_up_teardowns, teardowns),
+    )
+
+
+async def _give_up_teardowns(teardowns: Teardowns, records: list[str]) -> None:
+    await teardowns.retry_failed()
+    left = [name for name in teardowns.read_failures() if str(teardowns.get_record_path(name)) in records]
+    await remove_paths(records)
+    if left:
+        raise OSError(f"the teardown is not tried again; remove yourself what is left of {', '.join(left)}")
 
 
 def _release_if_acquired(lock: int | None) -> bool:

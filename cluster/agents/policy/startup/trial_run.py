@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from textwrap import indent
 
+from cluster.agents.policy.applications.databases import COPIED_DATABASE_CAUTION
 from cluster.agents.policy.ecosystems.detection import DetectedCheckCommand
 from cluster.agents.policy.startup.suggested_checks import SuggestedCheck
 from cluster.agents.policy.text import format_name_list, to_short_line
@@ -116,6 +117,6 @@ def format_check_already_failing_error(rules: TaskRules) -> str:
     """Format the error that a detected check cannot be used because it already fails on the user's branch."""
     return (
         f"`{rules.check}` already fails on your branch {rules.base}, before any agent has worked. Fix it, give it what "
-        "it needs with --setup or .worktreeinclude, or name another command with --check. The next start tries it "
-        "again."
+        f"it needs with --setup or with files in .worktreeinclude, or name another command with --check. "
+        f"{COPIED_DATABASE_CAUTION} The next start tries it again."
     )

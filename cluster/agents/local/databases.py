@@ -1,0 +1,32 @@
+"""Makes it the user's decision whether workspaces share a database, before anything runs in one."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec.structs import replace
+
+from cluster.agents.home import RepositoryHome
+from cluster.agents.local.trial import ConfirmCallback
+from cluster.agents.policy.applications.databases import format_shared_database_warning
+from cluster.agents.workspace.settings import WorkspaceSettings
+from cluster.agents.workspace.shared_databases import find_shared_databases
+
+
+async def confirm_shared_databases(
+    home: RepositoryHome, warn: Callable[[str], None], confirm: ConfirmCallback | None
+) -> None:
+    """Warn of the shared databases to which the user has not agreed. If a user is present, ask and keep the answer.
+
+    Raises:
+        ValueError: the user does not want to share them.
+    """
+    settings = WorkspaceSettings.read(home)
+    found = {(each.file, each.variable, each.location): each for each in await find_shared_databases(home)}
+    if not (new := {key: each for key, each in found.items() if key not in settings.accepted_databases}):
+        return
+    warn(format_shared_database_warning([*new.values()]))
+    if confirm:
+        if not await confirm("Share it anyway? A yes is remembered."):
+            raise ValueError("nothing was run; give each workspace its own database with the options above")
+        replace(settings, accepted_databases=(*settings.accepted_databases, *new)).write(home)

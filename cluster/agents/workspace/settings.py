@@ -1,0 +1,66 @@
+"""Stores ``--env`` and ``--teardown`` in ``.git/swoosh``, where every process that makes workspaces reads them.
+
+They are no rules on the board. The variables may contain passwords, and a teardown command that ran with another
+machine's variables could delete that user's own database.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from cluster.agents.home import RepositoryHome, replace_private_file
+from cluster.agents.interfaces import RepositoryError
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
+
+_FILE_NAME = "workspace-settings.json"
+
+
+class WorkspaceSettings(msgspec.Struct, frozen=True):
+    """Holds the user's settings for the workspaces of one repository on this machine.
+
+    Attributes:
+        variables: their values still have placeholders.
+        accepted_databases: the file, variable and location of each database that the user has agreed to share.
+    """
+
+    variables: dict[str, str] = {}
+    teardown: str | None = None
+    accepted_databases: tuple[tuple[str | None, str | None, str], ...] = ()
+
+    @classmethod
+    def read(cls, home: RepositoryHome) -> WorkspaceSettings:
+        """Read the settings. Raise ``RepositoryError`` if they are damaged, since the defaults may share a database."""
+        try:
+            return msgspec.json.decode((home.folder / _FILE_NAME).read_bytes(), type=cls)
+        except FileNotFoundError:
+            return cls()
+        except DECODE_OR_DEPTH_ERRORS:
+            advice = "delete it, and give --env and --teardown again"
+            raise RepositoryError(f"{home.folder / _FILE_NAME} is damaged; {advice}") from None
+
+    def write(self, home: RepositoryHome) -> None:
+        """Replace the stored settings."""
+        replace_private_file(home.folder / _FILE_NAME, msgspec.json.encode(self))
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class WorkspaceOptions:
+    """Holds ``--env`` and ``--teardown``. An option that was not given keeps its stored value."""
+
+    variables: Mapping[str, str] | UnsetType = UNSET
+    teardown: str | UnsetType | None = UNSET
+
+    def store(self, home: RepositoryHome) -> None:
+        """Apply the options to the stored settings."""
+        stored = WorkspaceSettings.read(home)
+        wanted = WorkspaceSettings(
+            stored.variables if self.variables is UNSET else dict(self.variables),
+            stored.teardown if self.teardown is UNSET else self.teardown,
+            stored.accepted_databases,
+        )
+        if wanted != stored:
+            wanted.write(home)
