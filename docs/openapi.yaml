@@ -88,6 +88,7 @@ paths:
         "200": {$ref: "#/components/responses/Accepted"}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "404": {$ref: "#/components/responses/NotYet"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -185,6 +186,7 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/Votes"}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -203,6 +205,7 @@ paths:
         "200": {$ref: "#/components/responses/Accepted"}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "404": {$ref: "#/components/responses/NotYet"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -214,6 +217,7 @@ paths:
       summary: Not served
       responses: &notServed
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "429": {$ref: "#/components/responses/Unavailable"}
         "500": {$ref: "#/components/responses/Refused"}
         "501": {$ref: "#/components/responses/NotServed"}
@@ -242,6 +246,7 @@ paths:
         "304": {description: The state has not changed, headers: {ETag: {schema: {type: string}}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "404":
           description: "The project does not exist. To create it, use `genesis` as `current_state_hash`"
           content:
@@ -273,6 +278,7 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/Projects"}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -286,6 +292,7 @@ paths:
           description: "The reports, which are at most two seconds old"
           content: {application/json: {schema: {$ref: "#/components/schemas/Members"}}}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -305,6 +312,7 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/NextSteps"}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "404":
           description: The project does not exist
           content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
@@ -329,6 +337,7 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/Tasks"}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "404":
           description: The project does not exist
           content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
@@ -354,6 +363,7 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/CouncilTasks"}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "404":
           description: The project does not exist
           content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
@@ -380,6 +390,7 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/BoardChanges"}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "404":
           description: The project does not exist
           content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
@@ -404,6 +415,7 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/BoardExcerpt"}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "404":
           description: The project does not exist
           content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
@@ -429,6 +441,7 @@ paths:
                   project: {type: [string, "null"]}
                   user: {type: [string, "null"]}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
 
   /view/board:
@@ -455,6 +468,7 @@ paths:
           content: {application/json: {schema: {type: object, required: [project]}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "404":
           description: The project or the task does not exist
           content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
@@ -521,6 +535,7 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/Windows"}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "404":
           description: The project does not exist
           content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
@@ -537,6 +552,7 @@ paths:
           description: "For each part of WHOOSH's API, how many events were compared, and since when there has been no difference"
           content: {application/json: {schema: {$ref: "#/components/schemas/Shadow"}}}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -550,6 +566,7 @@ paths:
           description: The summary, the number of differences by field, examples, and what could not be compared
           content: {application/json: {schema: {$ref: "#/components/schemas/ShadowReport"}}}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -578,6 +595,7 @@ paths:
           description: "The migration as this node sees it"
           content: {application/json: {schema: {$ref: "#/components/schemas/Rollout"}}}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -611,6 +629,7 @@ paths:
                           description: "The number of such calls, with the time and the caller of the last one"
                           properties: {count: {type: integer}, last_ms: {type: integer}, address: {type: string}}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "404": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -693,6 +712,7 @@ paths:
             application/x-ndjson: {schema: {type: string}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "410":
           description: "`NOT_KEPT`: the record `from` was removed, and `first_seq` is the oldest one that is kept"
           content:
@@ -728,6 +748,7 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/Changes"}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "410": {$ref: "#/components/responses/NotKept"}
         "500": {$ref: "#/components/responses/Refused"}
         "501": {$ref: "#/components/responses/Refused"}
@@ -757,6 +778,7 @@ paths:
           content: {application/json: {schema: {type: object, required: [dr_id, prev_dr, guards]}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "404": {$ref: "#/components/responses/NotYet"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -790,6 +812,7 @@ paths:
             application/x-ndjson: {schema: {type: string}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -816,6 +839,7 @@ paths:
         "200": {description: The stream, content: {text/event-stream: {schema: {type: string}}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -856,6 +880,7 @@ paths:
             text/javascript: {schema: {type: string}}
             image/svg+xml: {schema: {type: string}}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "404": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -883,6 +908,7 @@ paths:
           content: {text/markdown: {schema: {type: string}}, text/plain: {schema: {type: string}}}
         "301": {$ref: "#/components/responses/PageMoved"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "404": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -902,6 +928,7 @@ paths:
           content: {text/markdown: {schema: {type: string}}, text/plain: {schema: {type: string}}}
         "301": {$ref: "#/components/responses/PageMoved"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "404": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -914,6 +941,7 @@ paths:
       responses:
         "200": {description: OpenAPI 3.1, content: {application/json: {schema: {type: object, required: [openapi, paths]}}}}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -1019,6 +1047,7 @@ paths:
           description: "The manifest of each snapshot"
           content: {application/json: {schema: {$ref: "#/components/schemas/Snapshots"}}}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
   /admin/transfer-leadership:
@@ -1032,6 +1061,7 @@ paths:
           description: "The outbox (delivery queue) of each configured sink"
           content: {application/json: {schema: {$ref: "#/components/schemas/Outboxes"}}}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
   /admin/outbox-retry:
@@ -1523,6 +1553,7 @@ paths:
         "200": {description: The same as /health, content: {application/json: {schema: {$ref: "#/components/schemas/Health"}}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -1621,7 +1652,7 @@ paths:
 
 components:
   securitySchemes:
-    readToken: {type: http, scheme: bearer, description: "Required for reads if the node has `http.read_tokens`, or `http.readers` is `keys`. It is a token from that file, or one that an admin or an invited key has signed (`swoosh identity token`)"}
+    readToken: {type: http, scheme: bearer, description: "Required for reads if the node has `http.read_tokens`, or `http.readers` is `keys`. It is a token from that file, which opens all projects, or one that a key has signed (`swoosh identity token`), which opens that key's projects. A node asks for it with the response header `X-Swoosh-Token-Seconds`"}
     whooshToken:
       type: http
       scheme: bearer

@@ -24,12 +24,12 @@ from cluster.cli.propose import ProposalToSign, print_outcome_and_exit_on_failur
 from cluster.cli.queries import fetch_state_or_exit
 from cluster.cli.submitting import submit_proposal
 from cluster.runtime.clock import SystemClock
-from cluster.security.key_tokens import create_read_token
 from swoosh import delegation
 from swoosh.client import Accepted, Client, Key, Outcome
 from swoosh.hlc import duration_text
 from swoosh.principal import normalise, parse_public_key
 from swoosh.proposal import CLUSTER
+from swoosh.read_tokens import create_read_token
 from swoosh.state import Identity
 
 

@@ -33,12 +33,12 @@ from cluster.config import Address, Misconfigured, format_address
 from cluster.network.ports import is_port_in_use
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.paths import exists
-from cluster.security.key_tokens import create_read_token
 from cluster.security.secret_files import SecretError
 from swoosh.client import Accepted, Client, Key, Refused, Unavailable
 from swoosh.limits import CLUSTER_SIZES
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
+from swoosh.read_tokens import create_read_token
 from swoosh.regions.members import BEGUN, CANCELLED, NODE_NAME_PATTERN, SEALED
 from swoosh.state import MemberChange, MembersRegion
 

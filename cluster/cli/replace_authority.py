@@ -34,10 +34,10 @@ from cluster.runtime.durable import sync_directory
 from cluster.runtime.paths import exists
 from cluster.security import certificates, secret_files
 from cluster.security.certificates import AUTHORITY, NODE, CertificateAndKey, TrustedAuthorities
-from cluster.security.key_tokens import create_read_token
 from cluster.security.secret_files import SecretError
 from cluster.security.tls import NodeTlsCredentials, PeerName
 from swoosh.client import Client, Key, Policy, Unavailable
+from swoosh.read_tokens import create_read_token
 
 LOOK_SECONDS, ASK_SECONDS = 0.5, 3.0
 WAIT_NOTICE_SECONDS = 12.0

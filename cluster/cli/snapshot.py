@@ -27,13 +27,13 @@ from cluster.cli.output import output_option, print_json, print_table
 from cluster.cli.project_options import create_key_option
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.paths import exists, is_dir, is_file
-from cluster.security.key_tokens import create_read_token
 from cluster.storage import backup
 from cluster.storage.backup import BackupContents
 from cluster.storage.snapshots import MANIFEST_FILE_NAME, MIN_INTERVAL_SECONDS, read_manifest
 from swoosh.client import Client, Key, answers
 from swoosh.client.transport import ProxyUpstream, RequestNotSent, ResponseLost, build_http_reply
 from swoosh.errors import CorruptDataError
+from swoosh.read_tokens import create_read_token
 
 POLL_INTERVAL_SECONDS = 0.5
 SNAPSHOT_TIMEOUT_SECONDS = 10 * MIN_INTERVAL_SECONDS

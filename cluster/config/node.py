@@ -191,13 +191,10 @@ def build_reloaded_config(held: NodeConfig, written: ParsedConfigFile, folder: P
     """Update a running node's configuration with the keys marked ``Live`` of a file in ``folder``.
 
     Raises:
-        Misconfigured: A referenced file is unreadable or invalid, or the node would lose its last read token.
+        Misconfigured: A referenced file is unreadable or invalid.
     """
     file = merge_reloadable_keys(held.file, written.file)
-    found = build_config(file, folder, written.notices, credentials=written.credentials)
-    if file.http.read_tokens and found.read_tokens == UNMATCHABLE_READ_TOKENS != held.read_tokens:
-        raise Misconfigured(_format_no_token_message(file))
-    return found
+    return build_config(file, folder, written.notices, credentials=written.credentials)
 
 
 def build_config(file: ConfigFile, folder: Path, notices: tuple[str, ...] = (), *, credentials: str = "") -> NodeConfig:
@@ -221,7 +218,7 @@ def build_config(file: ConfigFile, folder: Path, notices: tuple[str, ...] = (), 
     )
     read_tokens = _load_read_tokens(files, file.http.read_tokens)
     if read_tokens == UNMATCHABLE_READ_TOKENS:
-        notices += (f"{_format_no_token_message(file)}, so this node refuses the reads that need one",)
+        notices += (f"http.read_tokens: {file.http.read_tokens} holds no token, so reads need a key's token",)
     try:
         return NodeConfig(
             file=file,
@@ -278,10 +275,6 @@ def _load_read_tokens(files: ReferencedFiles, name: str) -> tuple[SecretString, 
     lines = files.decrypt_secret_file("http.read_tokens", name).splitlines()
     found = (word for line in lines if not line.lstrip().startswith("#") for word in line.split())
     return tuple(map(SecretString, found)) or (UNMATCHABLE_READ_TOKENS if name else ())
-
-
-def _format_no_token_message(file: ConfigFile) -> str:
-    return f"http.read_tokens: {file.http.read_tokens} holds no token"
 
 
 def policy(path: Path) -> SecretPolicy:

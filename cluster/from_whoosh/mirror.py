@@ -21,12 +21,13 @@ from cluster.from_whoosh.event import MirroredEvent
 from cluster.from_whoosh.legacy import DocumentReader
 from cluster.from_whoosh.record import ComparisonSummary, WhooshComparisonResults
 from cluster.http import responses
-from cluster.http.rate import is_from_trusted_proxy
+from cluster.http.authorisation import requires
 from cluster.http.request import LIMITS_APP_KEY, read_limited_body
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import PeerCall, PeerConnections
 from cluster.node.node import Node
 from cluster.runtime.clock import run_with_timeout
+from cluster.security.permissions import Permission
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.outcome import Code
@@ -210,6 +211,7 @@ class RequestMirror:
             web.post(MIRROR_PATH_PREFIX + "/{path:.*}", self.post_mirrored_request),
         ]
 
+    @requires(Permission.TRUSTED_PROXY, before_catch_up=True)
     async def post_mirrored_request(self, request: web.Request) -> web.Response:
         """Accept a copy of a request to WHOOSH from a trusted proxy, and queue it for the comparison.
 
@@ -218,11 +220,6 @@ class RequestMirror:
         if not self.is_enabled:
             return responses.build_refusal_response(
                 Code.NOT_IMPLEMENTED, "there is no WHOOSH to compare with: set whoosh.legacy_url"
-            )
-        if not is_from_trusted_proxy(request):
-            reason = f"copies are accepted from trusted proxies only, not from {request.remote}"
-            return responses.build_refusal_response(
-                Code.NOT_AUTHORISED, reason, help="add its address to http.trusted_proxies"
             )
         path = request.rel_url.raw_path_qs.removeprefix(MIRROR_PATH_PREFIX)
         try:
@@ -235,6 +232,7 @@ class RequestMirror:
             self.enqueue_request_copy(request.method, path, body)
         return responses.build_no_content_response()
 
+    @requires(Permission.READ_ALL)
     async def get_shadow_summary(self, _: web.Request) -> web.Response:
         """Respond with the comparison's summary for each part of WHOOSH's API.
 
@@ -242,6 +240,7 @@ class RequestMirror:
         """
         return responses.build_ok_response(msgspec.to_builtins(self.summary))
 
+    @requires(Permission.READ_ALL)
     async def get_shadow_report(self, _: web.Request) -> web.Response:
         """Respond with the full results of the comparison with WHOOSH.
 

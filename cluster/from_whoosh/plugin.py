@@ -15,7 +15,7 @@ from msgspec.msgpack import Decoder
 from msgspec.structs import replace
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
-from cluster.from_whoosh import gate, legacy, mirror, parts, retirement
+from cluster.from_whoosh import gate, legacy, parts, retirement
 from cluster.from_whoosh.calls import WhooshCallStats
 from cluster.from_whoosh.mirror import MIRRORED_BATCH_CALL, RequestMirror
 from cluster.from_whoosh.parts import WHOOSH_PARTS
@@ -24,14 +24,15 @@ from cluster.from_whoosh.stop_signs import RolloutLimitMonitor
 from cluster.from_whoosh.to_whoosh import WhooshProxy
 from cluster.from_whoosh.traffic import NodeTraffic
 from cluster.http import responses
+from cluster.http.authorisation import requires
 from cluster.http.members import CachedValue, MemberReportCollector
-from cluster.http.middleware import UNCHECKED_PATH_PREFIXES
 from cluster.http.request import METRICS_APP_KEY
 from cluster.http.watch import WATCHER_REGISTRY
 from cluster.network.outbound import OutboundHttpTransport
 from cluster.network.peer_calls import PeerCall, PeerConnections
 from cluster.node.node import Node
 from cluster.proposals.chart_support import LeaderObjection
+from cluster.security.permissions import Permission
 from swoosh.entry import Item
 from swoosh.outcome import Code
 from swoosh.regions.registry import ROUTE_MODES
@@ -91,7 +92,6 @@ class Plugin:
         This implements `cluster.node.plugin.NodePlugin.add_to_web_app`.
         """
         app[METRICS_APP_KEY].register_collector(self._collect_metrics)
-        app[UNCHECKED_PATH_PREFIXES] += (mirror.MIRROR_PATH_PREFIX,)
         app.router.add_routes(
             [
                 *self.mirror.build_routes(),
@@ -103,6 +103,7 @@ class Plugin:
             self._app = app
             self.to_whoosh.add_middleware(app)
 
+    @requires(Permission.READ_ALL)
     async def get_retirement(self, _: web.Request) -> web.Response:
         """Respond with what would break if WHOOSH were retired now."""
         if not self.url:
@@ -145,6 +146,7 @@ class Plugin:
             member: msgspec.msgpack.decode(each.plugin_data, type=WhooshCallStats) for member, each in reports.items()
         }
 
+    @requires(Permission.READ_ALL)
     async def get_rollout(self, _: web.Request) -> web.Response:
         """Respond with the state of the rollout as this node knows it, and with the counts of calls to WHOOSH's routes
         since each node started.

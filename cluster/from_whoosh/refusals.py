@@ -9,30 +9,23 @@ from __future__ import annotations
 from aiohttp import web
 
 from cluster.from_whoosh.copies import MirroredRequest, translate_request_to_event
-from cluster.http import access, hosts, middleware, responses
+from cluster.http import access, responses
+from cluster.http.authorisation import decide_access
 from cluster.http.request import NODE_APP_KEY, check_media_type
 from cluster.http.whoosh import tasks
-from cluster.security.bearer_tokens import WHOOSH_ROLES, InvalidTokenError, identify_caller
 from swoosh import limits
 from swoosh.errors import Malformed
 
 WEBHOOK_ROUTE = "POST /webhooks/gitea"
 _ACCESS_ADVICE = "list its token in whoosh.tokens, or give callers without one a role in whoosh.anonymous"
 _REQUEST_ADVICE = "change the caller or the nodes' configuration"
-_ROLES_BY_ROUTE = {
-    "POST /api/v1/projects": ("developer", "service"),
-    "POST /api/v1/opportunities/council": ("developer", "service"),
-    "POST /api/v1/tasks/ingest": ("service",),
-    "GET /admin/health/details": ("developer", "service"),
-}
-"""Other writes need the role `agent`, and other reads need any role."""
 
 
 def predict_refusal(request: web.Request, route: str, body: bytes) -> str | None:
     """Return why SWOOSH would refuse this call of one of its routes, and what to do. Return None if it would not."""
     node = request.app[NODE_APP_KEY]
     if route != WEBHOOK_ROUTE:
-        if denial := _predict_denial(request, route):
+        if denial := _predict_denial(request):
             return denial
     elif not is_signed_by_gitea(request, body):
         return "its signature cannot be verified; give the webhook and issues.gitea_secret the same secret"
@@ -51,24 +44,11 @@ def predict_refusal(request: web.Request, route: str, body: bytes) -> str | None
     return None
 
 
-def _predict_denial(request: web.Request, route: str) -> str | None:
-    node = request.app[NODE_APP_KEY]
-    if hosts.is_disallowed_host(request.headers.get("Host"), node.config.hosts) and not middleware.has_valid_token(
-        request
-    ):
+def _predict_denial(request: web.Request) -> str | None:
+    decision = decide_access(request)
+    if decision.is_host_refused:
         return f"it calls the host {request.host}; add that to http.hosts"
-    if route == "GET /api/v1/status":
-        return None
-    roles = _ROLES_BY_ROUTE.get(route, ("agent",) if request.method == "POST" else ())
-    try:
-        caller = identify_caller(
-            node.config.whoosh.access, request.headers.get("Authorization", ""), node.signer.now_ms // 1000
-        )
-    except InvalidTokenError as error:
-        return f"{error}; {_ACCESS_ADVICE}"
-    if not caller.has_any_role(*(roles or WHOOSH_ROLES)):
-        return f"{caller.name} lacks {'the role ' + ' or '.join(roles) if roles else 'a role'}; {_ACCESS_ADVICE}"
-    return None
+    return None if decision.denial is None else f"{decision.denial.reason}; {_ACCESS_ADVICE}"
 
 
 def is_signed_by_gitea(request: web.Request, body: bytes) -> bool:

@@ -1,9 +1,7 @@
-"""Controls access to WHOOSH's routes with tokens, webhook signatures and CORS.
+"""Verifies the signatures of webhooks, and applies the rules for browsers (CORS) to WHOOSH's routes.
 
-Every route of WHOOSH calls `authorise_caller` before it reads anything else. A request without a valid token counts
-against the rate limit of its IP address. A request with a valid token counts against the limit of its caller at that
-address. The request is counted before the response is sent, which slows down both guessing tokens and flooding the log
-with failures. Nothing here may echo a token, a signature or a secret, and nothing here evaluates a proposal.
+A forged webhook counts against the rate limit of its IP address. Nothing here may echo a token, a signature or a
+secret. authorisation.py handles tokens.
 """
 
 from __future__ import annotations
@@ -16,16 +14,9 @@ from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.http import responses
 from cluster.http.rate import charge_whoosh_rate_limit
 from cluster.http.request import LIMITS_APP_KEY, NODE_APP_KEY, stream_body_to_callback
-from cluster.security.bearer_tokens import (
-    ANONYMOUS_CALLER_NAME,
-    WHOOSH_ROLES,
-    BearerCaller,
-    InvalidTokenError,
-    identify_caller,
-)
 from cluster.security.webhook_seals import WebhookVerifier
 from swoosh.inputs import is_printable
-from swoosh.outcome import ADVICE, Code
+from swoosh.outcome import Code
 
 REQUEST_ID_HEADER = "X-Request-Id"
 REQUEST_ID_CHARS_MAX = 128
@@ -45,10 +36,6 @@ _CORS_ALLOWED_HEADERS = (
 _CORS_EXPOSED_HEADERS = (
     "Retry-After, X-Request-Id, X-Swoosh-Node, X-Swoosh-Leader, X-Swoosh-Index, X-Swoosh-State-Hash, X-Swoosh-First-Seq"
 )
-_ACCESS_ADVICE_BY_CODE = {
-    Code.UNSIGNED: "send Authorization: Bearer and a service token or JWT that this node knows",
-    Code.NOT_AUTHORISED: "use a token with one of the roles in the reasons, or for the agent it is about",
-}
 
 
 class HttpAccessDenied(responses.EarlyResponse):
@@ -59,12 +46,8 @@ class HttpAccessDenied(responses.EarlyResponse):
         challenge: Tells the caller how to authenticate, in a 401 response (RFC 9110 `WWW-Authenticate`).
     """
 
-    def __init__(self, code: Code, reason: str, *, do: str = "", challenge: str = "Bearer") -> None:
-        super().__init__(
-            responses.build_access_denied_response(
-                code, reason, do or _ACCESS_ADVICE_BY_CODE.get(code, ADVICE[code].do), challenge
-            )
-        )
+    def __init__(self, code: Code, reason: str, *, do: str, challenge: str = "Bearer") -> None:
+        super().__init__(responses.build_access_denied_response(code, reason, do, challenge))
 
 
 def is_whoosh_path(path: str) -> bool:
@@ -75,48 +58,7 @@ def is_whoosh_path(path: str) -> bool:
 # --- callers ----------------------------------------------------------------------------------------------------------
 
 
-def authorise_caller(request: web.Request, *roles: str) -> BearerCaller:
-    """Identify and return the caller of ``request``.
-
-    Check that the caller has one of ``roles``, or any role for WHOOSH's routes if ``roles`` is empty.
-
-    Raises:
-        HttpAccessDenied: The caller is unknown or lacks the role.
-        EarlyResponse: The caller has sent too many requests.
-    """
-    node = request.app[NODE_APP_KEY]
-    access = node.config.whoosh.access
-    try:
-        caller = identify_caller(access, request.headers.get("Authorization", ""), node.clock.wall_us() // 1_000_000)
-    except InvalidTokenError as error:
-        charge_whoosh_rate_limit(request, "")
-        raise HttpAccessDenied(Code.UNSIGNED, str(error)) from None
-    charge_whoosh_rate_limit(request, "" if caller.name == ANONYMOUS_CALLER_NAME else caller.name)
-    _require_allowed_websocket_origin(request)
-    wanted = roles or WHOOSH_ROLES
-    if caller.has_any_role(*wanted):
-        return caller
-    if caller.name == ANONYMOUS_CALLER_NAME:
-        raise HttpAccessDenied(
-            Code.UNSIGNED, f"this needs a token with one of the roles {', '.join(wanted)}; none was sent"
-        )
-    caller_roles = ", ".join(sorted(caller.roles)) or "none that is known here"
-    raise HttpAccessDenied(
-        Code.NOT_AUTHORISED, f"{caller.name} needs one of the roles {', '.join(wanted)}; it has: {caller_roles}"
-    )
-
-
-def has_valid_caller_token(request: web.Request) -> bool:
-    """Return whether a request carries a valid token of a caller that has a role."""
-    node, shown = request.app[NODE_APP_KEY], request.headers.get("Authorization", "")
-    try:
-        caller = identify_caller(node.config.whoosh.access, shown, node.clock.wall_us() // 1_000_000)
-    except InvalidTokenError:
-        return False
-    return caller.name != ANONYMOUS_CALLER_NAME and bool(caller.roles)
-
-
-def _require_allowed_websocket_origin(request: web.Request) -> None:
+def require_allowed_websocket_origin(request: web.Request) -> None:
     """Refuse a WebSocket request from a web page whose origin is not listed in `whoosh.origins`.
 
     Browsers let any page open a WebSocket to any server and read from it, so the server has to check the origin.

@@ -3,7 +3,7 @@
 Each route in `TRANSITIONS_BY_PATH` takes the same body as `POST /transition`, but accepts only the transitions listed
 for it, so that a proxy can restrict administration by path. Orders, such as taking or sending a snapshot and
 transferring leadership, concern a single node and not the replicated state. An admin signs each order together with the
-current time, and an order leaves no entry in the log.
+current time, and an order leaves no entry in the log. A key with the role backup may order snapshots and backups.
 """
 
 from __future__ import annotations
@@ -16,17 +16,19 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import checks, responses, transition
+from cluster.http.authorisation import requires
+from cluster.http.open_streams import OPEN_STREAMS
 from cluster.http.rate import charge_address_rate_limit
 from cluster.http.request import LIMITS_APP_KEY, NODE_APP_KEY, get_request_context, read_body
 from cluster.http.responses import EarlyResponse
 from cluster.node.node import Node
 from cluster.runtime.clock import run_with_timeout
+from cluster.security.permissions import Permission, explain_order_denial
 from cluster.storage import backup
 from cluster.storage.history import History
 from cluster.storage.snapshot_install import READ_CHUNK_BYTES, SnapshotFile, describe_snapshot_files, read_file_chunk
 from swoosh import canonical, limits, principal, signing
 from swoosh.errors import Malformed
-from swoosh.guards import holds
 from swoosh.hlc import HLC
 from swoosh.outcome import Code, Refused
 from swoosh.proposal import CLUSTER
@@ -47,6 +49,7 @@ This limits how long a copied order can be replayed.
 """
 
 
+@requires(Permission.SIGNED_BODY)
 async def post_admin_proposal(request: web.Request) -> web.Response:
     """Submit a signed proposal on `@cluster`.
 
@@ -73,6 +76,7 @@ def _require_transition_allowed_on_path(request: web.Request, document: dict[str
 
 
 @routes.post("/admin/facts")
+@requires(Permission.SIGNED_BODY)
 async def post_facts(request: web.Request) -> web.Response:
     """Submit one signed fact, or an array of facts. Respond with the outcomes in the same order."""
     document = canonical.parse(await read_body(request, limits.BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE))
@@ -111,6 +115,7 @@ class SignedAdminOrder(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 @routes.post("/admin/snapshot")
+@requires(Permission.SIGNED_BODY)
 async def post_snapshot(request: web.Request) -> web.Response:
     """Make this node take a snapshot, either now or once the minimum interval since its last snapshot has passed."""
     node = request.app[NODE_APP_KEY]
@@ -120,14 +125,20 @@ async def post_snapshot(request: web.Request) -> web.Response:
 
 
 @routes.post("/admin/backup")
+@requires(Permission.SIGNED_BODY)
 async def post_backup(request: web.Request) -> web.StreamResponse:
     """Respond with a backup: a tar archive of this node's newest snapshot and its history of old proposals
     (cluster/storage/backup.py).
     """
     order = await read_and_verify_admin_order(request, "backup")
-    look_back = request.app[NODE_APP_KEY].look_back
-    history = None if look_back is None else look_back.history
-    with ExitStack() as stack:
+    node = request.app[NODE_APP_KEY]
+    history = None if node.look_back is None else node.look_back.history
+
+    def is_still_allowed() -> bool:
+        identity = node.machine.registry.get_active_identity(principal.normalise(order.signer))
+        return identity is not None and explain_order_denial(identity, order.order) is None
+
+    with request.app[OPEN_STREAMS].close_when_denied(request, is_still_allowed), ExitStack() as stack:
         try:
             if history is not None:
                 stack.enter_context(history.prevent_pruning())
@@ -189,6 +200,7 @@ async def _stream_backup_archive(
 
 
 @routes.get("/snapshots")
+@requires(Permission.READ_STATUS)
 async def get_snapshots(request: web.Request) -> web.Response:
     """List the manifests of the snapshots on this node, oldest first."""
     node = request.app[NODE_APP_KEY]
@@ -196,6 +208,7 @@ async def get_snapshots(request: web.Request) -> web.Response:
 
 
 @routes.post("/admin/transfer-leadership")
+@requires(Permission.SIGNED_BODY)
 async def post_transfer_leadership(request: web.Request) -> web.Response:
     """Move leadership to the member `to`, or to the most up-to-date member. Only the leader can do this."""
     node = request.app[NODE_APP_KEY]
@@ -219,7 +232,7 @@ async def post_transfer_leadership(request: web.Request) -> web.Response:
 async def read_and_verify_admin_order(request: web.Request, wanted: str) -> SignedAdminOrder:
     """Read and return the admin's order in the body of ``request``.
 
-    Raise EarlyResponse unless it is the order ``wanted``, and an admin has signed it for this node.
+    Raise EarlyResponse unless it is the order ``wanted``, and a key that may give it has signed it for this node.
     """
     document = canonical.parse(await read_body(request, limits.BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE))
     [order] = await checks.check_documents_for_admission(
@@ -236,7 +249,7 @@ def build_order_success_response(node: Node) -> web.Response:
 
 
 def _verify_admin_order(node: Node, wanted: str, document: Any) -> SignedAdminOrder | Refused:
-    """Verify that ``document`` is the order ``wanted`` for this node, and that an admin has signed it recently.
+    """Verify that ``document`` is the order ``wanted`` for this node, and that a permitted key signed it recently.
 
     Return the order, or a refusal if its signer, signature or time is not acceptable.
 
@@ -260,11 +273,8 @@ def _verify_admin_order(node: Node, wanted: str, document: Any) -> SignedAdminOr
         key, signing.build_admin_order_bytes_to_sign(document, node.machine.cluster_id), order.signature
     ):
         return Refused(Code.BAD_SIGNATURE, (f"the signature is not {signer[:120]}'s over this order",))
-    if not holds(identity, "admin", CLUSTER):
-        roles_text = ", ".join(identity.roles) + (
-            f", only in {', '.join(identity.projects)}" if identity.projects else ""
-        )
-        return Refused(Code.NOT_AUTHORISED, (f"needs the role admin in all projects; it has: {roles_text}",))
+    if reason := explain_order_denial(identity, wanted):
+        return Refused(Code.NOT_AUTHORISED, (reason,))
     if abs(HLC.parse(order.hlc).ms - node.clock.wall_us() // 1000) > ORDER_CLOCK_SKEW_MAX_MS:
         return Refused(Code.HLC_SKEW, (f"hlc is more than {ORDER_CLOCK_SKEW_MAX_MS} ms from this node's clock",))
     return order

@@ -14,7 +14,6 @@ from cluster.http import (
     earlier,
     health,
     hmmm,
-    key_readers,
     members,
     middleware,
     next_steps,
@@ -32,9 +31,11 @@ from cluster.http import (
     whoosh,
     windows,
 )
+from cluster.http.authorisation import get_route_requirement, requires
 from cluster.http.board_metrics import STORED_TASK_COUNTS, collect_board_gauges, count_stored_tasks
 from cluster.http.fast_path import HAS_PLUGIN_MIDDLEWARE
 from cluster.http.listener import get_time_limited_connection
+from cluster.http.open_streams import OPEN_STREAMS, OpenStreams
 from cluster.http.project_status import STATUS_READER
 from cluster.http.rate import RATE_LIMITS, RateLimits, RefusalDelayCalculator, TokenBuckets
 from cluster.http.read_throttle import ReadThrottle
@@ -46,9 +47,11 @@ from cluster.http.request import (
     TRACES_APP_KEY,
     Handler,
     ListenerLimits,
+    get_request_context,
 )
 from cluster.http.short_waits import SHORT_WAIT_LIMITER, ShortWaitLimiter
 from cluster.node.node import Node
+from cluster.security.permissions import Permission
 from cluster.storage.project_summaries import TaskSelector, TaskSummaries
 from cluster.telemetry import logs
 from cluster.telemetry.metrics import METRICS_CONTENT_TYPE, Metrics
@@ -80,6 +83,9 @@ def build_public_app(
     """Build the HTTP application that a node serves to callers.
 
     Every node serves all routes, whether or not it is the leader.
+
+    Raises:
+        UndeclaredRouteError: A route, perhaps of a plugin, does not say what it requires.
     """
     limits = limits or ListenerLimits()
     app = web.Application(
@@ -91,11 +97,8 @@ def build_public_app(
     )
     app[NODE_APP_KEY], app[LIMITS_APP_KEY], app[METRICS_APP_KEY], app[TRACES_APP_KEY] = node, limits, metrics, traces
     config, clock = node.config, node.clock
-    app[READ_THROTTLE], app[members.MEMBER_REPORTS], app[middleware.UNCHECKED_PATH_PREFIXES] = (
-        ReadThrottle(),
-        member_reports or members.MemberReportCollector(node),
-        (),
-    )
+    app[READ_THROTTLE] = ReadThrottle()
+    app[members.MEMBER_REPORTS] = member_reports or members.MemberReportCollector(node)
     app[RATE_LIMITS] = RateLimits(
         address=TokenBuckets(config.file.http.rate_per_ip, clock),
         signer=TokenBuckets(config.file.http.rate_per_signer, clock),
@@ -103,7 +106,10 @@ def build_public_app(
         caller=TokenBuckets(config.whoosh.rate_per_minute, clock, 60.0, "requests a minute on WHOOSH's routes"),
         refusal_delay=RefusalDelayCalculator(clock),
     )
-    app[members.MEMBERS_EVENT] = members.CachedValue(node, partial(members.encode_members_event, app))
+    app[members.MEMBERS_EVENTS] = {
+        each: members.CachedValue(node, partial(members.encode_members_event, app, sees_all_projects=each))
+        for each in (True, False)
+    }
     app[state.ENCODED_STATE_CACHE] = {}
     app[shared_answers.RESPONSE_CACHE] = shared_answers.ResponseCache()
     watchers = app[watch.WATCHER_REGISTRY] = watch.WatcherRegistry(limits.watchers)
@@ -118,7 +124,8 @@ def build_public_app(
     app[STORED_TASK_COUNTS] = TaskSummaries(count_stored_tasks)
     whoosh.set_up_indexes_and_locks(app, node)
     app[SHORT_WAIT_LIMITER] = ShortWaitLimiter(limits.answer)
-    key_readers.enable_key_token_reads(app, node)
+    app[OPEN_STREAMS] = OpenStreams(node)
+    node.on_applied.append(app[OPEN_STREAMS].on_applied)
     node.contact.on_unavailable.append(watchers.wake_all_readers)
     node.on_leader.append(lambda: watchers.on_leader_changed(node.raft.leader))
     metrics.set_gauge_source(lambda: health.collect_node_gauges(node, watchers=watchers.open_count))
@@ -131,6 +138,8 @@ def build_public_app(
     for plugin in node.plugins:
         plugin.add_to_web_app(app)
     app[HAS_PLUGIN_MIDDLEWARE] = len(app.middlewares) > own_middlewares
+    for route in app.router.routes():
+        get_route_requirement(route)
     return app
 
 
@@ -141,20 +150,21 @@ def _clear_response_caches_after_erasure(app: web.Application, applied: Applied)
 
 
 @routes.get("/metrics")
+@requires(Permission.NONE, before_catch_up=True)
 async def get_metrics(request: web.Request) -> web.Response:
     """Respond with the node's metrics as Prometheus text.
 
-    The metrics of task boards reveal the names of projects. So if the node requires a token for reads, these metrics
-    are included only for a request with a valid token.
+    The metrics of task boards name their projects, so they are included only for those that the caller may read.
     """
-    may_see_projects = not request.app[NODE_APP_KEY].config.read_tokens or middleware.has_valid_token(request)
-    boards = await collect_board_gauges(request.app) if may_see_projects else {}
+    scope = get_request_context(request).scope
+    boards = await collect_board_gauges(request.app, scope) if scope else {}
     return web.Response(
         body=request.app[METRICS_APP_KEY].render_prometheus_text(boards), headers={"Content-Type": METRICS_CONTENT_TYPE}
     )
 
 
 @routes.get("/openapi.json")
+@requires(Permission.READ_STATUS)
 async def get_openapi(request: web.Request) -> web.Response:
     """Respond with the OpenAPI description of the routes."""
     return responses.build_encoded_json_response(parameters.OPENAPI_FILE.read_bytes())

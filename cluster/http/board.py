@@ -12,6 +12,7 @@ from aiohttp import web
 
 from cluster.agents.policy.views.slices import run_with_event_loop_pauses
 from cluster.http import responses
+from cluster.http.authorisation import requires
 from cluster.http.bodies.board import (
     encode_board_changes,
     encode_board_excerpt,
@@ -21,6 +22,7 @@ from cluster.http.request import NODE_APP_KEY, build_read_origin_fields, parse_i
 from cluster.http.state import build_whole_or_streamed_body
 from cluster.node.boards import BoardProjectTracker, BoardVersionCache, IndexedBoardCache
 from cluster.node.node import Node
+from cluster.security.permissions import Permission
 from swoosh import state
 from swoosh.board_council import BoardCouncil
 from swoosh.client.tasks import FullBoardSnapshot
@@ -64,6 +66,7 @@ def set_up_board_caches(app: web.Application, node: Node) -> None:
 
 
 @routes.get("/board")
+@requires(Permission.READ_PROJECT)
 async def get_board(request: web.Request) -> web.Response:
     """Respond with a board's changes since the version `since`, or with the whole board if this node does not know
     that version.
@@ -77,6 +80,7 @@ async def get_board(request: web.Request) -> web.Response:
 
 
 @routes.get("/board/excerpt")
+@requires(Permission.READ_PROJECT)
 async def get_board_excerpt(request: web.Request) -> web.Response:
     """Respond with an excerpt of a task board.
 

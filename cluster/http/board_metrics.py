@@ -13,6 +13,7 @@ from aiohttp import web
 from cluster.agents.policy.status.queue_status import get_running_check
 from cluster.http.board import load_board_snapshot, scan_projects_with_boards
 from cluster.http.request import NODE_APP_KEY, get_committed_project
+from cluster.security.permissions import ProjectScope
 from cluster.storage.project_summaries import TaskSummaries
 from cluster.telemetry.metrics import BoardGauges
 from swoosh import budgets
@@ -23,13 +24,14 @@ MEASURED_PROJECTS_MAX = 50
 STORED_TASK_COUNTS: web.AppKey[TaskSummaries[TaskCounts]] = web.AppKey("stored_task_counts")
 
 
-async def collect_board_gauges(app: web.Application) -> dict[str, BoardGauges]:
-    """Return the gauges of the most recently changed task boards, by project.
+async def collect_board_gauges(app: web.Application, scope: ProjectScope) -> dict[str, BoardGauges]:
+    """Return the gauges of the most recently changed task boards in ``scope``, by project.
 
     A node that has not caught up with the log does not search for boards.
     """
     node, found = app[NODE_APP_KEY], {}
-    for name in (await scan_projects_with_boards(app)).project_ids[:MEASURED_PROJECTS_MAX]:
+    visible = [name for name in (await scan_projects_with_boards(app)).project_ids if name in scope]
+    for name in visible[:MEASURED_PROJECTS_MAX]:
         if project := get_committed_project(node, name):
             if (whole := node.machine.cache.peek(name)) is None:
                 totals = await app[STORED_TASK_COUNTS].read(node.machine, node.clock, name)

@@ -23,6 +23,7 @@ from aiohttp import web
 from cluster.http import placement
 from cluster.http.rate import RATE_LIMITS
 from cluster.http.request import NODE_APP_KEY, RequestContext, get_request_context
+from cluster.security.permissions import compute_key_scope
 from cluster.shhh.report import select_quarantining_findings
 from swoosh import principal
 from swoosh.outcome import Code, Refused, Unavailable
@@ -95,6 +96,8 @@ async def check_document_for_admission(
         verdict = node.secret_check.redact_refusal(verdict)
     signer = _get_verified_signer(document, verdict)
     if signer:
+        if not context.scope.is_all and (identity := node.machine.registry.get_active_identity(signer)):
+            context.scope |= compute_key_scope(identity)
         signed = document.get("proposals", [document])
         proposals = () if isinstance(verdict, Refused) else [each for each in signed if "transition" in each]
         projects = [each.get("project", DEFAULT_PROJECT) for each in proposals]

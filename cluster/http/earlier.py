@@ -9,6 +9,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import responses
+from cluster.http.authorisation import requires
 from cluster.http.request import (
     NODE_APP_KEY,
     build_read_origin_fields,
@@ -20,6 +21,7 @@ from cluster.http.request import (
 from cluster.http.responses import EarlyResponse
 from cluster.integrity.earlier_state import StateNotKept
 from cluster.node.look_back import LATEST_LOG_POSITION, PastState
+from cluster.security.permissions import Permission
 from cluster.storage.history import LogMark
 from swoosh.errors import Malformed
 from swoosh.outcome import Code, Unavailable
@@ -33,6 +35,7 @@ _UNESCAPED_OFFSET_PATTERN = re.compile(r"([\d-]+[T ][\d:.,]+) ([\d:]+)")
 
 
 @routes.get("/changes")
+@requires(Permission.READ_PROJECT)
 async def get_changes(request: web.Request) -> web.Response:
     """Respond with a project's transitions after the log position `from`, up to the position `to`.
 

@@ -28,8 +28,9 @@ from aiohttp import web
 from aiohttp.http import StreamWriter
 from aiohttp.streams import EMPTY_PAYLOAD
 
-from cluster.http import hosts, middleware, responses, transition
+from cluster.http import middleware, responses, transition
 from cluster.http.access import REQUEST_ID_HEADER
+from cluster.http.authorisation import decide_access
 from cluster.http.connections import HttpConnectionHandler
 from cluster.http.fatal_errors import exit_if_error_is_fatal
 from cluster.http.rate import RATE_LIMITS, derive_rate_limit_key, get_client_address
@@ -44,6 +45,7 @@ from cluster.http.request import (
 )
 from cluster.http.request_heads import CACHED_HEADS_MAX, FAST_READ_PATHS, TASK_REQUEST_PREFIXES, ParsedRequestHead
 from cluster.http.short_waits import SHORT_WAIT_LIMITER, SHORT_WAIT_THRESHOLD_SECONDS
+from cluster.security.permissions import ProjectScope
 from swoosh.errors import Malformed
 from swoosh.outcome import Accepted, Answer
 
@@ -59,6 +61,7 @@ class _CheckedProposalHead:
 
     address: str
     rate_limit_key: str
+    scope: ProjectScope
     wait: float
     preferences: Mapping[str, str]
     dry_run: bool
@@ -113,7 +116,8 @@ class FastPath:
     ) -> _CheckedProposalHead | None:
         """Check a head as the middleware and the handler would. Return None if they would object to it."""
         request = self._create_request(connection, head, self._proposal_route)
-        if hosts.is_disallowed_host(request.headers.get("Host"), self._node.config.hosts):
+        decision = decide_access(request)
+        if decision.denial is not None:
             return None
         try:
             check_media_type(request, responses.JSON_MEDIA_TYPE)
@@ -123,6 +127,7 @@ class FastPath:
         return _CheckedProposalHead(
             address=address,
             rate_limit_key=derive_rate_limit_key(get_client_address(request)),
+            scope=decision.scope,
             wait=context.wait,
             preferences=context.preferences,
             dry_run=parse_bool_parameter(request, "dry_run"),
@@ -133,7 +138,7 @@ class FastPath:
         self, connection: HttpConnectionHandler, head: ParsedRequestHead, checked: _CheckedProposalHead, body: bytes
     ) -> bool:
         due = self._clock.monotonic() + checked.wait
-        context = RequestContext(due, checked.wait, checked.preferences, dry_run=checked.dry_run)
+        context = RequestContext(due, checked.wait, checked.preferences, dry_run=checked.dry_run, scope=checked.scope)
         result: Answer | Exception
         try:
             self._address_limit.take_tokens_or_raise(checked.rate_limit_key, 1)

@@ -7,17 +7,20 @@ with 200 or 503 and one line of text.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from importlib.metadata import PackageNotFoundError, version
 from typing import Any, Literal, NamedTuple
 
 from aiohttp import web
 
 from cluster.http import responses
+from cluster.http.authorisation import requires
 from cluster.http.project_status import STATUS_READER, build_project_status_fields
 from cluster.http.request import (
     NODE_APP_KEY,
     READ_THROTTLE,
     get_committed_project,
+    get_request_context,
     parse_int_parameter,
     parse_project_parameter,
 )
@@ -26,10 +29,12 @@ from cluster.node.node import Node
 from cluster.providers.outbox import Outbox
 from cluster.providers.provider import CountingProvider
 from cluster.raft.driver import Role
+from cluster.security.permissions import Permission, ProjectScope
 from cluster.telemetry import logs
 from cluster.telemetry.metrics import Gauges
 from swoosh import state
 from swoosh.project_status import get_project_condition
+from swoosh.proposal import DEFAULT_PROJECT
 from swoosh.state import ProjectOutline
 
 routes = web.RouteTableDef()
@@ -42,6 +47,8 @@ except PackageNotFoundError:  # run from a source tree that was never installed
 
 PROBE_PATHS = ("/health/live", "/health/ready", "/leader", "/follower")
 """Load balancers poll these paths."""
+HIDDEN_PROBLEM = "has a problem; a key for all projects shows it"
+"""The text of a problem may name any project, so a caller who may not read them all gets this instead."""
 
 
 class QuorumStatus(NamedTuple):
@@ -55,16 +62,19 @@ class QuorumStatus(NamedTuple):
 
 
 @routes.get("/health")
+@requires(Permission.NONE, before_catch_up=True)
 async def get_health(request: web.Request) -> web.Response:
     """Respond with the node's health, in the fields that the design brief and release v1.0.0 define.
 
-    A field is null until the node has verified its value.
+    A field is null until the node has verified its value. Monitors send no token, so anybody sees the condition of the
+    project `default`. Any other project that the caller may not read looks like one that does not exist.
     """
     await request.app[READ_THROTTLE].wait()
     node = request.app[NODE_APP_KEY]
-    project_id = parse_project_parameter(request)
-    project = get_committed_project(node, project_id)
-    if project is not None and not node.config.read_tokens:  # only then does it say what the project waits for
+    project_id, scope = parse_project_parameter(request), get_request_context(request).scope
+    may_read = project_id in scope
+    project = get_committed_project(node, project_id) if may_read or project_id == DEFAULT_PROJECT else None
+    if project is not None and may_read:  # only then does it say what the project waits for
         project = await request.app[STATUS_READER].read(project_id)
     raft = node.raft
     quorum, snapshot = compute_quorum_status(node), node.snapshots.newest_manifest
@@ -96,16 +106,16 @@ async def get_health(request: web.Request) -> web.Response:
             "installs": describe_snapshot_transfers(node),
             "lastSnapshotHLC": None if snapshot is None else snapshot.last_applied_hlc,
             "walLag": raft.commit_index - raft.applied_index,
-            **_build_project_health_fields(node, project),
+            **_build_project_health_fields(node, project, may_read=may_read),
             "cluster_hash": node.machine.cluster_hash if node.health.has_caught_up else None,
             **node.checkpoints.build_status(),
-            "scrub": node.scrubber.build_status(),
+            "scrub": node.scrubber.build_status() | ({} if scope.is_all else {"reading": ""}),
             "suspended": raft.suspended,
             "policy": node.secret_check.build_status(),
             "settings_differ": node.peer_checks.differing_settings(),
             "outbound": node.outbound_rules.closed(None) or "open",
-            "breakers": node.outbound_rules.list_open_breakers(),
-            "providers": get_provider_problems(node) if is_leader(node) else None,
+            "breakers": _hide_details(node.outbound_rules.list_open_breakers(), scope),
+            "providers": _hide_details(get_provider_problems(node), scope) if is_leader(node) else None,
             "outboxes": collect_outbox_gauges(node),
             "archive": bool(node.config.file.archive.path),
             "time_gaps": node.time_observer.build_status(),
@@ -119,6 +129,10 @@ async def get_health(request: web.Request) -> web.Response:
             "caller_certificate_until": get_caller_certificate_expiry(node),
         }
     )
+
+
+def _hide_details(problems: Mapping[str, str | None], scope: ProjectScope) -> Mapping[str, str | None]:
+    return problems if scope.is_all else {name: problem and HIDDEN_PROBLEM for name, problem in problems.items()}
 
 
 def get_caller_certificate_expiry(node: Node) -> int | None:
@@ -280,10 +294,10 @@ def compute_health_status(node: Node, quorum: QuorumStatus) -> str:
     )
 
 
-def _build_project_health_fields(node: Node, project: ProjectOutline | None) -> dict[str, Any]:
+def _build_project_health_fields(node: Node, project: ProjectOutline | None, *, may_read: bool) -> dict[str, Any]:
     """Build the fields of `GET /health` that describe one project.
 
-    Anybody may read these fields, so `waiting_for` is null on a node whose other routes need a read token.
+    `waiting_for` quotes the project's texts, so it is null unless the caller ``may_read`` the project.
     """
     if project is None or not isinstance(project.regions, state.ProjectRegions):
         names = (
@@ -300,7 +314,7 @@ def _build_project_health_fields(node: Node, project: ProjectOutline | None) -> 
     control = state.derive_control_flags(project.regions)
     status = (
         {"condition": get_project_condition(project.regions), "waiting_for": None}
-        if node.config.read_tokens
+        if not may_read
         else build_project_status_fields(node, project.id, project.regions)
     )
     return {
@@ -318,12 +332,14 @@ def _build_project_health_fields(node: Node, project: ProjectOutline | None) -> 
 
 
 @routes.get("/health/live")
+@requires(Permission.NONE, before_catch_up=True)
 async def get_liveness_probe(request: web.Request) -> web.Response:
     """Respond with 200 as long as the process is running."""
     return responses.build_health_probe_response(True, "live")
 
 
 @routes.get("/health/ready")
+@requires(Permission.NONE)
 async def get_readiness_probe(request: web.Request) -> web.Response:
     """Respond with 200 if a request would succeed now, and the node is at most `max_lag` entries behind the leader."""
     lag = request.app[NODE_APP_KEY].raft.entries_behind_leader
@@ -334,12 +350,14 @@ async def get_readiness_probe(request: web.Request) -> web.Response:
 
 
 @routes.get("/leader")
+@requires(Permission.NONE)
 async def get_leader_probe(request: web.Request) -> web.Response:
     """Respond with 200 if this node is the leader and is ready."""
     return _build_role_probe_response(request, Role.LEADER)
 
 
 @routes.get("/follower")
+@requires(Permission.NONE)
 async def get_follower_probe(request: web.Request) -> web.Response:
     """Respond with 200 if this node follows a leader and is ready."""
     return _build_role_probe_response(request, Role.FOLLOWER)
@@ -362,6 +380,7 @@ def _find_probe_problem(request: web.Request) -> str | None:
     return node.health.unready_reason
 
 
+@requires(Permission.NONE)
 async def respond_with_allowed_probe_methods(request: web.Request) -> web.Response:
     """Respond with the HTTP methods that a probe allows."""
     return responses.build_options_response("GET", "HEAD", "OPTIONS")

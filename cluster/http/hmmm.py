@@ -11,6 +11,7 @@ from __future__ import annotations
 from aiohttp import web
 
 from cluster.http import responses, transition
+from cluster.http.authorisation import requires
 from cluster.http.request import (
     NODE_APP_KEY,
     get_request_context,
@@ -21,6 +22,7 @@ from cluster.http.request import (
 from cluster.http.responses import EarlyResponse
 from cluster.providers import hmmm_votes
 from cluster.providers.hmmm_votes import Tally
+from cluster.security.permissions import Permission
 from swoosh import canonical, limits
 from swoosh.proposal import DEFAULT_PROJECT
 from swoosh.quorum import SubmittedVote
@@ -29,6 +31,7 @@ routes = web.RouteTableDef()
 
 
 @routes.post("/hmmm/messages")
+@requires(Permission.SIGNED_BODY)
 async def post_hmmm_message(request: web.Request) -> web.Response:
     """Handle one HMMM message: pass a vote to the leader, submit a proposal, and ignore any other type of message."""
     document = canonical.parse(await read_body(request, limits.BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE))
@@ -63,6 +66,7 @@ async def _handle_vote(request: web.Request, vote: SubmittedVote) -> web.Respons
 
 
 @routes.get("/council/votes")
+@requires(Permission.READ_PROJECT)
 async def get_council_votes(request: web.Request) -> web.Response:
     """Respond with the votes that the leader has collected for a project's council, each as it was received.
 

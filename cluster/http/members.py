@@ -18,7 +18,8 @@ from aiohttp import web
 from msgspec.msgpack import Decoder
 
 from cluster.http import health, responses
-from cluster.http.request import METRICS_APP_KEY, NODE_APP_KEY, READ_THROTTLE
+from cluster.http.authorisation import requires
+from cluster.http.request import METRICS_APP_KEY, NODE_APP_KEY, READ_THROTTLE, get_request_context
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConnections
 from cluster.node import election_log
@@ -28,6 +29,7 @@ from cluster.node.fault_tolerance import describe_broken_link
 from cluster.node.node import Node
 from cluster.runtime.clock import run_with_timeout
 from cluster.security.certificates import TrustedAuthorities
+from cluster.security.permissions import Permission
 
 routes = web.RouteTableDef()
 
@@ -241,25 +243,33 @@ async def serve_own_report(request: web.Request, peer: str, question: str) -> Me
 
 
 @routes.get("/members")
+@requires(Permission.READ_STATUS, before_catch_up=True)
 async def get_members(request: web.Request) -> web.Response:
     """Respond with the cluster's status as this node sees it, and with its members."""
     await request.app[READ_THROTTLE].wait()
-    return responses.build_ok_response(await build_members_body(request.app))
+    scope = get_request_context(request).scope
+    return responses.build_ok_response(await build_members_body(request.app, sees_all_projects=scope.is_all))
 
 
-MEMBERS_EVENT: web.AppKey[CachedValue[bytes]] = web.AppKey("members_event")
-"""Caches the body of `GET /members` as one event for all open pages."""
+MEMBERS_EVENTS: web.AppKey[dict[bool, CachedValue[bytes]]] = web.AppKey("members_events")
+"""Caches the body of `GET /members` as one event for all open pages, by whether they see all projects."""
 
 
-async def encode_members_event(app: web.Application) -> bytes:
+async def encode_members_event(app: web.Application, *, sees_all_projects: bool) -> bytes:
     """Encode the body of `GET /members` as a server-sent event."""
-    return b"event: members\ndata: %b\n\n" % msgspec.json.encode(await build_members_body(app))
+    body = await build_members_body(app, sees_all_projects=sees_all_projects)
+    return b"event: members\ndata: %b\n\n" % msgspec.json.encode(body)
 
 
-async def build_members_body(app: web.Application) -> dict[str, Any]:
+async def build_members_body(app: web.Application, *, sees_all_projects: bool) -> dict[str, Any]:
     """Build the body of `GET /members`."""
     node, member_reports = app[NODE_APP_KEY], app[MEMBER_REPORTS]
     reports, joining = await member_reports.fetch_reports(), list_joining_nodes(node)
+    if not sees_all_projects:
+        reports = {
+            member: msgspec.structs.replace(report, trouble=report.trouble and health.HIDDEN_PROBLEM)
+            for member, report in reports.items()
+        }
     quorum = health.compute_quorum_status(node)
     status, found = health.compute_health_status(node, quorum), build_member_rows(node, reports, member_reports.faults)
     return {

@@ -9,15 +9,20 @@ belongs in fast_path.py too.
 
 from __future__ import annotations
 
-import hmac
 from collections.abc import Mapping
 from functools import lru_cache
 
 import structlog
 from aiohttp import web
 
-from cluster.agents.forges.webhooks import WEBHOOK_READERS
-from cluster.http import access, health, hosts, key_readers, page, parameters, responses, transition, views
+from cluster.http import (
+    access,
+    authorisation,
+    health,
+    parameters,
+    responses,
+    transition,
+)
 from cluster.http.fatal_errors import exit_if_error_is_fatal
 from cluster.http.rate import charge_address_rate_limit, delay_overload_refusals, get_client_address
 from cluster.http.request import (
@@ -31,31 +36,12 @@ from cluster.http.request import (
 from cluster.http.short_waits import SHORT_WAIT_LIMITER, SHORT_WAIT_THRESHOLD_SECONDS
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
-from cluster.security.bearer_tokens import extract_bearer_token
+from cluster.security.permissions import Permission, RouteRequirement
 from swoosh import retry_hints
 from swoosh.errors import CorruptDataError, Malformed
-from swoosh.outcome import Code, Refused
+from swoosh.outcome import Refused
 from swoosh.proposal import DEFAULT_PROJECT
-
-_WEBHOOK_PATHS = {f"/webhooks/{forge}" for forge in WEBHOOK_READERS}
-PATHS_SERVED_BEFORE_CATCH_UP = frozenset(
-    {"/health", "/members", "/health/live", "/metrics", views.SESSION_PATH, *_WEBHOOK_PATHS, *page.PAGE_PATHS}
-)
-"""These routes are served before the node has caught up with the log, and all other routes are refused until it has.
-
-A forge sends each event only once, so a webhook request is accepted and then waits for the node.
-"""
-PUBLIC_PATHS = frozenset({"/health", "/metrics", *health.PROBE_PATHS, *page.PAGE_PATHS})
-"""These routes need no token, so that monitors and load balancers can read them, and so that the web page can load
-and ask its user for a token. WHOOSH's routes check tokens themselves.
-"""
-SIGNED_BODY_PATHS = frozenset({"/transition", "/transitions", *_WEBHOOK_PATHS})
-"""A body posted to these routes carries a signature, so it is accepted for any host name, such as that of a tunnel."""
-UNCHECKED_PATH_PREFIXES: web.AppKey[tuple[str, ...]] = web.AppKey("unchecked")
-"""Holds the path prefixes of plugins that check access themselves."""
-READ_TOKEN_ADVICE = (
-    "Send Authorization: Bearer and a read token of this node, or a valid service token or JWT with a role."
-)
+from swoosh.read_tokens import TOKEN_SECONDS, TOKEN_SECONDS_HEADER
 
 _log = structlog.get_logger(__name__)
 
@@ -64,12 +50,16 @@ _log = structlog.get_logger(__name__)
 async def check_and_handle_request(request: web.Request, handler: Handler) -> web.StreamResponse:
     """Check a request, call its handler if it passes, and turn every error into a response in SWOOSH's format."""
     try:
-        _require_allowed_host(request)
-        if request.method == "OPTIONS":
-            access.answer_cors_preflight(request)
-        _enforce_access_rules(request)
-        if request.method == "POST" and get_request_context(request).wait < SHORT_WAIT_THRESHOLD_SECONDS:
-            with request.app[SHORT_WAIT_LIMITER].count_or_extend_short_wait(get_request_context(request)):
+        decision = authorisation.decide_access(request)
+        if decision.denial is not None and request.app[NODE_APP_KEY].health.has_caught_up:
+            decision = await authorisation.confirm_denial(request, decision)
+        context = get_request_context(request)
+        context.caller, context.scope, context.wants_token = decision.caller, decision.scope, decision.wants_token
+        if not decision.is_host_refused:
+            _check_readiness_and_form(request, decision.requirement)
+        authorisation.enforce_decision(request, decision)
+        if request.method == "POST" and context.wait < SHORT_WAIT_THRESHOLD_SECONDS:
+            with request.app[SHORT_WAIT_LIMITER].count_or_extend_short_wait(context):
                 response = await handler(request)
         else:
             response = await handler(request)
@@ -116,67 +106,26 @@ def _redact_request_path(request: web.Request) -> str:
     return request.app[NODE_APP_KEY].secret_check.scanner.redact_text(request.path)
 
 
-def _require_allowed_host(request: web.Request) -> None:
-    """Refuse a request for a host name that is not in `http.hosts`, unless it has a token or is signed."""
-    host = request.headers.get("Host")
-    if hosts.is_disallowed_host(host, request.app[NODE_APP_KEY].config.hosts) and not has_valid_token(request):
-        get_request_context(request).is_foreign = True
-        if request.method != "POST" or request.path not in SIGNED_BODY_PATHS:
-            key_readers.raise_if_signing_key_denied(request)
-            raise access.HttpAccessDenied(
-                Code.NOT_AUTHORISED, hosts.format_host_refusal(host or ""), do=hosts.HOST_REFUSAL_ADVICE
-            )
+def _check_readiness_and_form(request: web.Request, route: RouteRequirement) -> None:
+    """Answer a CORS preflight, and refuse a request that comes too early, has unknown parameters, or exceeds its rate.
 
-
-def _enforce_access_rules(request: web.Request) -> None:
-    """Refuse a request that may not reach its handler.
-
-    Most requests are refused until the node has caught up with the log. A read without a token is refused if the node
-    requires tokens. Proposals are rate-limited before their body is read.
+    Proposals are rate-limited before their body is read. What a trusted proxy sends are copies of others' requests,
+    which are taken as they are.
     """
-    app, path = request.app, request.path
-    node = app[NODE_APP_KEY]
-    if path.startswith(app[UNCHECKED_PATH_PREFIXES]):
-        return
-    if not node.health.has_caught_up and path not in PATHS_SERVED_BEFORE_CATCH_UP:
-        if path in health.PROBE_PATHS:
+    node = request.app[NODE_APP_KEY]
+    if request.method == "OPTIONS":
+        access.answer_cors_preflight(request)
+    if not node.health.has_caught_up and not route.before_catch_up:
+        if request.path in health.PROBE_PATHS:
             raise responses.EarlyResponse(
                 responses.build_health_probe_response(False, node.health.unready_reason or "cold")
             )
         raise responses.EarlyResponse(responses.build_catching_up_response(node.health.unready_reasons))
-    parameters.refuse_or_warn_of_unknown_parameter(request, lenient=path in PUBLIC_PATHS)
+    if route.permission is Permission.TRUSTED_PROXY:
+        return
+    parameters.refuse_or_warn_of_unknown_parameter(request, lenient=route.permission is Permission.NONE)
     if request.method == "POST":
         charge_address_rate_limit(request, 1)
-    elif node.config.read_tokens and request.method in ("GET", "HEAD") and not _is_read_authorised(request):
-        key_readers.raise_if_signing_key_denied(request)
-        raise access.HttpAccessDenied(Code.UNSIGNED, _explain_read_denial(request), do=READ_TOKEN_ADVICE)
-
-
-def _is_read_authorised(request: web.Request) -> bool:
-    """Return whether a node that requires read tokens allows the read ``request``.
-
-    The read is allowed if the route needs no token or checks tokens itself, or if the request has a valid token.
-    """
-    return request.path in PUBLIC_PATHS or access.is_whoosh_path(request.path) or has_valid_token(request)
-
-
-def has_valid_token(request: web.Request) -> bool:
-    """Return whether a request carries an accepted token.
-
-    Three kinds are accepted: a read token, the token of a key that may make the request, and the token of a caller with
-    a role.
-    """
-    offered = extract_bearer_token(request.headers.get("Authorization", "")).encode(errors="replace")
-    for known in request.app[NODE_APP_KEY].config.read_tokens:
-        if hmac.compare_digest(offered, known.encode()):
-            return True
-    return key_readers.authorise_by_key_token(request) or access.has_valid_caller_token(request)
-
-
-def _explain_read_denial(request: web.Request) -> str:
-    if extract_bearer_token(request.headers.get("Authorization", "")):
-        return "this node does not know the token that was sent"
-    return "reads on this address need Authorization: Bearer and a read token"
 
 
 async def on_response_prepare(request: web.Request, response: web.StreamResponse) -> None:
@@ -208,6 +157,8 @@ def add_swoosh_headers(request: web.Request, response: web.StreamResponse) -> No
     if node.health.stopping:
         response.force_close()  # so that the next request goes to another node
         headers["Connection"] = "close"
+    if get_request_context(request).wants_token:
+        headers[TOKEN_SECONDS_HEADER] = str(TOKEN_SECONDS)
     parameters.add_warning_header(request, response)
     access.add_request_id_and_cors_headers(request, response)
 
@@ -224,10 +175,12 @@ def _get_visible_state_hash(request: web.Request) -> str:
 
     Return an empty string if there is no project, or the caller may not know the hash.
     """
+    context = get_request_context(request)
+    project_id = context.project or DEFAULT_PROJECT
+    if project_id not in context.scope:
+        return ""
     try:
-        project = get_committed_project(
-            request.app[NODE_APP_KEY], get_request_context(request).project or DEFAULT_PROJECT
-        )
+        project = get_committed_project(request.app[NODE_APP_KEY], project_id)
     except CorruptDataError as error:
         exits.exit_fatally(ExitCode.DAMAGED, str(error), path=_redact_request_path(request))
-    return "" if project is None or get_request_context(request).is_foreign else project.state_hash
+    return "" if project is None else project.state_hash

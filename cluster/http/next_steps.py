@@ -9,13 +9,16 @@ from __future__ import annotations
 from aiohttp import web
 
 from cluster.http import responses
+from cluster.http.authorisation import requires
 from cluster.http.bodies.next_steps import describe_next_steps
 from cluster.http.request import NODE_APP_KEY, build_read_origin_fields, read_requested_project
+from cluster.security.permissions import Permission
 
 routes = web.RouteTableDef()
 
 
 @routes.get("/next-steps")
+@requires(Permission.READ_PROJECT)
 async def get_next_steps(request: web.Request) -> web.Response:
     """Respond with a project's phases, status and last step.
 

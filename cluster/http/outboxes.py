@@ -11,10 +11,12 @@ from aiohttp import web
 
 from cluster.http import responses
 from cluster.http.admin import build_order_success_response, read_and_verify_admin_order
+from cluster.http.authorisation import requires
 from cluster.http.health import is_leader
 from cluster.http.request import NODE_APP_KEY, is_sequence_number
 from cluster.node.node import Node
 from cluster.providers.outbox import Outbox
+from cluster.security.permissions import Permission
 from swoosh import principal
 from swoosh.errors import Malformed
 from swoosh.outcome import Code, Unavailable
@@ -28,6 +30,7 @@ def get_outboxes_by_name(node: Node) -> dict[str, Outbox]:
 
 
 @routes.get("/outboxes")
+@requires(Permission.READ_ALL)
 async def get_outboxes(request: web.Request) -> web.Response:
     """Respond with the status of every outbox. On a follower the value is null, since only the leader delivers
     records.
@@ -43,6 +46,7 @@ async def get_outboxes(request: web.Request) -> web.Response:
 
 
 @routes.post("/admin/outbox-retry")
+@requires(Permission.SIGNED_BODY)
 async def post_outbox_retry(request: web.Request) -> web.Response:
     """Retry at once the delivery of all records in the outbox that the admin's order names."""
     order = await read_and_verify_admin_order(request, "outbox-retry")
@@ -53,6 +57,7 @@ async def post_outbox_retry(request: web.Request) -> web.Response:
 
 
 @routes.post("/admin/outbox-pass-over")
+@requires(Permission.SIGNED_BODY)
 async def post_outbox_skip_record(request: web.Request) -> web.Response:
     """Skip a record that the outbox's sink refuses, so that delivery continues with the next record.
 

@@ -15,8 +15,10 @@ from aiohttp import web
 from cluster.agents.policy.views import page_files
 from cluster.agents.policy.views.page_files import PAGE_FILE_HEADERS
 from cluster.http import responses
+from cluster.http.authorisation import requires
 from cluster.http.moved_pages import MOVED_PAGES
 from cluster.runtime.paths import exists
+from cluster.security.permissions import Permission
 from swoosh.outcome import Code
 
 routes = web.RouteTableDef()
@@ -47,6 +49,7 @@ PAGE_PATHS = frozenset({"/", *STATIC_FILES, *MANUAL_FILES, *REDIRECTS})
 
 
 @routes.get("/")
+@requires(Permission.NONE, before_catch_up=True)
 async def get_index_page(request: web.Request) -> web.Response:
     """Respond with the web page. A client that does not accept HTML gets a 404."""
     if MEDIA_TYPES["html"] not in request.headers.get("Accept", ""):
@@ -58,6 +61,7 @@ async def get_index_page(request: web.Request) -> web.Response:
 @routes.get("/llms.txt")
 @routes.get("/docs/{page}")
 @routes.get("/docs/{folder}/{page}")
+@requires(Permission.NONE, before_catch_up=True)
 async def get_static_file(request: web.Request) -> web.Response:
     """Respond with a script, style sheet or image of the web page, or with a page of the manual."""
     if location := REDIRECTS.get(request.path):

@@ -18,17 +18,21 @@ from aiohttp import web
 from msgspec.msgpack import Decoder
 
 from cluster.http import responses
+from cluster.http.authorisation import requires
 from cluster.http.bodies.records import build_record_page, take_page_of_records
 from cluster.http.members import MEMBER_REPORTS
 from cluster.http.request import (
     NODE_APP_KEY,
     build_read_origin_fields,
+    get_request_context,
     parse_bool_parameter,
     parse_int_parameter,
     parse_project_parameter,
     wait_for_requested_consistency,
 )
+from cluster.http.shared_state import is_cluster_record_visible
 from cluster.network.peer_calls import PeerCall
+from cluster.security.permissions import ALL_PROJECTS, Permission, ProjectScope
 from swoosh import hashing, limits, principal
 from swoosh.errors import Malformed
 from swoosh.outcome import Code
@@ -47,16 +51,23 @@ class _StoredRefusalFields(msgspec.Struct):
     idem_key: str | None = None
 
 
+class _ProjectField(msgspec.Struct):
+    project: str = ""
+
+
 _refusal_decoder = msgspec.json.Decoder(_StoredRefusalFields)
+_project_decoder = msgspec.json.Decoder(_ProjectField)
 
 
 @routes.get("/wal")
+@requires(Permission.READ_PROJECT_OR_SHARED)
 async def get_wal_records(request: web.Request) -> web.Response:
     """Respond with the WAL records of one project, starting at sequence number `from` (Brief §7)."""
     return await _serve_record_page(request, request.app[NODE_APP_KEY].store.wal)
 
 
 @routes.get("/decisions")
+@requires(Permission.READ_PROJECT)
 async def get_decision_records(request: web.Request) -> web.Response:
     """Respond with the Decision Records of one project, starting at sequence number `from` (Brief §9)."""
     return await _serve_record_page(request, request.app[NODE_APP_KEY].store.iterate_decision_records)
@@ -75,16 +86,21 @@ async def _serve_record_page(request: web.Request, read: Callable[[str, int, int
         return responses.build_refusal_response(Code.NOT_KEPT, reason, first_seq=first, help=to_do)
     start = max(start, first)
     found, is_whole = take_page_of_records(read(project, start, limit + 1), limit)
+    page, scope = build_record_page(project, found, start, first, is_whole=is_whole), get_request_context(request).scope
+    if project not in scope:
+        identities = request.app[NODE_APP_KEY].machine.registry.cluster.identities.entries
+        found = [data for data in found if is_cluster_record_visible(data, scope, identities)]
+        page["records"] = list(map(msgspec.Raw, found))
     if _accepts_ndjson(request):
         response = responses.build_ndjson_response(found)
     else:
-        page = build_record_page(project, found, start, first, is_whole=is_whole)
         response = responses.build_ok_response(page | build_read_origin_fields(request))
     response.headers[responses.FIRST_SEQ_HEADER] = str(first)
     return response
 
 
 @routes.get("/decisions/{id}")
+@requires(Permission.READ_LIST)
 async def get_decision_record(request: web.Request) -> web.Response:
     """Respond with one Decision Record.
 
@@ -94,7 +110,7 @@ async def get_decision_record(request: web.Request) -> web.Response:
     dr_id = hashing.normalise(request.match_info["id"], "decision id")
     await wait_for_requested_consistency(request)
     data = node.store.read_decision_by_id(dr_id)
-    if data is None:
+    if data is None or not _is_in_scope(data, get_request_context(request).scope):
         index = node.machine.position.index
         to_do = (
             "Check the id. The record may also have been removed: GET /decisions of its project says whether any were, "
@@ -106,6 +122,7 @@ async def get_decision_record(request: web.Request) -> web.Response:
 
 
 @routes.get("/rejections")
+@requires(Permission.READ_LIST)
 async def get_rejections(request: web.Request) -> web.Response:
     """Respond with this node's recent refusals, newest first, optionally filtered by the query parameters `project`,
     `signer` or `idem_key`.
@@ -113,12 +130,13 @@ async def get_rejections(request: web.Request) -> web.Response:
     With the parameter `everywhere`, include the refusals of the other members that respond.
     """
     limit = max(1, parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX))
-    found = await _find_local_rejections(request, limit)
+    scope = get_request_context(request).scope
+    found = await _find_local_rejections(request, limit, scope)
     if parse_bool_parameter(request, "everywhere"):
         others = await request.app[MEMBER_REPORTS].broadcast_peer_call(
             REJECTIONS_CALL, request.rel_url.raw_query_string
         )
-        every = [*found, *chain.from_iterable(others)]
+        every = [*found, *(each for each in chain.from_iterable(others) if _is_in_scope(each, scope))]
         found = sorted(every, key=lambda each: _refusal_decoder.decode(each).at, reverse=True)[:limit]
     if _accepts_ndjson(request):
         return responses.build_ndjson_response(found)
@@ -129,11 +147,11 @@ async def get_rejections(request: web.Request) -> web.Response:
 async def serve_local_rejections(request: web.Request, peer: str, question: str) -> list[bytes]:
     """Return this node's refusals to another member."""
     return await _find_local_rejections(
-        request, max(1, parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX))
+        request, max(1, parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX)), ALL_PROJECTS
     )
 
 
-async def _find_local_rejections(request: web.Request, limit: int) -> list[bytes]:
+async def _find_local_rejections(request: web.Request, limit: int, scope: ProjectScope) -> list[bytes]:
     node = request.app[NODE_APP_KEY]
     project = parse_project_parameter(request) if "project" in request.query else None
     signer = request.query.get("signer")
@@ -145,11 +163,16 @@ async def _find_local_rejections(request: web.Request, limit: int) -> list[bytes
         wanted = (
             matching if key is None else [each for each in matching if _refusal_decoder.decode(each).idem_key == key]
         )
-        found += wanted[: limit - len(found)]
+        found += [each for each in wanted if _is_in_scope(each, scope)][: limit - len(found)]
         if len(found) == limit:
             break
         await node.clock.sleep(0)
     return found
+
+
+def _is_in_scope(data: bytes, scope: ProjectScope) -> bool:
+    """Return whether a stored refusal or Decision Record belongs to a project in ``scope``."""
+    return scope.is_all or _project_decoder.decode(data).project in scope
 
 
 def _accepts_ndjson(request: web.Request) -> bool:

@@ -20,6 +20,8 @@ from cluster.http.read_throttle import ReadThrottle
 from cluster.http.responses import EarlyResponse
 from cluster.node.node import Node
 from cluster.runtime.clock import Clock, run_with_timeout
+from cluster.security.callers import Caller
+from cluster.security.permissions import NO_PROJECTS, ProjectScope
 from cluster.telemetry.metrics import Metrics
 from swoosh import limits, proposal, state
 from swoosh.errors import Malformed
@@ -90,7 +92,9 @@ class RequestContext:
         consistency: Says how recent the state must be that a read shows.
         dry_run: If it is true, nothing may change and nothing is recorded.
         is_current: This node has applied everything that was committed when the request arrived.
-        is_foreign: The request names a foreign host and has no token, so a refusal reveals nothing about a project.
+        caller: Says who has sent the request, once that is known.
+        scope: Holds the projects about which the response may say anything, also in a refusal or a header.
+        wants_token: The response asks the caller for a key's token.
         warning: Holds the text for the response's `Warning` header, if any.
     """
 
@@ -101,7 +105,9 @@ class RequestContext:
     consistency: str = LINEARIZABLE
     dry_run: bool = False
     is_current: bool = False
-    is_foreign: bool = False
+    caller: Caller | None = None
+    scope: ProjectScope = NO_PROJECTS
+    wants_token: bool = False
     warning: str = ""
 
     def record_project_id(self, project_id: object) -> None:

@@ -52,7 +52,7 @@ async def serve_from_cache(request: web.Request, handler: Handler) -> web.Stream
     node, answers = request.app[NODE_APP_KEY], request.app[RESPONSE_CACHE]
     now, index = node.clock.monotonic(), node.machine.position.index
     question = request.rel_url.without_query_params("min_index")
-    key = (question, request.headers.get("Accept"), request.headers.get("Authorization"), node.raft.leader)
+    key = (question, request.headers.get("Accept"), get_request_context(request).scope, node.raft.leader)
     cached = answers.get(key)
     oldest = now - min(int(permitted[1]), CACHE_AGE_SECONDS_MAX)
     if cached is not None and cached.at > oldest and cached.applied >= parse_int_parameter(request, "min_index", 0):

@@ -15,6 +15,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import earlier, responses
+from cluster.http.authorisation import requires
 from cluster.http.bodies.projects import build_project_row, select_page
 from cluster.http.bodies.state import build_state_fields, encode_state_chunks, parse_projection
 from cluster.http.project_status import STATUS_READER
@@ -29,8 +30,10 @@ from cluster.http.request import (
     require_existing_project,
     wait_for_requested_consistency,
 )
+from cluster.http.shared_state import select_visible_cluster_state
 from cluster.node.node import Node
 from cluster.runtime.clock import Clock
+from cluster.security.permissions import Permission
 from swoosh import state
 from swoosh.proposal import project_id
 
@@ -62,6 +65,7 @@ ENCODED_STATE_CACHE: web.AppKey[dict[tuple[str, str], EncodedState]] = web.AppKe
 
 
 @routes.get("/state")
+@requires(Permission.READ_PROJECT_OR_SHARED)
 async def get_state(request: web.Request) -> web.Response:
     """Respond with the regions of one project (Brief §5), either all or those listed in `projection`."""
     node = request.app[NODE_APP_KEY]
@@ -80,10 +84,14 @@ async def get_state(request: web.Request) -> web.Response:
     response_headers = build_state_headers(project)
     if (tags := request.headers.get("If-None-Match")) and _matches_etag(tags, project.state_hash):
         return responses.build_not_modified_response(response_headers["ETag"])
-    head = _encode_state_prefix(node, project, index, get_request_context(request).consistency)
-    return responses.build_encoded_json_response(
-        _encode_state_body(request.app, head, project, names), response_headers
-    )
+    context = get_request_context(request)
+    head = _encode_state_prefix(node, project, index, context.consistency)
+    if wanted_id in context.scope:
+        body = _encode_state_body(request.app, head, project, names)
+    else:
+        visible = select_visible_cluster_state(project, context.scope, names)
+        body = build_whole_or_streamed_body(node.clock, chain((head,), encode_state_chunks(visible, names)))
+    return responses.build_encoded_json_response(body, response_headers)
 
 
 def build_state_headers(project: state.Project) -> dict[str, str]:
@@ -159,8 +167,9 @@ def _matches_etag(if_none_match: str, state_hash: str) -> bool:
 
 
 @routes.get("/projects")
+@requires(Permission.READ_LIST)
 async def get_projects(request: web.Request) -> web.Response:
-    """Respond with one page of projects, each with its current hash, phases and status.
+    """Respond with one page of the caller's projects, each with its current hash, phases and status.
 
     The page begins after the project id in the query parameter `after`. With the parameter `search`, list only the
     projects whose id contains its value.
@@ -171,7 +180,9 @@ async def get_projects(request: web.Request) -> web.Response:
     if after:
         project_id(after)
     await wait_for_requested_consistency(request)
-    names, paging = select_page(node.machine.project_ids(), request.query.get("search", ""), after, limit)
+    scope = get_request_context(request).scope
+    visible = node.machine.project_ids() if scope.is_all else sorted(filter(node.machine.has_project, scope.names))
+    names, paging = select_page(visible, request.query.get("search", ""), after, limit)
     rows, seen = [], build_read_origin_fields(request)  # read first, so that a reader misses nothing after this index
     for name in names:
         await node.clock.sleep(0)

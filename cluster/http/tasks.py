@@ -15,6 +15,7 @@ from aiohttp import web
 
 from cluster.agents.policy.views.slices import run_with_event_loop_pauses
 from cluster.http import responses
+from cluster.http.authorisation import requires
 from cluster.http.board import (
     load_board_snapshot,
     read_requested_project_with_board,
@@ -26,6 +27,7 @@ from cluster.http.bodies.board import (
 )
 from cluster.http.request import NODE_APP_KEY, build_read_origin_fields, parse_int_parameter
 from cluster.runtime.clock import Clock
+from cluster.security.permissions import Permission
 from swoosh import state
 from swoosh.client.check_status import get_merged_check_status
 from swoosh.merkle import MerkleMap
@@ -39,6 +41,7 @@ PLAN_TASK_STATE_ORDER = ("CLAIMED", "OPEN", "DONE")
 
 
 @routes.get("/tasks")
+@requires(Permission.READ_PROJECT)
 async def get_tasks(request: web.Request) -> web.Response:
     """Respond with the number of a project's tasks in each state, and with its first tasks.
 
@@ -68,6 +71,7 @@ async def get_tasks(request: web.Request) -> web.Response:
 
 
 @routes.get("/council/tasks")
+@requires(Permission.READ_PROJECT)
 async def get_council_tasks(request: web.Request) -> web.Response:
     """Respond with one page of a council's tasks, with their results and verdicts, or with only the task named by
     `task`.

@@ -15,6 +15,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import checks, responses
+from cluster.http.authorisation import requires
 from cluster.http.rate import charge_address_rate_limit, delay_overload_refusals, get_client_address
 from cluster.http.request import (
     METRICS_APP_KEY,
@@ -33,6 +34,7 @@ from cluster.http.request_admission import extract_claimed_caller
 from cluster.http.responses import EarlyResponse
 from cluster.http.windows import add_window_wait_to_refusal
 from cluster.node.node import Node
+from cluster.security.permissions import Permission
 from swoosh import canonical, idempotency, limits, wal
 from swoosh import proposal as proposals
 from swoosh.entry import Item, ProposalItem, SignedBatchItem, count_proposals_and_facts
@@ -47,6 +49,7 @@ PARSED_BYTES_PER_SLICE = 16 * 1024
 
 
 @routes.post("/transition")
+@requires(Permission.SIGNED_BODY, any_host=True)
 async def post_transition(request: web.Request) -> web.Response:
     """Submit one proposal (Brief §5). With `?dry_run=true`, evaluate it without committing it."""
     context, body = get_request_context(request), await read_proposal_body(request)
@@ -182,9 +185,9 @@ def _redact_and_complete_refusal(node: Node, context: RequestContext, answer: An
 
     Return any other outcome unchanged.
 
-    A request for a host name that is not allowed may come from anybody, so its refusal is only redacted.
+    The state is left out unless the caller may read the project.
     """
-    if context.is_foreign and isinstance(answer, Refused):
+    if isinstance(answer, Refused) and answer.project not in context.scope:
         return node.secret_check.redact_refusal(answer)
     return add_project_state_to_refusal(node, answer)
 
@@ -239,6 +242,7 @@ _signed_batch_decoder = msgspec.json.Decoder(_SignedBatch)
 
 
 @routes.post("/transitions")
+@requires(Permission.SIGNED_BODY, any_host=True)
 async def post_transitions(request: web.Request) -> web.Response:
     """Submit up to 512 proposals for any projects.
 
@@ -345,6 +349,7 @@ def _split_json_array(body: bytes) -> list[bytes]:
 
 @routes.get("/transitions")
 @routes.get(r"/transitions/{key:[\s\S]+}")
+@requires(Permission.READ_PROJECT)
 async def get_recorded_outcome(request: web.Request) -> web.Response:
     """Respond with the outcome recorded for an idempotency key.
 

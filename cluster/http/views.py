@@ -16,6 +16,7 @@ from cluster.agents.policy.views.routes import PageServerCapabilities, UnknownTa
 from cluster.agents.policy.views.slices import run_with_event_loop_pauses
 from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.http import earlier, responses
+from cluster.http.authorisation import requires
 from cluster.http.board import (
     load_board_snapshot,
     read_requested_project_with_board,
@@ -26,26 +27,28 @@ from cluster.http.bodies.board import (
 )
 from cluster.http.request import (
     NODE_APP_KEY,
+    get_request_context,
     parse_project_parameter,
     require_existing_project,
     wait_for_requested_consistency,
 )
+from cluster.security.permissions import Permission
 from swoosh import state
 from swoosh.hlc import HLC
 
 routes = web.RouteTableDef()
 
-SESSION_PATH = "/view/session"
 
-
-@routes.get(SESSION_PATH)
+@routes.get("/view/session")
+@requires(Permission.READ_LIST, before_catch_up=True)
 async def get_page_session(request: web.Request) -> web.Response:
     """Respond with the web page's session. When a node serves the page, the session offers the user no actions.
 
-    The session names the project that has a board, if there is exactly one such project.
+    The session names the project that has a board, if the caller may read exactly one such project.
     """
     found = await scan_projects_with_boards(request.app)
-    only = found.project_ids[0] if found.is_scan_complete and len(found.project_ids) == 1 else None
+    visible = [name for name in found.project_ids if name in get_request_context(request).scope]
+    only = visible[0] if found.is_scan_complete and len(visible) == 1 else None
     return responses.build_encoded_json_response(msgspec.json.encode(PageServerCapabilities(project=only)))
 
 
@@ -53,6 +56,7 @@ async def get_page_session(request: web.Request) -> web.Response:
 @routes.get("/view/task")
 @routes.get("/view/usage")
 @routes.get("/view/graph")
+@requires(Permission.READ_PROJECT)
 async def get_board_view(request: web.Request) -> web.Response:
     """Respond with a view of a project's board as it is now, or as it was at the earlier log position `at`."""
     node, is_earlier = request.app[NODE_APP_KEY], "at" in request.query

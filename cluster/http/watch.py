@@ -11,30 +11,37 @@ import asyncio
 from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 
 import msgspec
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.members import MEMBERS_EVENT, CachedValue
+from cluster.http.authorisation import requires
+from cluster.http.members import MEMBERS_EVENTS, CachedValue
+from cluster.http.open_streams import OPEN_STREAMS, has_unchanged_access
 from cluster.http.request import (
     NODE_APP_KEY,
+    get_request_context,
     is_sequence_number,
     parse_int_parameter,
     parse_project_parameter,
     wait_for_requested_consistency,
 )
+from cluster.http.shared_state import is_cluster_record_visible
 from cluster.node.node import Node
 from cluster.runtime.clock import Clock, wait_for_future_or_deadline
+from cluster.security.callers import Caller, KeyCaller
+from cluster.security.permissions import ALL_PROJECTS, ALL_PROJECTS_WILDCARD, Permission, ProjectScope
 from swoosh import wal
 from swoosh.errors import Malformed
 from swoosh.machine import Applied
 from swoosh.outcome import Code
+from swoosh.proposal import CLUSTER
 from swoosh.retention import RecordRemoval
 
 routes = web.RouteTableDef()
 
-ALL_PROJECTS_WILDCARD = "*"
 QUEUED_EVENTS_MAX = 1_024
 RECENT_EVENTS_MAX = 50
 SAMPLE_INTERVAL_SECONDS = 2.0
@@ -69,16 +76,21 @@ class ReaderEventQueue:
     Only a `SamplingWatcher` gets such events.
     """
 
-    def __init__(self, project: str) -> None:
-        self._project = project
+    def __init__(self, project: str, scope: ProjectScope = ALL_PROJECTS) -> None:
+        self._project, self._scope = project, scope
         self._events: deque[TransitionEvent] = deque()
         self._woken: asyncio.Future[object] = asyncio.get_running_loop().create_future()
         self.over = False
-        self.follows_all_projects = project == ALL_PROJECTS_WILDCARD
+        self.follows_all_projects = project == ALL_PROJECTS_WILDCARD and scope.is_all
 
     def add_events(self, events: Iterable[TransitionEvent]) -> None:
         """Queue the events for this reader."""
-        self._events += [event for event in events if self._project in (ALL_PROJECTS_WILDCARD, event.project)]
+        self._events += [
+            event
+            for event in events
+            if self._project in (ALL_PROJECTS_WILDCARD, event.project)
+            and (event.project in self._scope or event.project == CLUSTER)
+        ]
         if len(self._events) > QUEUED_EVENTS_MAX:
             self.over = True
         if self._events:
@@ -194,12 +206,16 @@ class WatcherRegistry:
             return "this node is shutting down"
         return f"{self._most} streams are open" if len(self._open) >= self._most else None
 
-    def open_watcher(self, project: str, newest: int = 0) -> ReaderEventQueue:
+    def open_watcher(self, project: str, newest: int = 0, scope: ProjectScope = ALL_PROJECTS) -> ReaderEventQueue:
         """Open a watcher that gets every event of `project`.
 
         If `newest` is not 0, open a sampling watcher instead, which begins with up to `newest` past events.
         """
-        watcher = ReaderEventQueue(project) if not newest else SamplingWatcher(self._get_recent_events(project), newest)
+        watcher = (
+            ReaderEventQueue(project, scope)
+            if not newest
+            else SamplingWatcher(self._get_recent_events(project), newest)
+        )
         self._open.add(watcher)
         return watcher
 
@@ -247,8 +263,9 @@ WATCHER_REGISTRY = web.AppKey("watchers", WatcherRegistry)
 
 
 @routes.get("/watch", allow_head=False)
+@requires(Permission.READ_PROJECT_OR_SHARED)
 async def stream_transition_events(request: web.Request) -> web.StreamResponse:
-    """Stream the transition events of one project, or of all projects if the query's `project` is `*`.
+    """Stream the transition events of one project, or of all the caller's projects if `project` is `*`.
 
     The parameter `from` or the header `Last-Event-ID` gives the starting position. The stream of a single project
     resumes without a gap, unless old records were removed.
@@ -270,28 +287,50 @@ async def stream_transition_events(request: web.Request) -> web.StreamResponse:
     }
     stream = web.StreamResponse(headers=headers)
     stream.force_close()  # so that a reader whose stream ended connects anew, perhaps to another node
+    context = get_request_context(request)
     with register_watcher(request, project, newest) as watcher:
+        start = _encode_start_position(node, project, context.caller) if after is None and not newest else b""
         await stream.prepare(request)
-        sent = await _send_missed_events(stream, node, project, after, restored=_is_last_event_before_restore(request))
+        await stream.write(start)
+        is_restored = _is_last_event_before_restore(request)
+        sent = await _send_missed_events(stream, node, context.scope, project, after, restored=is_restored)
         shows_members = newest and project == ALL_PROJECTS_WILDCARD and after is None
-        await _stream_events(stream, node, watcher, sent, request.app[MEMBERS_EVENT] if shows_members else None)
+        members = request.app[MEMBERS_EVENTS][context.scope.is_all] if shows_members else None
+        await _stream_events(stream, node, context.scope, watcher, sent, members)
     return stream
+
+
+def _encode_start_position(node: Node, project: str, caller: Caller | None) -> bytes:
+    """Encode an event id without an event, if the stream will end with its token.
+
+    The reader can then resume with a new token and miss nothing, even if it has had no event yet.
+    """
+    if not (isinstance(caller, KeyCaller) and caller.does_token_expire):
+        return b""
+    outline = None if project == ALL_PROJECTS_WILDCARD else node.machine.read_outline(project)
+    return b"id: %d.%d\n\n" % (node.machine.position.index, 0 if outline is None else outline.seq)
 
 
 @contextmanager
 def register_watcher(request: web.Request, project: str, newest: int = 0) -> Iterator[ReaderEventQueue]:
-    """Yield a watcher for the duration of a stream. The listener closes the connection if its reader stops reading."""
+    """Yield a watcher for the duration of a stream.
+
+    The connection is closed if the reader stops reading, or loses its access.
+    """
     watchers = request.app[WATCHER_REGISTRY]
-    watcher = watchers.open_watcher(project, newest)
+    watcher = watchers.open_watcher(project, newest, get_request_context(request).scope)
     try:
-        with suppress(ConnectionError):  # its reader has left
+        with (
+            request.app[OPEN_STREAMS].close_when_denied(request, partial(has_unchanged_access, request)),
+            suppress(ConnectionError),  # its reader has left
+        ):
             yield watcher
     finally:
         watchers.close_watcher(watcher)
 
 
 async def _send_missed_events(
-    stream: web.StreamResponse, node: Node, project: str, after: int | None, *, restored: bool
+    stream: web.StreamResponse, node: Node, scope: ProjectScope, project: str, after: int | None, *, restored: bool
 ) -> int:
     """Send the events after the sequence number ``after``, which a resuming reader has missed.
 
@@ -311,12 +350,17 @@ async def _send_missed_events(
     elif after is not None and after > (found.seq if found is not None else 0):
         await stream.write(_encode_missed_events_notice(f"{project} has not reached event {after}"))
     elif after is not None:
-        return await _replay_stored_events(stream, node, project, after)
+        return await _replay_stored_events(stream, node, scope, project, after)
     return 0
 
 
 async def _stream_events(
-    stream: web.StreamResponse, node: Node, watcher: ReaderEventQueue, sent: int, bulletin: CachedValue[bytes] | None
+    stream: web.StreamResponse,
+    node: Node,
+    scope: ProjectScope,
+    watcher: ReaderEventQueue,
+    sent: int,
+    bulletin: CachedValue[bytes] | None,
 ) -> None:
     """Write the watcher's events to ``stream``, skipping those with a sequence number up to ``sent``.
 
@@ -332,11 +376,18 @@ async def _stream_events(
         if not events and is_cut_off_from_leader(node):
             await stream.write(b": this node is cut off from the others; resume at another\n\n")
             return
-        fresh = [event.encode() for event in events if event.seq > sent]
+        fresh = [event.encode() for event in events if event.seq > sent and _is_visible(event, node, scope)]
         leader_event, watcher.leader_event = watcher.leader_event, b""
         if bulletin is not None and not leader_event:
             leader_event = await bulletin.get()
-        await stream.write(b"".join((*fresh, leader_event)) if events or leader_event else b": still here\n\n")
+        await stream.write(b"".join((*fresh, leader_event)) if fresh or leader_event else b": still here\n\n")
+
+
+def _is_visible(event: TransitionEvent, node: Node, scope: ProjectScope) -> bool:
+    return event.project in scope or (
+        event.project == CLUSTER
+        and is_cluster_record_visible(event.data, scope, node.machine.registry.cluster.identities.entries)
+    )
 
 
 def is_cut_off_from_leader(node: Node) -> bool:
@@ -350,7 +401,9 @@ def _encode_missed_events_notice(reason: str, **more: int) -> bytes:
     return b"event: gap\ndata: %b\n\n" % msgspec.json.encode({"do": f"read /state again; {reason}", **more})
 
 
-async def _replay_stored_events(stream: web.StreamResponse, node: Node, project: str, after: int) -> int:
+async def _replay_stored_events(
+    stream: web.StreamResponse, node: Node, scope: ProjectScope, project: str, after: int
+) -> int:
     """Send the events of the project's stored WAL records after the sequence number ``after``.
 
     Return the last sequence number sent, or ``after`` if there are no such records.
@@ -368,7 +421,7 @@ async def _replay_stored_events(stream: web.StreamResponse, node: Node, project:
             if first > after + 1
             else b""
         )
-        await stream.write(gap + b"".join(event.encode() for event in events))
+        await stream.write(gap + b"".join(event.encode() for event in events if _is_visible(event, node, scope)))
         after = events[-1].seq
 
 

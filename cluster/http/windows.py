@@ -13,8 +13,10 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from cluster.http import responses
+from cluster.http.authorisation import requires
 from cluster.http.request import NODE_APP_KEY, build_read_origin_fields, read_requested_project
 from cluster.node.node import Node
+from cluster.security.permissions import Permission
 from swoosh import retry_hints, state, windows
 from swoosh.errors import Malformed
 from swoosh.outcome import Answer, Code, Refused
@@ -24,6 +26,7 @@ routes = web.RouteTableDef()
 
 
 @routes.get("/windows")
+@requires(Permission.READ_PROJECT)
 async def get_windows(request: web.Request) -> web.Response:
     """Respond with the current window of one project, and with whether each window class is open.
 

@@ -40,5 +40,8 @@ class NodePlugin(Protocol):
         ...
 
     def add_to_web_app(self, app: web.Application) -> None:
-        """Add the plugin's routes, middleware and metrics to the public web application."""
+        """Add the plugin's routes, middleware and metrics to the public web application.
+
+        Each handler declares its permission with `cluster.http.authorisation.requires`.
+        """
         ...

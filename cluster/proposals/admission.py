@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.security import permissions
 from swoosh import addresses, canonical, entry, facts, limits, principal, signing
 from swoosh.addresses import AddressGrammar
 from swoosh.chart import Transition
@@ -33,10 +34,13 @@ from swoosh.proposal import (
     parse_proposal,
 )
 from swoosh.quorum import extract_votes
+from swoosh.state import Identity
 
 UNSIGNED_PROPOSAL_REASON = "every proposal must be signed with Ed25519"
 UNSIGNED_FACT_REASON = "a fact must be signed by its provider"
 _SENSITIVE_REGIONS = ("policy", "council")
+_TRUSTED_SIGNER = Identity("", ("proposer:*",))
+"""Has the rights of an unsigned proposal in an insecure cluster."""
 
 
 class AdmissionChecker:
@@ -164,12 +168,8 @@ class AdmissionChecker:
         )
         if signature_error is not None:
             return _build_refusal(Code.BAD_SIGNATURE, signature_error)
-        if not {f"provider:{fact.kind}", "provider:*"} & set(identity.roles):
-            return _build_refusal(
-                Code.NOT_AUTHORISED, f"needs the role provider:{fact.kind}; it has: {', '.join(identity.roles)}"
-            )
-        if fact.kind == "health" and identity.projects and fact.subject not in identity.projects:
-            reason = f"{provider[:120]} speaks only for {', '.join(identity.projects)}, and not for {fact.subject[:80]}"
+        identities = self._machine.registry.cluster.identities.entries
+        if reason := permissions.explain_fact_denial(identity, fact.kind, fact.subject, identities):
             return _build_refusal(Code.NOT_AUTHORISED, reason)
         return FactItem(sent)
 
@@ -213,8 +213,6 @@ class AdmissionChecker:
             return _build_refusal(error.code, error.reason)
         if form.signer != signer or proposal.signature is not None:
             return _build_refusal(Code.MALFORMED, "signer is the batch's signer, and signature is left out", form)
-        if self._machine.registry.get_active_identity(signer) is None:
-            return _refuse_unknown_signer(form)
         return self._find_permission_refusal(form, False) or self._build_item_with_verified_voters(sent, form, False)
 
     def _find_signer_refusal(self, proposal: TransitionProposal, form: NormalizedProposal) -> Refused | None:
@@ -231,21 +229,22 @@ class AdmissionChecker:
 
     def _find_permission_refusal(self, form: NormalizedProposal, trusted: bool) -> Refused | None:
         transition = self._machine.chart.get_statechart(form.project).find_transition(form.transition)
-        roles = ("proposer:*",) if trusted else self._get_signer_roles(form)
+        identity = _TRUSTED_SIGNER if trusted else self._machine.registry.get_active_identity(form.signer)
+        if identity is None:
+            return _refuse_unknown_signer(form)
+        if reason := permissions.explain_foreign_project(identity, form.project):
+            return _build_refusal(Code.NOT_AUTHORISED, reason, form, transition)
+        roles = identity.roles
         if form.idem_key.startswith(RESERVED_KEYS) and "node" not in roles:
             return _build_refusal(
                 Code.IDEM_KEY_RESERVED, f"keys beginning {', '.join(RESERVED_KEYS)} belong to the nodes", form
             )
         if transition is None:
-            return None  # the reducer refuses it, with HEAD
+            if form.project in permissions.compute_key_scope(identity):
+                return None  # the reducer refuses it, with HEAD
+            return _build_refusal(Code.UNKNOWN_TRANSITION, f"there is no transition {form.transition[:64]!r}", form)
         lacking = explain_missing_permission(transition, roles, on_behalf=form.principal != form.signer)
         return None if lacking is None else _build_refusal(Code.NOT_AUTHORISED, lacking, form, transition)
-
-    def _get_signer_roles(self, form: NormalizedProposal) -> tuple[str, ...]:
-        identity = self._machine.registry.get_active_identity(form.signer)
-        if identity is None:
-            return ()
-        return identity.roles if not identity.projects or form.project in identity.projects else ()
 
     def _build_item_with_verified_voters(self, sent: bytes, form: NormalizedProposal, trusted: bool) -> ProposalItem:
         transition = self._machine.chart.get_statechart(form.project).find_transition(form.transition)

@@ -42,6 +42,7 @@ from cluster.providers.whoosh_settings import (
 )
 from cluster.runtime.exits import Redactor
 from cluster.runtime.randomness import Entropy
+from cluster.security.permissions import compute_key_scope
 from swoosh import limits, quorum
 from swoosh.facts import StoredFact
 from swoosh.hlc import HLC, format_timestamp
@@ -50,7 +51,7 @@ from swoosh.merkle import MerkleMap
 from swoosh.outcome import FactAccepted, Refused
 from swoosh.reducer import explain_closed_gate
 from swoosh.regions.council import build_council_poll, list_claimable_roles
-from swoosh.state import ProjectOutline, ProjectRegions
+from swoosh.state import Identity, ProjectOutline, ProjectRegions
 
 POLL_SECONDS = 0.25
 PROJECTS_BETWEEN_PAUSES = 16
@@ -167,7 +168,9 @@ class AgentInviter:
             forming = self._find_council_to_fill(leadership, project_id)
             if forming is not None:
                 endpoints = endpoints or _merge_endpoints(live_agents, discovered)
-                offers.update(self._plan_role_offers(forming, endpoints))
+                offers.update(
+                    self._plan_role_offers(forming, endpoints, leadership.registry.cluster.identities.entries)
+                )
             if number % PROJECTS_BETWEEN_PAUSES == 0:
                 await leadership.clock.sleep(0)  # let callers go first
         # Keep an error only as long as a later request to that agent can clear it.
@@ -235,7 +238,7 @@ class AgentInviter:
             _log.warning("the time to form a council is over, and nobody is asked any more", **fields)
 
     def _plan_role_offers(
-        self, forming: FormingCouncil, endpoints: Mapping[str, str]
+        self, forming: FormingCouncil, endpoints: Mapping[str, str], identities: Mapping[str, Identity]
     ) -> Iterator[tuple[str, RecurringAgentRequest]]:
         """Yield, for each agent in ``endpoints``, a request that offers the agent the council's open roles.
 
@@ -245,6 +248,8 @@ class AgentInviter:
         once.
         """
         for agent, endpoint in endpoints.items():
+            if (identity := identities.get(agent)) and forming.project.id not in compute_key_scope(identity):
+                continue  # an offer quotes the brief
             name = f"{forming.project.id} {forming.election_number} {agent} {endpoint}"
             yield name, RecurringAgentRequest(agent, partial(self._send_offer, forming, agent, endpoint))
 

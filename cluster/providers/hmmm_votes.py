@@ -21,6 +21,7 @@ import msgspec
 
 from cluster.providers.provider import LeaderTermContext
 from cluster.runtime.clock import WakeupSignal
+from cluster.security.permissions import compute_key_scope, explain_foreign_project
 from swoosh import limits, signing
 from swoosh.errors import Malformed
 from swoosh.machine import Machine
@@ -141,6 +142,8 @@ class VoteCollector:
 
     def add_vote_and_get_tally(self, project_id: str, vote: SubmittedVote | None = None) -> TallyResult:
         """Add ``vote`` if one is given, and return the votes on the project's council, or the reason for a refusal."""
+        if vote is not None and (refusal := self._find_voter_refusal(vote)) is not None:
+            return refusal
         council = self._get_council(project_id)
         if council is None:
             return Refused(Code.UNKNOWN_PROJECT, (f"no project {project_id[:80]!r} exists",), project_id)
@@ -151,18 +154,26 @@ class VoteCollector:
         votes = tuple(collected[key] for key in sorted(collected))
         return Tally(project_id, council.election, council.threshold, council.electorate, votes, vote_status)
 
-    def _add_vote(self, council: Council, vote: SubmittedVote) -> str | Refused | Unavailable:
-        """Store ``vote`` if its signature is valid and it belongs to the council's current election.
-
-        Return the vote's status (``counted``, ``known`` or ``settled``, as in `Tally.became`), or a refusal.
-        """
+    def _find_voter_refusal(self, vote: SubmittedVote) -> Refused | None:
+        """Check the vote's signature and key. This comes first, so that an outsider learns nothing of the project."""
         voter = normalise(vote.voter)
         if vote.cluster_id != self._machine.cluster_id:
             return _refuse_vote(Code.BAD_SIGNATURE, vote, f"the vote is for cluster {vote.cluster_id}, not this one")
         if not has_valid_vote_signature(vote):
             return _refuse_vote(Code.BAD_SIGNATURE, vote, f"the signature is not {voter[:120]}'s over this ballot")
-        if self._machine.registry.get_active_identity(voter) is None:
+        if (identity := self._machine.registry.get_active_identity(voter)) is None:
             return _refuse_vote(Code.UNKNOWN_SIGNER, vote, f"{voter[:120]} is not registered, or revoked")
+        if vote.project not in compute_key_scope(identity):
+            reason = explain_foreign_project(identity, vote.project) or f"{voter[:120]} lacks the role elector"
+            return _refuse_vote(Code.NOT_AUTHORISED, vote, reason)
+        return None
+
+    def _add_vote(self, council: Council, vote: SubmittedVote) -> str | Refused | Unavailable:
+        """Store ``vote`` if it belongs to the council's current election.
+
+        Return the vote's status (``counted``, ``known`` or ``settled``, as in `Tally.became`), or a refusal.
+        """
+        voter = normalise(vote.voter)
         if is_vote_already_certified(council, vote):
             return "settled"
         motion_poll = self._get_poll(vote.project, council, vote.vote)

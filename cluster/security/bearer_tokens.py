@@ -118,6 +118,10 @@ class InvalidTokenError(Exception):
     """Signals that a bearer token is not valid. The message says why, without quoting the token."""
 
 
+class UnknownTokenError(InvalidTokenError):
+    """Signals that a bearer token is neither a service token of this node, nor has the form of a JWT."""
+
+
 def extract_bearer_token(authorization: str) -> str:
     """Return the bearer token in an ``Authorization`` header, or an empty string if it has none."""
     scheme, _, token = authorization.partition(" ")
@@ -145,7 +149,7 @@ def identify_caller(access: BearerAccessConfig, authorization: str, now_s: int) 
     if found:
         return found[0]
     if token.count(".") != 2:
-        raise InvalidTokenError("the token is not one of this node's service tokens")
+        raise UnknownTokenError("the token is not one of this node's service tokens")
     return _identify_jwt_caller(access.provider, token, now_s)
 
 

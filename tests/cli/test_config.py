@@ -287,8 +287,8 @@ def test_a_file_without_a_token_does_not_open_reads(file: Path) -> None:
     assert started.read_tokens == UNMATCHABLE_READ_TOKENS
     assert started.notices[0].startswith("http.read_tokens: tokens.age holds no token")
     assert build_reloaded_config(started, read_config_file(file, variables), file.parent) == started
-    with pytest.raises(Misconfigured, match=r"http\.read_tokens: tokens\.age holds no token"):
-        build_reloaded_config(config.load_config(file, {}), read_config_file(file, variables), file.parent)
+    with_token = replace(started, read_tokens=("the last one",))
+    assert build_reloaded_config(with_token, read_config_file(file, variables), file.parent) == started
 
 
 def test_an_empty_variable_overrides_nothing(file: Path) -> None:

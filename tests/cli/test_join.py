@@ -11,8 +11,8 @@ from cluster.agents.local import sharing
 from cluster.agents.local.invitation import InvitationToken
 from cluster.agents.local.membership import ClusterJoinOptions, join_cluster
 from cluster.agents.local.pinned_key import PinnedTlsKey, list_invitation_endpoints
-from cluster.security.key_tokens import create_read_token
 from swoosh.client import Key
+from swoosh.read_tokens import create_read_token
 from tests.helpers.caller_tls import Authority, certificate_of, pin_of
 from tests.helpers.desk import Desk
 from tests.helpers.gits import Repository

@@ -9,7 +9,9 @@ from aiohttp import web
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from cluster.agents.local.pinned_key import add_known_tls_pin_to_addresses
+from cluster.http.authorisation import requires
 from cluster.runtime.clock import SystemClock
+from cluster.security.permissions import Permission
 from swoosh.client import Client, Invalid, Policy, Unavailable, pins
 from swoosh.client.transport import HttpTransport, ProxyUpstream, RequestNotSent
 from tests.helpers.caller_tls import Authority, certificate_of, pin_of
@@ -25,6 +27,7 @@ async def server(authority):
     """Its URL, and the requests to /seen."""
     seen = []
 
+    @requires(Permission.NONE)
     async def see(request):
         seen.append(request.headers.get("Authorization"))
         return web.json_response({})

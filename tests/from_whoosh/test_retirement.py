@@ -238,7 +238,7 @@ async def test_exactly_the_callers_that_the_routes_refuse_are_predicted(site, ro
             async with site.ask.session.request(route.method, site.ask.base + path, json={}, headers=headers) as reply:
                 if reply.status in (401, 403):
                     denied.add(f"SWOOSH refuses {route.method} {route.path}")
-    predicted = [each for each in await site.risks("caller") if "lacks" in each or "signature" in each]
+    predicted = [each for each in await site.risks("caller") if "one of the roles" in each or "signature" in each]
     assert {each.partition(":")[0] for each in predicted} == denied
 
 

@@ -15,11 +15,12 @@ from aiohttp import web
 from structlog.testing import capture_logs
 
 from cluster.http import responses
-from cluster.http.access import authorise_caller
+from cluster.http.authorisation import get_whoosh_caller, requires
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.clock import ManualClock
 from cluster.security import bearer_tokens
 from cluster.security.bearer_tokens import BearerAccessConfig, JwtProvider
+from cluster.security.permissions import Permission
 from cluster.security.secret_files import SecretString
 from tests.helpers.desk import Desk
 from tests.http.conftest import Caller, Reply, Serve
@@ -35,15 +36,20 @@ BOARD = "https://board.example"
 SECRETS = (CI, ADMIN, SEVEN, SHARED, "between us")
 
 
-async def probe(request: web.Request) -> web.Response:
-    """Returns its caller."""
-    caller = authorise_caller(request, *filter(None, request.query.get("roles", "").split(",")))
-    return responses.build_ok_response({"name": caller.name, "roles": sorted(caller.roles), "agent": caller.agent})
+def probe_for(*roles: str) -> Any:
+    """A handler that returns its caller."""
+
+    @requires(Permission.WHOOSH_ROLE, *roles)
+    async def probe(request: web.Request) -> web.Response:
+        caller = get_whoosh_caller(request)
+        return responses.build_ok_response({"name": caller.name, "roles": sorted(caller.roles), "agent": caller.agent})
+
+    return probe
 
 
+@requires(Permission.WHOOSH_ROLE, "agent")
 async def stream(request: web.Request) -> web.StreamResponse:
     """A WebSocket that sends one word."""
-    authorise_caller(request, "agent")
     socket = web.WebSocketResponse()
     await socket.prepare(request)
     await socket.send_str("hello")
@@ -51,7 +57,12 @@ async def stream(request: web.Request) -> web.StreamResponse:
     return socket
 
 
+probe = probe_for(*bearer_tokens.WHOOSH_ROLES)
 PROBES = (
+    *(
+        web.get(f"/api/v1/probe/{roles}", probe_for(*roles.split(",")))
+        for roles in ("agent", "developer", "developer,service", "developer,agent")
+    ),
     web.get("/api/v1/probe", probe),
     web.post("/api/v1/probe", probe),
     web.get("/api/v1/stream", stream),
@@ -71,7 +82,7 @@ async def serve_probes(
 
 async def asked(ask: Caller, token: str = "", *, roles: str = "", method: str = "GET", **headers: str) -> Reply:
     shown = {"Authorization": f"Bearer {token}"} if token else {}
-    path = f"/api/v1/probe?roles={roles}"
+    path = f"/api/v1/probe/{roles}".rstrip("/")
     return await ask(method, path, checked=False, headers={**shown, **headers})
 
 
@@ -103,7 +114,7 @@ async def test_a_request_without_a_token_is_refused_with_help(serve: Serve) -> N
     assert (reply.status, reply.body["code"], reply.headers["WWW-Authenticate"]) == (401, "UNSIGNED", "Bearer")
     assert "roles agent; none was sent" in reply.body["reasons"][0] and "Bearer" in reply.body["help"]
     [line] = logged
-    said = {"event": "refused", "code": "UNSIGNED", "method": "GET", "path": "/api/v1/probe"}
+    said = {"event": "refused", "code": "UNSIGNED", "method": "GET", "path": "/api/v1/probe/agent"}
     assert said.items() <= line.items() and line["address"] == "127.0.0.1"
 
 

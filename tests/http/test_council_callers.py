@@ -156,4 +156,6 @@ async def test_health_does_not_say_what_a_project_waits_for_where_reads_need_a_t
     desk.step("CONTROL_PAUSED", {"reason": "a private matter"}, by="operator")
     desk.config.read_tokens = ("a-token",)
     health = (await ask.get("/health?project=atlas")).body
-    assert (health["condition"], health["waiting_for"]) == ("held", None)
+    assert (health["condition"], health["waiting_for"]) == (None, None)
+    health = (await ask.get("/health?project=atlas", headers={"Authorization": "Bearer a-token"})).body
+    assert health["condition"] == "held" and "a private matter" in str(health["waiting_for"])

@@ -7,6 +7,7 @@ import pytest
 
 from cluster.chaos.checker import recording
 from cluster.http import watch
+from cluster.security.permissions import ALL_PROJECTS
 from swoosh.client import Client, Rejected
 from swoosh.client import client as sdk
 from tests.http.event_streams import watching
@@ -83,7 +84,7 @@ async def test_records_that_are_removed_during_a_replay_are_a_gap_too(desk, monk
         if len(written) == 1:
             desk.removes("atlas", 5)
 
-    assert await watch._replay_stored_events(SimpleNamespace(write=write), desk, "atlas", 0) == 9
+    assert await watch._replay_stored_events(SimpleNamespace(write=write), desk, ALL_PROJECTS, "atlas", 0) == 9
     events = [json.loads(line[6:]) for line in b"".join(written).splitlines() if line.startswith(b"data: ")]
     told = [each.get("seq") or each["do"] for each in events]
     assert told == [1, 2, "read /state again; records 3 to 5 were removed", 6, 7, 8, 9]

@@ -369,6 +369,18 @@ async def test_a_revoked_agent_is_not_asked_and_its_role_is_open(street: Street)
         assert street.hosts() == ["bob"]
 
 
+async def test_an_agent_of_other_projects_gets_no_offer(street: Street) -> None:
+    alice = street.solo.principals["alice"]
+    street.must("IDENTITY_ADDED", {"principal": alice, "name": "alice", "roles": ["agent"], "projects": ["other"]})
+    street.register("bob")
+    presence = {"name": "alice", "endpoint": "http://alice.agents.test:9000"}
+    street.solo.fact("agent", alice, presence, expires_at=street.solo.now_ms + 3_600_000)
+    street.form("lead")
+    async with street.running():
+        await street.pass_time()
+        assert street.hosts() == ["bob"]
+
+
 # --- when agents fail -------------------------------------------------------------------------------------------------
 
 

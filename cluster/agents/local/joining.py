@@ -31,11 +31,11 @@ from cluster.agents.receipts.registry import propose_with_certificate
 from cluster.network.repositories import normalize_repository_address
 from cluster.runtime.clock import Clock
 from cluster.runtime.paths import exists
-from cluster.security.key_tokens import create_read_token
 from swoosh import delegation
 from swoosh.client import Accepted, Client, ClientError, Key, Policy, Refused, Rejected, Unavailable
 from swoosh.client.pins import extract_pin, strip_pin
 from swoosh.outcome import CLUSTER_CONDITION_CODES, Code
+from swoosh.read_tokens import create_read_token
 
 LAG_SECONDS, LAG_TRIES = 0.5, 10
 """How a read is repeated at a node that has not applied the join yet."""

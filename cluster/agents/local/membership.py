@@ -37,13 +37,13 @@ from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
 from cluster.network.repositories import normalize_repository_address
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.runtime.paths import exists, is_file
-from cluster.security.key_tokens import create_read_token, extract_unverified_principal
 from swoosh.client import Client, Key, Policy, Rejected
 from swoosh.client.pins import extract_pin
 from swoosh.delegation import REGISTRAR
 from swoosh.guards import holds
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
+from swoosh.read_tokens import create_read_token, parse_key_token
 from swoosh.task_ids import derive_task_id
 
 START_TIMEOUT_SECONDS = 30.0
@@ -185,7 +185,8 @@ def _read_token_owner(membership: ClusterMembershipFile) -> str | None:
     Return None if there is no read token, or if the token comes from the nodes' configuration.
     """
     with suppress(OSError):
-        return extract_unverified_principal(membership.read_token() or "")
+        if token := parse_key_token(membership.read_token() or ""):
+            return token.principal
     return None
 
 

@@ -14,7 +14,7 @@ from cluster.agents.local.background import hold_swoosh_up_lock, raise_if_called
 from cluster.agents.local.files import get_former_nodes_folder, get_listen_address_path
 from cluster.runtime.durable import sync_directory
 from cluster.runtime.paths import exists
-from cluster.security.key_tokens import create_read_token
+from swoosh.read_tokens import create_read_token
 
 
 class NewCluster(NamedTuple):

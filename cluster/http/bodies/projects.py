@@ -17,7 +17,7 @@ def select_page(project_ids: list[str], search: str, after: str, limit: int) -> 
     matching = [name for name in project_ids if search in name] if search else project_ids
     ids = matching[bisect_right(matching, after) :]
     following = ids[limit - 1] if len(ids) > limit else None
-    return ids[:limit], {"next": following, "total": len(matching) - (search in CLUSTER)}
+    return ids[:limit], {"next": following, "total": len(matching) - (CLUSTER in matching)}
 
 
 def build_status_fields(

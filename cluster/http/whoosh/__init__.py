@@ -13,11 +13,12 @@ from aiohttp import web
 
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.http import health
-from cluster.http.access import authorise_caller
+from cluster.http.authorisation import requires
 from cluster.http.whoosh import agents, councils, ingest, projects, reading, tasks, teams, unserved, webhooks
 from cluster.node.indexes import ProjectIndex
 from cluster.node.node import Node
 from cluster.node.task_index import TaskStatusIndex
+from cluster.security.permissions import Permission
 
 
 def set_up_indexes_and_locks(app: web.Application, node: Node) -> None:
@@ -56,13 +57,19 @@ def build_whoosh_routes() -> list[web.RouteDef]:
         web.get("/api/v1/bootstrap-peers", agents.get_bootstrap_peers),
         web.get("/api/v1/topology", agents.get_topology),
         web.get("/api/v1/assignments/{agent}", agents.get_agent_assignment),
-        web.get("/api/v1/status", health.get_health),
+        web.get("/api/v1/status", get_status),
         web.get("/admin/health/details", get_health_details),
         *unserved.build_not_implemented_routes(),
     ]
 
 
+@requires(Permission.NONE)
+async def get_status(request: web.Request) -> web.StreamResponse:
+    """Respond as `/health` does, once the node has caught up with the log."""
+    return await health.get_health(request)
+
+
+@requires(Permission.WHOOSH_ROLE, "developer", "service")
 async def get_health_details(request: web.Request) -> web.StreamResponse:
     """Respond as `/health` does, but only to callers with a token."""
-    authorise_caller(request, "developer", "service")
     return await health.get_health(request)

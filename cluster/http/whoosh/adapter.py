@@ -20,13 +20,15 @@ from typing import Any, NamedTuple
 from aiohttp import web
 
 from cluster.http import checks, responses, transition
-from cluster.http.access import HttpAccessDenied, authorise_caller
+from cluster.http.access import HttpAccessDenied
+from cluster.http.authorisation import get_whoosh_caller
 from cluster.http.request import NODE_APP_KEY, get_request_context, get_request_deadline, read_body
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.provider import ProposalRetryPolicy
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from cluster.security.bearer_tokens import BearerCaller
+from cluster.security.permissions import WHOOSH_ROLE_ADVICE
 from swoosh import limits, state, windows
 from swoosh.errors import Malformed
 from swoosh.hashing import compute_hex_digest
@@ -126,14 +128,13 @@ If the function returns an HTTP response instead, the request is refused or igno
 # --- reading a request ------------------------------------------------------------------------------------------------
 
 
-async def read_whoosh_request(request: web.Request, *roles: str) -> WhooshRequest:
-    """Read a request whose caller acts for itself and has one of the roles.
+async def read_whoosh_request(request: web.Request) -> WhooshRequest:
+    """Read a request whose caller acts for itself.
 
     Raises:
-        HttpAccessDenied: The caller is unknown or lacks the role.
         Malformed: The body is not valid.
     """
-    caller = authorise_caller(request, *roles)
+    caller = get_whoosh_caller(request)
     body = await read_body(request, limits.BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE)
     return WhooshRequest(caller, WHOOSH_PRINCIPAL_PREFIX + caller.name, body, lenient.parse_json_object(body))
 
@@ -144,10 +145,10 @@ async def read_agent_request(request: web.Request, named: str = "") -> WhooshReq
     ``named`` is the agent in the path, if any.
 
     Raises:
-        HttpAccessDenied: The caller is unknown or may not act for that agent.
+        HttpAccessDenied: The caller may not act for that agent.
         Malformed: The body is not valid, or names no agent.
     """
-    call = await read_whoosh_request(request, "agent")
+    call = await read_whoosh_request(request)
     agent_in_body = lenient.get_first_text_field(
         call.document, "agent_id", "agent", "id", "agent_name", max_chars=limits.NAME_CHARS_MAX
     )
@@ -167,7 +168,9 @@ def resolve_acting_agent(caller: BearerCaller, agent: str) -> str:
         raise Malformed(f"agent_id: expected 1 to {most} printable ASCII characters without spaces, got {found[:80]!r}")
     if caller.agent and caller.agent != found:
         raise HttpAccessDenied(
-            Code.NOT_AUTHORISED, f"the token belongs to {caller.agent}, which cannot act for {found}"
+            Code.NOT_AUTHORISED,
+            f"the token belongs to {caller.agent}, which cannot act for {found}",
+            do=WHOOSH_ROLE_ADVICE,
         )
     return found
 

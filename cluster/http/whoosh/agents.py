@@ -15,6 +15,7 @@ from aiohttp import web
 from msgspec.structs import asdict
 
 from cluster.http import checks, responses, transition
+from cluster.http.authorisation import requires
 from cluster.http.request import NODE_APP_KEY, get_request_deadline
 from cluster.http.responses import EarlyResponse
 from cluster.http.whoosh import adapter, reading
@@ -23,6 +24,7 @@ from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.role_profiles import resolve_role_profile
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX, format_council_address, parse_base_url
+from cluster.security.permissions import Permission
 from swoosh import facts, limits, state
 from swoosh.facts import AgentPresenceFact, StoredFact
 from swoosh.hlc import format_timestamp
@@ -34,6 +36,7 @@ AgentFactBuilder = Callable[[StoredFact | None], dict[str, Any]]
 """Builds the new content of an agent's fact from the fact that is currently stored."""
 
 
+@requires(Permission.WHOOSH_ROLE, "agent")
 async def post_agent_registration(request: web.Request) -> web.Response:
     """Register an agent with its capabilities and address.
 
@@ -43,6 +46,7 @@ async def post_agent_registration(request: web.Request) -> web.Response:
     return await _record_liveness_and_respond(request, call, lambda _: build_registration_fact(call))
 
 
+@requires(Permission.WHOOSH_ROLE, "agent")
 async def post_agent_status(request: web.Request) -> web.Response:
     """Record that the agent is alive, and store its status as one word."""
     call = await adapter.read_agent_request(request, request.match_info["id"])

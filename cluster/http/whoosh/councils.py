@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 from aiohttp import web
 
 from cluster.http import responses
+from cluster.http.authorisation import requires
 from cluster.http.request import NODE_APP_KEY, get_request_deadline
 from cluster.http.whoosh import adapter, agents, descriptions, reading
 from cluster.http.whoosh.adapter import (
@@ -28,6 +29,7 @@ from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.role_profiles import RoleProfile, resolve_role_profile, sort_brief_owner_first
 from cluster.providers.whoosh_settings import WhooshSettings, format_council_address, get_project_name
+from cluster.security.permissions import Permission
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hlc import format_timestamp
@@ -56,11 +58,12 @@ class CouncilRequest(NamedTuple):
     warnings: tuple[str, ...] = ()
 
 
+@requires(Permission.WHOOSH_ROLE, "developer", "service")
 async def post_council_formation_request(request: web.Request) -> web.Response:
     """Handle a request to form a council: propose PROJECT_CREATED for a new project, or COUNCIL_PROFILES_LOADED for
     an existing project.
     """
-    call = await adapter.read_whoosh_request(request, "developer", "service")
+    call = await adapter.read_whoosh_request(request)
     node, fields = request.app[NODE_APP_KEY], call.document
     project_id = lenient.derive_project_id(
         lenient.get_first_text_field(fields, "council_id", "project_id", "project_name", "name")
@@ -232,6 +235,7 @@ def _build_council_response_fields(project_id: str, wanted: CouncilRequest) -> d
 # --- claims -----------------------------------------------------------------------------------------------------------
 
 
+@requires(Permission.WHOOSH_ROLE, "agent")
 async def post_role_claim(request: web.Request) -> web.Response:
     """Handle an agent's claim of a council role by proposing COUNCIL_ROLE_CLAIMED.
 

@@ -18,6 +18,7 @@ from weakref import WeakValueDictionary
 from aiohttp import web
 
 from cluster.http import responses
+from cluster.http.authorisation import requires
 from cluster.http.request import NODE_APP_KEY, get_request_deadline
 from cluster.http.whoosh import adapter, issues, reading, tasks
 from cluster.http.whoosh.adapter import (
@@ -31,6 +32,7 @@ from cluster.http.whoosh.issues import ReceivedIssue
 from cluster.network.repositories import normalize_repository_address
 from cluster.node.node import Node
 from cluster.providers import lenient
+from cluster.security.permissions import Permission
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.outcome import Code
@@ -47,13 +49,14 @@ Without the lock, concurrent proposals would make each other stale.
 """
 
 
+@requires(Permission.WHOOSH_ROLE, "service")
 async def post_ingest(request: web.Request) -> web.Response:
     """Propose TASKS_ADDED for an issue, in the project that the body names by id or by repository.
 
     For new sources, first propose INGESTION_SOURCES_RESOLVED, or INGESTION_REINDEX_REQUESTED if the content is already
     indexed. Do not propose anything that already exists.
     """
-    call = await adapter.read_whoosh_request(request, "service")
+    call = await adapter.read_whoosh_request(request)
     fields, node = call.document, request.app[NODE_APP_KEY]
     missing = await node.reader.read("linearizable", get_request_deadline(request))
     if missing is not None:

@@ -9,6 +9,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import responses
+from cluster.http.authorisation import requires
 from cluster.http.project_status import STATUS_READER
 from cluster.http.request import NODE_APP_KEY
 from cluster.http.state import build_whole_or_streamed_body
@@ -18,16 +19,18 @@ from cluster.http.whoosh.councils import CouncilRequest
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import get_project_name
+from cluster.security.permissions import Permission
 from swoosh.hlc import HLC, format_timestamp
 from swoosh.state import Project, ProjectRegions, as_project
 
 
+@requires(Permission.WHOOSH_ROLE, "developer", "service")
 async def post_project(request: web.Request) -> web.Response:
     """Propose PROJECT_CREATED, with the roles in the request or this node's core roles.
 
     Respond with 409 if the id is taken.
     """
-    call = await adapter.read_whoosh_request(request, "developer", "service")
+    call = await adapter.read_whoosh_request(request)
     fields, node = call.document, request.app[NODE_APP_KEY]
     project_id = lenient.derive_project_id(
         lenient.get_first_text_field(fields, "project_id", "id", "name", "project_name")

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.access import authorise_caller
+from cluster.http.authorisation import requires
 from cluster.http.project_status import build_project_status_fields
 from cluster.http.request import (
     NODE_APP_KEY,
@@ -22,6 +22,7 @@ from cluster.node.indexes import ProjectIndex
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
+from cluster.security.permissions import Permission
 from swoosh.errors import Malformed
 from swoosh.hlc import format_timestamp
 from swoosh.outcome import Code
@@ -36,13 +37,13 @@ ProjectViewBuilder = Callable[[Node, str, ProjectRegions], dict[str, Any]]
 
 
 def require_token_and_consistency(handler: Handler) -> Handler:
-    """Decorate a read route so that it checks the caller's token, and waits for the consistency that the query asks
+    """Decorate a read route so that it requires a reader's role, and waits for the consistency that the query asks
     for.
     """
 
+    @requires(Permission.WHOOSH_ROLE, *READER_ROLES)
     @wraps(handler)
     async def read(request: web.Request) -> web.StreamResponse:
-        authorise_caller(request, *READER_ROLES)
         await wait_for_requested_consistency(request)
         return await handler(request)
 

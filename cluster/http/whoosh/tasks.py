@@ -14,6 +14,7 @@ from aiohttp import web
 
 from cluster.agents.policy.plans.goals import PRIORITY_NAMES
 from cluster.http import responses
+from cluster.http.authorisation import requires
 from cluster.http.request import NODE_APP_KEY, get_request_context
 from cluster.http.whoosh import adapter, agents, reading, results
 from cluster.http.whoosh.adapter import (
@@ -28,6 +29,7 @@ from cluster.node.node import Node
 from cluster.node.task_index import ANY_STATUS, STATUS, AnyTask, TaskStatusIndex
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import format_council_address
+from cluster.security.permissions import Permission
 from swoosh import limits, removed_tasks
 from swoosh.errors import Malformed
 from swoosh.hashing import is_commit, refers_to_commit_or_evidence
@@ -203,6 +205,7 @@ def build_unknown_task_response(named: str) -> web.Response:
 # --- work -------------------------------------------------------------------------------------------------------------
 
 
+@requires(Permission.WHOOSH_ROLE, "agent")
 async def post_task_claim(request: web.Request) -> web.Response:
     """Handle an agent's claim of a task by proposing TASK_CLAIMED or EXECUTION_TASK_CLAIMED.
 
@@ -212,6 +215,7 @@ async def post_task_claim(request: web.Request) -> web.Response:
     return await _propose_task_step(request, _decide_task_claim, usual_state="OPEN")
 
 
+@requires(Permission.WHOOSH_ROLE, "agent")
 async def post_task_completion(request: web.Request) -> web.Response:
     """Handle an agent's report of a finished task by proposing TASK_DONE or EXECUTION_TASK_COMPLETED, or their variants
     for a late result.
@@ -223,6 +227,7 @@ async def post_task_completion(request: web.Request) -> web.Response:
     )
 
 
+@requires(Permission.WHOOSH_ROLE, "agent")
 async def post_task_review(request: web.Request) -> web.Response:
     """Handle the review of a task by an agent that did not do the task.
 

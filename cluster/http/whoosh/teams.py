@@ -13,11 +13,13 @@ from typing import Any
 from aiohttp import web
 
 from cluster.http import responses, watch
+from cluster.http.authorisation import requires
 from cluster.http.request import NODE_APP_KEY
 from cluster.http.whoosh import adapter, agents, councils, reading, results
 from cluster.http.whoosh.adapter import AlreadyDoneDecision, RequestDecision, TransitionIntent, WhooshRequest
 from cluster.node.node import Node
 from cluster.providers import lenient
+from cluster.security.permissions import Permission
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hashing import digest
@@ -64,6 +66,7 @@ def _derive_team_phase(regions: ProjectRegions) -> str:
 # --- submissions ------------------------------------------------------------------------------------------------------
 
 
+@requires(Permission.WHOOSH_ROLE, "agent")
 async def post_team_submission(request: web.Request) -> web.Response:
     """Handle a member's submission of results, which the outbox finally passes on to the outside system SLURP.
 

@@ -10,6 +10,8 @@ from collections.abc import Awaitable, Callable
 from aiohttp import web
 
 from cluster.http import responses
+from cluster.http.authorisation import requires
+from cluster.security.permissions import Permission
 
 NO_TOKEN_ISSUING_REASON = "tokens are issued by your identity provider; SWOOSH only checks them"
 UNSERVED_ROUTES: dict[tuple[str, str], tuple[str, str]] = {
@@ -38,6 +40,7 @@ def build_not_implemented_routes() -> list[web.RouteDef]:
 
 
 def _build_not_implemented_handler(reason: str, instead: str) -> Callable[[web.Request], Awaitable[web.Response]]:
+    @requires(Permission.NONE)
     async def not_served(request: web.Request) -> web.Response:
         return responses.build_not_implemented_response(
             f"{request.method} {request.path} is not served", reason, instead

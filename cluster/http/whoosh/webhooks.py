@@ -43,6 +43,7 @@ from cluster.agents.issues.policy.issue_tasks import (
 )
 from cluster.http import responses
 from cluster.http.access import read_and_verify_webhook
+from cluster.http.authorisation import requires
 from cluster.http.fatal_errors import exit_if_error_is_fatal
 from cluster.http.request import NODE_APP_KEY, check_media_type, get_request_context, get_request_deadline
 from cluster.http.whoosh import adapter, briefs, ingest, issues
@@ -55,6 +56,7 @@ from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from cluster.runtime.clock import wait_for_future_or_deadline
 from cluster.security.bearer_tokens import BearerCaller
+from cluster.security.permissions import Permission
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.outcome import Code
@@ -82,6 +84,7 @@ EventProcessor = Callable[[], Awaitable[web.Response]]
 _log = structlog.get_logger(__name__)
 
 
+@requires(Permission.SIGNED_BODY, before_catch_up=True, any_host=True)  # a forge sends each event only once
 async def post_webhook(request: web.Request) -> web.Response:
     """Update the board for an issue's event, with TASKS_ADDED, TASK_EDITED, TASK_DROPPED or TASK_REOPENED.
 
