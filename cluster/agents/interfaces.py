@@ -21,6 +21,7 @@ from enum import Enum, StrEnum, auto
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
+from cluster.agents.policy.applications.migrations import MigrationConflict
 from cluster.agents.policy.submissions.findings import SubmissionEvidence
 from swoosh.state import AgentInputRequest, AttemptRole, TaskRules, Usage
 
@@ -121,6 +122,7 @@ class ResumedWork:
         other_branches: branches with further work on the task, which the workspace does not contain.
         pushed: the newest commit of the task's pull request, if people have pushed to it. The work includes it.
         ignored: source files that the work lacks, because git ignored them when it was saved.
+        migrations: its database migrations and those of the base, if they were written side by side.
     """
 
     commit: str
@@ -128,6 +130,12 @@ class ResumedWork:
     other_branches: tuple[str, ...] = ()
     pushed: str | None = None
     ignored: tuple[str, ...] = ()
+    migrations: MigrationConflict | None = None
+
+    @property
+    def files_to_resolve(self) -> tuple[str, ...]:
+        """Return the files with conflicts, and the migrations that must be put after those of the base."""
+        return (*self.conflicts, *(self.migrations.own if self.migrations else ()))
 
 
 @dataclass(frozen=True, slots=True)
@@ -318,7 +326,7 @@ class Workspace(Protocol):
         ...
 
     def read(self, name: str, bytes_max: int) -> bytes | None:
-        """Read the start of a file in the workspace's top folder.
+        """Read the start of a file in the workspace.
 
         Return None unless it is a regular file, since a symbolic link could lead anywhere.
         """

@@ -15,6 +15,7 @@ from chaos.simulation.agents.repository import DISK_FULL_MESSAGE, Clone
 from cluster.agents.checks.result import CheckResult
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
+from cluster.agents.policy.applications.migrations import MigrationConflict, find_migration_conflict
 from cluster.agents.policy.commits.model import CommitChange, CommitterKind, FileEdit, HistoryCommit
 from cluster.agents.receipts.change_format import Sign
 from swoosh.hashing import compute_hex_digest
@@ -171,6 +172,10 @@ class FakeMergeRepository:
 
     async def do_dependencies_differ(self, before: str, after: str) -> bool:
         return False  # the simulated project has no packages
+
+    async def read_migration_conflict(self, onto: str, work: str, merged: str) -> MigrationConflict | None:
+        before, own, both = (self._objects.files(each).keys() for each in (onto, work, merged))
+        return find_migration_conflict(sorted(both - before), sorted(both - own))
 
     async def list_changed_files(self, one: str, other: str) -> Sequence[str]:
         async with self._call("changed_files"):

@@ -28,6 +28,7 @@ from cluster.agents.git.branches import SharedBranches
 from cluster.agents.git.command import MERGER_NAME, Git, build_author_variables, create_temporary_git_folder
 from cluster.agents.git.dependencies import find_dependencies_commit
 from cluster.agents.git.merge import FileVersion, stage_files
+from cluster.agents.git.migrations import read_migration_conflict
 from cluster.agents.interfaces import SetupFailed, SetupInterrupted
 from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerger
@@ -64,7 +65,10 @@ class GitEvidenceChecker:
             return ()  # it builds on unmerged work that the target lacks; its pull request will show any conflict
         async with TrialMerger(workspaces) as merges:
             merged = await merges.cherry_pick_change(tip, base, commit, rules, runs_tools=True)
-        return merged.files if isinstance(merged, MergeConflict) else ()
+        if isinstance(merged, MergeConflict):
+            return merged.files
+        migrations = await read_migration_conflict(self._git, tip, commit, merged.commit)
+        return migrations.files if migrations else ()
 
     async def do_dependencies_differ(self, before: str, after: str) -> bool:
         """Return whether the files of ``after`` may need other packages from a registry than those of ``before``."""

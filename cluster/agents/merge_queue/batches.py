@@ -297,22 +297,31 @@ class BatchTester:
     async def merge(self, onto: str, work: str | CommitChange, snapshot: QueueSnapshot) -> TrialMerge | MergeConflict:
         """Make a trial merge onto the commit ``onto``, and cache the result.
 
-        ``work`` is a commit to merge, or a change to apply without its history.
+        ``work`` is a commit to merge, or a change to apply without its history. Database migrations that were
+        written side by side count as a conflict.
         """
         if (onto, work) not in self._merges:
             try:
-                if isinstance(work, CommitChange):
-                    self._merges[onto, work] = await self._repository.apply_change_as_trial_merge(
-                        onto, work, snapshot.rules
-                    )
-                else:
-                    self._merges[onto, work] = await self._repository.merge(onto, work, snapshot.rules)
+                self._merges[onto, work] = await self._merge_uncached(onto, work, snapshot)
             except RepositoryError:
                 self._merges.clear()  # git may have pruned the cached commits
                 raise
             if len(self._merges) > _CACHED_MERGES_MAX:
                 self._merges.popitem(last=False)
         return self._merges[onto, work]
+
+    async def _merge_uncached(
+        self, onto: str, work: str | CommitChange, snapshot: QueueSnapshot
+    ) -> TrialMerge | MergeConflict:
+        repository = self._repository
+        if isinstance(work, CommitChange):
+            commit, merged = work.after, await repository.apply_change_as_trial_merge(onto, work, snapshot.rules)
+        else:
+            commit, merged = work, await repository.merge(onto, work, snapshot.rules)
+        if isinstance(merged, MergeConflict):
+            return merged
+        migrations = await repository.read_migration_conflict(onto, commit, merged.commit)
+        return MergeConflict(migrations.files) if migrations else merged
 
     def clear_merge_cache(self) -> None:
         """Forget the cached trial merges. Call this after an error, since git may have pruned their commits."""

@@ -10,6 +10,7 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
 from cluster.agents.merging.log import ConflictReport, QueueSnapshot
 from cluster.agents.merging.recorded_checks import CheckRecorder
+from cluster.agents.policy.applications.migrations import find_migration_folder
 from cluster.agents.policy.commits.model import HistoryCommit
 from cluster.agents.policy.merging.target import TargetBranchState, format_newest_commits, list_tasks_merged_by_commits
 from cluster.agents.policy.text import format_name_list, format_path_list, to_short_line
@@ -48,10 +49,10 @@ async def explain_file_conflict(
     changes = await repository.history(target.tip, without=[commit], paths=files)
     others = list_tasks_merged_by_commits(changes)
     by = f", changed by {format_name_list(others[::-1], _TASKS_NAMED_MAX)}" if others else ""
-    reason = (
-        f"the work conflicts with {target.branch} in {format_path_list(files)}{by}; the next attempt begins with these "
-        "conflicts marked, and must keep what both sides want"
-    )
+    remedy = "begins with these conflicts marked, and must keep what both sides want"
+    if all(map(find_migration_folder, files)):
+        remedy = "must put its own migrations after those that are merged"
+    reason = f"the work conflicts with {target.branch} in {format_path_list(files)}{by}; the next attempt {remedy}"
     return ConflictReport(ConflictSource(ConflictCause.FILES, changes[0].id if changes else target.tip), reason, files)
 
 

@@ -10,6 +10,7 @@ from contextlib import AbstractAsyncContextManager
 from typing import NamedTuple, Protocol
 
 from cluster.agents.checks.result import CheckResult, CheckStartCallback
+from cluster.agents.policy.applications.migrations import MigrationConflict
 from cluster.agents.policy.commits.model import CommitChange, CommitSigningSettings, FileEdit, HistoryCommit
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.format import ReceiptIdentity
@@ -216,6 +217,10 @@ class MergeRepository(Protocol):
 
     async def read_tree_id(self, commit: str) -> str:
         """Return the id of a commit's tree."""
+        ...
+
+    async def read_migration_conflict(self, onto: str, work: str, merged: str) -> MigrationConflict | None:
+        """Return the migrations that ``onto`` and ``work`` have added side by side, and that ``merged`` combines."""
         ...
 
     async def list_changed_files(self, one: str, other: str) -> Sequence[str]:

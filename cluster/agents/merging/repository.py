@@ -16,6 +16,7 @@ from cluster.agents.checks.running import run_check, store_sandbox_mode
 from cluster.agents.git.branches import RECORDED_TARGET_REF, SharedBranches
 from cluster.agents.git.change_id import compute_change_id
 from cluster.agents.git.command import MERGER_NAME, GitError, build_author_variables
+from cluster.agents.git.migrations import read_migration_conflict
 from cluster.agents.git.old_history import list_refs_containing, list_remote_branches_containing
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import SandboxMode
@@ -23,6 +24,7 @@ from cluster.agents.merging.history import read_commits, read_edits, read_histor
 from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
 from cluster.agents.merging.pull_request_commits import GitPullRequestCommits
 from cluster.agents.merging.trial_merges import TrialMerger
+from cluster.agents.policy.applications.migrations import MigrationConflict
 from cluster.agents.policy.commits.model import CommitChange, FileEdit, HistoryCommit
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.store import ReceiptStore
@@ -177,6 +179,10 @@ class GitMergeRepository:
         if commit != self._last_tree[0] or not is_commit(commit):
             self._last_tree = commit, await self._git("rev-parse", "--verify", f"{commit}^{{tree}}")
         return self._last_tree[1]
+
+    async def read_migration_conflict(self, onto: str, work: str, merged: str) -> MigrationConflict | None:
+        """Return the migrations that ``onto`` and ``work`` have added side by side, and that ``merged`` combines."""
+        return await read_migration_conflict(self._git, onto, work, merged)
 
     async def list_changed_files(self, one: str, other: str) -> Sequence[str]:
         """Return the files that differ between two commits. A renamed file is listed under both names."""

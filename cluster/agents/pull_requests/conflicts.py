@@ -1,6 +1,7 @@
 """Finds the open pull requests that conflict with the base branch, or whose changes the base branch already has.
 
-A pull request is merged on trial once, and again only when the base branch has changed one of the pull request's files.
+A pull request is merged on trial once, and again only when the base branch has changed one of the pull request's files,
+or a folder to which it adds a migration.
 So a new commit on the base branch costs one git process, however many pull requests are open.
 """
 
@@ -14,6 +15,7 @@ from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
 from cluster.agents.merging.log import QueueSnapshot
+from cluster.agents.policy.applications.migrations import list_migration_folders
 from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.policy.tasks.unmerged_dependencies import get_pull_request_dependencies
 from cluster.runtime.clock import Clock
@@ -42,10 +44,14 @@ class PullConflictDetector:
         if self._fitting and self._tip and self._tip != target.tip:
             changed = frozenset(await self._repository.list_changed_files(self._tip, target.tip))
             touched = changed | _collect_parent_folders(changed)
+            sequences = list_migration_folders(changed)
             self._fitting = {
                 name: (commit, files)
                 for name, (commit, files) in self._fitting.items()
-                if files and files.isdisjoint(touched) and changed.isdisjoint(_collect_parent_folders(files))
+                if files
+                and files.isdisjoint(touched)
+                and changed.isdisjoint(_collect_parent_folders(files))
+                and sequences.isdisjoint(list_migration_folders(files))
             }
         self._tip = target.tip
 

@@ -37,6 +37,11 @@ from cluster.agents.interfaces import (
     UnusableDependencies,
     Workspace,
 )
+from cluster.agents.policy.applications.migrations import (
+    MigrationConflict,
+    find_migration_folder,
+    list_unresolved_migration_holds,
+)
 from cluster.agents.policy.attempts import outcomes, supervision
 from cluster.agents.policy.attempts.permissions import format_denied_command_advice, is_untrusted_task
 from cluster.agents.policy.commits.message_body import format_commit_body
@@ -79,6 +84,7 @@ _CLAIM_GUARD_NAMES = (
     *("task_ready", "agents_unpaused", "budget_left", "council_allows_claim"),
     *("task_held", "task_returnable", "attempt_current"),
 )
+_MIGRATION_BYTES_MAX = 64 << 10
 
 
 class StepNotAccepted(Exception):
@@ -381,9 +387,22 @@ class TaskAttempt:
         evidence = conclusions.build_submission_evidence(
             self._connection.latest_snapshot.board.tasks[self.name], work.diff, results, own
         )
-        return replace(
-            submission, holds=fit_notes_to_board_limits((*evidence.holds, *submission.holds)), evidence=evidence
+        holds = (*evidence.holds, *self._list_migration_holds(work.diff), *submission.holds)
+        return replace(submission, holds=fit_notes_to_board_limits(holds), evidence=evidence)
+
+    @property
+    def migration_conflict(self) -> MigrationConflict | None:
+        """These are the migrations that the agent was asked to put in order, if any."""
+        return self.workspace.resumed.migrations if self.workspace and self.workspace.resumed else None
+
+    def _list_migration_holds(self, diff: ClassifiedDiff) -> list[str]:
+        if not (self.workspace and self.migration_conflict):
+            return []
+        own, others = (
+            {path: (self.workspace.read(path, _MIGRATION_BYTES_MAX) or b"").decode(errors="replace") for path in paths}
+            for paths in (tuple(filter(find_migration_folder, diff.added_files)), self.migration_conflict.others)
         )
+        return list_unresolved_migration_holds(own, others)
 
     def append_possible_failure_causes(
         self, reason: str, saved: SavedWork, submission: Submission | None = None

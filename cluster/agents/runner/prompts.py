@@ -207,7 +207,7 @@ def needs_only_conflict_resolution(task: BoardTask, resumed: ResumedWork | None,
 
     In that case, the agent gets a short prompt, and the existing summary of the work is kept.
     """
-    if not (resumed and resumed.conflicts) or list_unread_messages(
+    if not (resumed and resumed.files_to_resolve) or list_unread_messages(
         task, follow_up.read if follow_up else task.messages_read or 0
     ):
         return False
@@ -601,7 +601,7 @@ def _format_resumed_work(task: BoardTask, resumed: ResumedWork | None) -> Iterat
         yield (
             f"Other work on this task, if that helps, is on these branches: {format_name_list(resumed.other_branches)}"
         )
-    if resumed.conflicts:
+    if resumed.files_to_resolve:
         yield "It conflicts with what others have done since."
         yield from _format_conflict_list(resumed)
 
@@ -612,7 +612,15 @@ def _format_pushed_commits_note(resumed: ResumedWork) -> Iterator[str]:
 
 
 def _format_conflict_list(resumed: ResumedWork) -> Iterator[str]:
-    yield f"Resolve the conflicts that are marked in: {format_name_list(resumed.conflicts)}"
+    if migrations := resumed.migrations:
+        yield (
+            f"These database migrations were merged meanwhile: {format_name_list(migrations.others)}. Leave them as "
+            f"they are. Those of this task must come after them: {format_name_list(migrations.own)}. Change their "
+            "parent, number or timestamp as the project's tool requires, or generate them again, and make sure that "
+            "they still fit the schema."
+        )
+    if resumed.conflicts:
+        yield f"Resolve the conflicts that are marked in: {format_name_list(resumed.conflicts)}"
     if any(name.endswith(OTHER_VERSION_SUFFIX) for name in resumed.conflicts):
         yield (
             f"If a file has no markers, their version is FILE{OTHER_VERSION_SUFFIX}; delete that when you have decided."

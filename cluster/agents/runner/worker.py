@@ -252,6 +252,7 @@ class Worker(PoolAgent):
             saved = await attempt.save_work()
             assert saved is not None, "the workspace is open"
             changed, is_follow_up = attempt.wrote or saved.rewritten, len(attempt.executions) > 1
+            changed |= attempt.migration_conflict is not None  # they may be in the right order already
             board = await self.connection.read_board()
             about = AttemptCircumstances(attempt.name, board, attempt.merges, changed, detector.has_slept, is_follow_up)
             result = outcomes.decide_worker_run_outcome(run, about)
@@ -342,8 +343,8 @@ class Worker(PoolAgent):
         submission.
         """
         workspace = await attempt.move_work_to_latest_target(saved)
-        if workspace.resumed and workspace.resumed.conflicts:
-            files = text.format_path_list(workspace.resumed.conflicts)
+        if workspace.resumed and workspace.resumed.files_to_resolve:
+            files = text.format_path_list(workspace.resumed.files_to_resolve)
             return _ReworkRequest(f"the work conflicts with what was merged meanwhile, in {files}", is_conflict=True)
         moved = await attempt.save_work()
         assert moved is not None, "the workspace is open"

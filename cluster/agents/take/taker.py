@@ -21,6 +21,7 @@ from cluster.agents.following.policy.work import UnclearWorkReason
 from cluster.agents.git.branches import SharedBranches
 from cluster.agents.git.change_id import compute_change_fingerprints
 from cluster.agents.git.command import Git
+from cluster.agents.git.migrations import list_added_migrations, read_migration_conflict
 from cluster.agents.git.user_commits import SigningFailed, UserCommitWriter
 from cluster.agents.merging.interfaces import TrialMerge
 from cluster.agents.merging.repository import GitMergeRepository
@@ -156,6 +157,7 @@ class MergedWorkTaker:
             for finding in list_coverage_findings(self.board.tasks[name]):
                 self.notify(f"Warning: for task {name}, {format_finding(finding)}")
         last = applied[-1].result
+        await self._mention_migrations(destination, applied[-1])
         try:
             await destination.require_safe_to_move(last.commit)
         except ValueError as obstacle:
@@ -187,6 +189,14 @@ class MergedWorkTaker:
             self.notify(f"The work has moved or added a submodule. To check that out, run in the top folder: {command}")
         taken = [TakenTask(*row, commit) for row, commit in zip(rows, commits, strict=True)]
         return TakeResult(destination.branch, destination.start, taken, state, user.signs, destination.undo_command)
+
+    async def _mention_migrations(self, destination: DestinationBranch, last: AppliedChange) -> None:
+        start, result = destination.start, last.result.commit
+        if added := await list_added_migrations(self._git, start, result):
+            self.notify(f"The work has migrations, which you need to apply to your database: {format_path_list(added)}")
+            if conflict := await read_migration_conflict(self._git, start, last.work.merge, result):
+                others = format_path_list(conflict.others)
+                self.notify(f"Warning: they were written without your {others}, so put them in order first.")
 
     async def _apply_changes(self, destination: DestinationBranch) -> list[AppliedChange]:
         """Apply the selected changes in the order of their merges, without moving a branch."""

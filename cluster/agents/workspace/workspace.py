@@ -16,6 +16,7 @@ from functools import cached_property, partial
 from pathlib import Path
 
 from cluster.agents.git.command import Git, build_author_variables, build_inherited_environment
+from cluster.agents.git.migrations import read_migration_conflict
 from cluster.agents.git.settings import GitSetting
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import (
@@ -458,7 +459,8 @@ class GitWorkspace:
             return None, await self._source.git("rev-parse", f"{self.base}^{{tree}}")
         resumed = await resume_earlier_work(git, earlier)
         await check_out_submodules(git, self._source)
-        return resumed, await write_working_files_as_tree(git, self.scratch_folder, self.base)
+        tree = await write_working_files_as_tree(git, self.scratch_folder, self.base)
+        return replace(resumed, migrations=await read_migration_conflict(git, self.base, earlier.commit, tree)), tree
 
     def _read_modification_times(self, paths: Iterable[str]) -> dict[str, int | None]:
         """Return the modification time in nanoseconds of each of the workspace's files ``paths``, or None for a

@@ -49,6 +49,8 @@ class FindingKind(StrEnum):
     CI_CHANGED = "ci_changed"
     UNVERIFIED = "unverified"
     """The agent's summary has lines that begin with ``UNVERIFIED:``."""
+    MIGRATIONS = "migrations"
+    """It adds, changes or deletes them. They are recognized by folders such as ``migrations`` or ``db/migrate``."""
     ACCEPTANCE_PROVES_NOTHING = "acceptance_proves_nothing"
     NEW_DEPENDENCIES = "new_dependencies"
     """A manifest names new packages. New versions do not count."""

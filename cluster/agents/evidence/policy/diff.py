@@ -16,6 +16,7 @@ from cluster.agents.evidence.policy.file_roles import (
 )
 from cluster.agents.evidence.policy.layout import SourceLayout
 from cluster.agents.evidence.policy.scripts import FileReferences, trace_commands
+from cluster.agents.policy.applications.migrations import find_migration_folder
 from cluster.agents.policy.ecosystems import files as known
 from cluster.agents.policy.ecosystems import settings
 from cluster.agents.policy.ecosystems.build_files import BUILD_FILE_PATTERNS
@@ -167,6 +168,7 @@ class ClassifiedDiff:
         yield from build_finding_unless_no_subjects(
             FindingKind.CI_CHANGED, (path for path in paths if matches_path_patterns(CI_FILE_PATTERNS, path))
         )
+        yield from build_finding_unless_no_subjects(FindingKind.MIGRATIONS, filter(find_migration_folder, self.paths))
         yield from build_finding_unless_no_subjects(FindingKind.NEW_DEPENDENCIES, self._find_new_packages())
         yield from build_finding_unless_no_subjects(
             FindingKind.ACCEPTANCE_FILES_CHANGED, self._find_changed_files_in_command(task.acceptance or "")

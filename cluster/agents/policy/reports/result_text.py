@@ -10,7 +10,8 @@ from collections.abc import Iterator, Sequence
 from cluster.agents.policy.status.agent_notes import AgentNote, AgentNoteKind
 from cluster.agents.policy.status.result import TaskWithFindings, UntakenWorkSummary
 from cluster.agents.policy.submissions.findings import COVERAGE_FINDING_KINDS
-from cluster.agents.policy.text import format_count_with_noun, to_short_line
+from cluster.agents.policy.text import format_count_with_noun, format_name_list, to_short_line
+from swoosh.state import FindingKind
 
 REVIEW_MERGED_COMMAND = "swoosh review --merged"
 LISTED, SERIOUS_LISTED = 10, 30
@@ -81,6 +82,11 @@ def format_size_and_test_results(result: UntakenWorkSummary) -> Iterator[str]:
         yield f"Change:    {tasks}, {format_count_with_noun(size.files, 'file')}, {lines}   (`swoosh report --diff`)"
     else:
         yield f"Change:    {tasks}; git could not tell their size, or which of them you have taken"
+    migrating = (
+        each.task for each in result.read_first if any(x.kind == FindingKind.MIGRATIONS for x in each.findings)
+    )
+    if names := [name for name in migrating if name in result.tasks]:
+        yield f"           with database migrations in {format_name_list(names)}; apply them once you have the work"
     yield f"Tests:     {tests.text}" + (f"   ({tests.detail})" if tests.detail else "")
     if result.unchecked:
         yield f"           {format_count_with_noun(result.unchecked, 'task')} merged without a check"

@@ -65,6 +65,7 @@ _DESCRIPTION_BY_FINDING_KIND: Mapping[str, _FindingDescription] = {
         41, "it is unknown whether these files change how it is checked"
     ),
     FindingKind.UNVERIFIED: _FindingDescription(40, "the agent says that it could not verify this"),
+    FindingKind.MIGRATIONS: _FindingDescription(38, "it has database migrations"),
     FindingKind.ACCEPTANCE_PROVES_NOTHING: _FindingDescription(
         35, "its acceptance command already passed, and proves nothing"
     ),
