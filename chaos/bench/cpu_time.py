@@ -38,9 +38,9 @@ class CpuRatio(NamedTuple):
     high: float
 
     @classmethod
-    def of(cls, systems: Mapping[str, Sequence[Figures]], other: str) -> CpuRatio | None:
+    def of(cls, systems: Mapping[str, Sequence[Figures]], other: str, own: str = SWOOSH) -> CpuRatio | None:
         """Compute the ratio from the rounds in which both systems completed something. Return None if there is none."""
-        pairs = zip(systems[SWOOSH], systems.get(other, ()), strict=False)
+        pairs = zip(systems[own], systems.get(other, ()), strict=False)
         ratios = sorted(ours.cpu_us / theirs.cpu_us for ours, theirs in pairs if ours.rate and theirs.cpu_us > 0)
         return cls(median(ratios), *compute_median_interval(ratios)) if ratios else None
 
@@ -75,7 +75,7 @@ def format_table(rounds: Rounds) -> list[str]:
     rows = [
         [
             title,
-            *(_format_medians(systems.get(name, ())) for name in (SWOOSH, LAST_RELEASE, ETCD)),
+            *(format_medians(systems.get(name, ())) for name in (SWOOSH, LAST_RELEASE, ETCD)),
             *(str(CpuRatio.of(systems, name) or "-") for name in (LAST_RELEASE, ETCD)),
             " / ".join(f"{sum(each.retried for each in figures):,}" for figures in systems.values()),
         ]
@@ -93,7 +93,8 @@ def format_table(rounds: Rounds) -> list[str]:
     return markdown_table(head, "<>>>>>>", rows)
 
 
-def _format_medians(rounds: Sequence[Figures]) -> str:
+def format_medians(rounds: Sequence[Figures]) -> str:
+    """Format the median processor time of all servers, and in brackets that of the busiest."""
     if not (completed := [each for each in rounds if each.rate]):
         return "-"
     middle = medians(completed)

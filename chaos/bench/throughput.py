@@ -12,7 +12,7 @@ from operator import itemgetter
 from pathlib import Path
 from statistics import median
 
-from chaos.bench import cpu_time, etcd, request_paths, scaling, systems
+from chaos.bench import cpu_time, etcd, forwarding, request_paths, scaling, systems
 from chaos.bench.ratios import CONFIDENCE, Ratio
 from chaos.bench.systems import ETCD, RESTATE, SWOOSH, Results, medians
 from chaos.bench.workloads import AGENTS, BALANCED_AGENTS, SPREAD_AGENTS
@@ -41,6 +41,7 @@ class Part(StrEnum):
     """The parts of a run. Each starts clusters of its own, so it can run alone."""
 
     CPU = "cpu"
+    FORWARDING = "forwarding"
     SYSTEMS = "systems"
     HEADERS = "headers"
     PATHS = "paths"
@@ -60,6 +61,9 @@ async def conduct(parts: Collection[str], rounds: int, seconds: float, pairs: in
         if Part.CPU in parts
         else {}
     )
+    hops: forwarding.Rounds = {}
+    if Part.FORWARDING in parts:
+        hops = await forwarding.run(rounds * CPU_ROUNDS_FACTOR, seconds * CPU_TURN_SHARE, directory / Part.FORWARDING)
     if Part.SYSTEMS in parts:
         results = await systems.run(systems.installed(), rounds, seconds, directory)
     if Part.HEADERS in parts:
@@ -70,9 +74,11 @@ async def conduct(parts: Collection[str], rounds: int, seconds: float, pairs: in
         sizes |= await scaling.more_callers(fewer_pairs, directory / Part.CALLERS)
     if Part.POLLS in parts:
         sizes |= await scaling.more_projects(fewer_pairs, directory / Part.POLLS)
-    ratios = {"headers": headers, "paths": paths, "sizes": sizes}
+    ratios = {"headers": headers, "paths": paths, "sizes": sizes, "forwarding": hops}
     append("bench", {"seconds": seconds, "cpu": cpu, "systems": results and results._asdict(), **ratios})
     lines = [*cpu_time.format_table(cpu), *describe_conditions(cpu), ""] if cpu else []
+    if hops:
+        lines += [*forwarding.format_table(hops), *describe_conditions(hops), ""]
     if headers:
         lines += summary_table(headers, results)
     if results:
@@ -82,6 +88,7 @@ async def conduct(parts: Collection[str], rounds: int, seconds: float, pairs: in
     if sizes:
         lines += ratios_table("larger against smaller", "the smaller", sizes)
     misses = [*cpu_time.list_missed_limits(cpu), *missed(headers | paths | sizes)]
+    misses += forwarding.list_missed_limits(hops) if hops else ()
     ending = RunVerdict.VIOLATED if misses else RunVerdict.HELD
     if spreads := compute_etcd_spreads(cpu, results.rounds if results else {}):
         title, spread = max(spreads.items(), key=itemgetter(1))

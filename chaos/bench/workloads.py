@@ -65,10 +65,14 @@ PROJECTS = max(each.callers * (BATCH if each.kind is Kind.BATCH else 1) for each
 
 @asynccontextmanager
 async def callers(
-    sender: Sender, address: str, workload: Workload, projects: Sequence[Project]
+    sender: Sender, address: str | Sequence[str], workload: Workload, projects: Sequence[Project]
 ) -> AsyncIterator[list[Request]]:
-    """Connect the callers of a workload, and give the request that each repeats. Agents get a new project."""
-    async with connected([address], workload.callers, kind=sender.connection_type) as connections:
+    """Connect the callers of a workload, and give the request that each repeats. Agents get a new project.
+
+    With several addresses, the callers are spread over them.
+    """
+    addresses = [address] if isinstance(address, str) else address
+    async with connected(addresses, workload.callers, kind=sender.connection_type) as connections:
         match workload.kind:
             case Kind.OWN:
                 yield [partial(sender.propose, *each) for each in zip(connections, projects, strict=False)]

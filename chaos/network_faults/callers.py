@@ -5,18 +5,22 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import count
 from typing import NamedTuple
 
+import aiohttp
+
 from cluster.chaos.checker.history import Attempt, Read
 from cluster.chaos.checker.recording import HistoryJournal
+from cluster.chaos.result import list_accepted_attempts
 from cluster.chaos.traffic import extract_history_fields
 from swoosh.client import Accepted, Client, ClientError, Key, Policy
 from swoosh.proposal import inputs_hash
 
 PROJECTS = [f"caller-{number}" for number in range(6)]
 WRITES_PER_READ = 8
+PLAIN_PAUSE_SECONDS = 0.05
 
 
 class Call(NamedTuple):
@@ -24,6 +28,24 @@ class Call(NamedTuple):
 
     start: float
     end: float
+
+
+class PlainCaller:
+    """Reads again and again without the SDK, on a connection that it keeps for as long as the server does."""
+
+    def __init__(self, url: str) -> None:
+        self._url = f"{url}/state?project={PROJECTS[0]}&projection=Boot"
+        self.served_at: list[float] = []
+
+    async def run(self) -> None:
+        """Call until cancelled."""
+        async with aiohttp.ClientSession() as session:
+            while True:
+                with suppress(aiohttp.ClientError):
+                    async with session.get(self._url) as response:
+                        if await response.read() and response.ok:
+                            self.served_at.append(time.monotonic())
+                await asyncio.sleep(PLAIN_PAUSE_SECONDS)
 
 
 class BusyCallers:
@@ -41,6 +63,11 @@ class BusyCallers:
     def have_all_written_since(self, moment: float) -> bool:
         """Return whether each caller has begun a write after ``moment`` that was accepted."""
         return min(self._last_accepted.values()) > moment
+
+    def find_time_all_had_written(self, since: float) -> float:
+        """Return when each caller had first had a write accepted after the time ``since``."""
+        writes = [each for each in list_accepted_attempts(self.journal.events) if each.end > since]
+        return max(min(each.end for each in writes if each.session == project) for project in PROJECTS)
 
     @contextmanager
     def slow_down(self) -> Iterator[None]:

@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, closing, contextmanager
 from pathlib import Path
 
+from chaos.live.connection_balancer import ConnectionBalancer
 from chaos.live.network import OUTSIDE, Namespaces
 from chaos.live.outside import Haproxy
 from chaos.network_faults.isolation import RESOLVER_FILE
@@ -44,10 +45,16 @@ class Deployment:
             self.publish_address(node)
         self.balancer = Haproxy.of_nodes(directory, list(NODE_URLS.values()))
         self.balancer_url = self.balancer.url.replace(LOOPBACK, BALANCER_NAME)
+        self.service = ConnectionBalancer(self.cluster.nodes)
+        """This takes the place of HAProxy for some faults."""
 
-    def publish_address(self, node: str) -> None:
-        """Let a node's name lead to its current address."""
-        self.records[NAMES[node]] = address = self.network.hosts[node]
+    def publish_address(self, node: str, dns_delay_seconds: float = 0.0) -> None:
+        """Let a node's name lead to its current address, now or after a delay."""
+        address = self.network.hosts[node]
+        if dns_delay_seconds:
+            asyncio.get_running_loop().call_later(dns_delay_seconds, self.records.update, {NAMES[node]: address})
+        else:
+            self.records[NAMES[node]] = address
         self.cluster.nodes[node] = f"http://{address}:{PORT}"
 
     async def list_nodes_leader_first(self) -> list[str]:
@@ -119,12 +126,17 @@ class Deployment:
 
 
 @asynccontextmanager
-async def deploy(directory: Path, config: str = "") -> AsyncIterator[Deployment]:
+async def deploy(directory: Path, config: str = "", *, uses_haproxy: bool = True) -> AsyncIterator[Deployment]:
     """Start everything, and wait until the nodes are ready. ``config`` is added to their configuration."""
     deployment = Deployment(directory)
     deployment.cluster.append_config_section(config)
     with closing(deployment.cluster), closing(deployment.balancer):
         deployment.cluster.start()
         await deployment.cluster.wait_until_ready()
-        deployment.balancer.start()
-        yield deployment
+        if uses_haproxy:
+            deployment.balancer.start()
+            yield deployment
+        else:
+            async with deployment.service.run():
+                deployment.balancer_url = deployment.service.url
+                yield deployment

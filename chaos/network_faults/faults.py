@@ -16,14 +16,15 @@ from urllib.parse import urlsplit
 import aiohttp
 
 from chaos.live.network import OUTSIDE
-from chaos.network_faults.callers import BusyCallers
+from chaos.network_faults.callers import BusyCallers, PlainCaller
 from chaos.network_faults.deployment import NAMES, Deployment
 from cluster.chaos.programs import ExpectationFailed
 from swoosh.client import Board
 
 LEADER, FOLLOWER = 0, 1
 DIALLING_NODE, DIALLED_NODE = "node-3", "node-1"
-"""The first of these opens their connection, and so looks up the name of the second."""
+"""The first of these is the first to dial when their link ends, and so looks up the name of the second."""
+DNS_DELAY_SECONDS = 30.0
 BLIP_SECONDS = 3.0
 SLOW_LINK_KBIT = 2_000
 MISSED_CALLS = 3_000
@@ -39,6 +40,8 @@ class Experiment:
     callers: BusyCallers
     seconds: float
     catch_up_ratios: list[float] = field(default_factory=list)
+    sdk_return_seconds: list[float] = field(default_factory=list)
+    plain_return_seconds: list[float] = field(default_factory=list)
 
     async def expect_writes(self, after_seconds: float) -> None:
         """Wait for that long, and then until a new write of every caller is accepted."""
@@ -185,6 +188,51 @@ async def _give_name_to_other_cluster(run: Experiment) -> None:
             deployment.cluster.start(DIALLED_NODE)
 
 
+async def _restart_with_new_addresses(run: Experiment) -> None:
+    """Each node stops as soon as the one before it is ready, as in a StatefulSet.
+
+    So the first two find each other only through the last, which then finds nobody until DNS has caught up.
+    """
+    deployment, cluster, service = run.deployment, run.deployment.cluster, run.deployment.service
+
+    def is_in_dns(node: str) -> bool:
+        return deployment.records[NAMES[node]] == deployment.network.hosts[node]
+
+    await cluster.wait_for("DNS to catch up", lambda: all(map(is_in_dns, NAMES)))
+    for node in reversed(NAMES):
+        service.withheld = {node}
+        await asyncio.to_thread(cluster.stop, node)
+        await asyncio.to_thread(deployment.network.change_address, node)
+        deployment.publish_address(node, DNS_DELAY_SECONDS)
+        service.ready.discard(node)
+        service.withheld = set()
+        cluster.start(node)
+        await cluster.wait_for(f"{node} to be ready", partial(service.ready.__contains__, node), timeout=120)
+
+
+async def _cut_off_with_callers(role: int, run: Experiment) -> None:
+    """All callers have their connections to the node that is cut off."""
+    deployment, cluster, service = run.deployment, run.deployment.cluster, run.deployment.service
+    node, plain = (await deployment.list_nodes_leader_first())[role], PlainCaller(service.url)
+    service.withheld = NAMES.keys() - {node}
+    service.close_connections()
+    reading = asyncio.create_task(plain.run())
+    try:
+        await cluster.wait_for("a plain read", lambda: plain.served_at)
+        await run.expect_writes(0.5)
+        service.withheld = set()
+        with deployment.cut_off(node):
+            await cluster.wait_for(f"the balancer to drop {node}", lambda: node not in service.ready)
+            dropped_at = service.dropped_at[node]
+            await run.expect_writes(run.seconds)
+            await cluster.wait_for("a plain read at another node", lambda: plain.served_at[-1] > dropped_at)
+    finally:
+        reading.cancel()
+        await asyncio.wait([reading])
+    run.sdk_return_seconds.append(run.callers.find_time_all_had_written(dropped_at) - dropped_at)
+    run.plain_return_seconds.append(min(each for each in plain.served_at if each > dropped_at) - dropped_at)
+
+
 Fault = Callable[[Experiment], Awaitable[None]]
 LOST_NODE_FAULTS: dict[str, Fault] = {
     "cut-off-leader": partial(_lose_node, Deployment.cut_off, LEADER),
@@ -196,8 +244,16 @@ LOST_NODE_FAULTS: dict[str, Fault] = {
     "leader-without-callers": partial(_lose_node, Deployment.cut_off_from_callers, LEADER),
 }
 """Lists the faults to which the limits for pauses apply."""
+ROLLING_RESTART = "service-rolling-restart"
+SERVICE_FAULTS: dict[str, Fault] = {
+    ROLLING_RESTART: _restart_with_new_addresses,
+    "service-cut-off-leader": partial(_cut_off_with_callers, LEADER),
+    "service-cut-off-follower": partial(_cut_off_with_callers, FOLLOWER),
+}
+"""Lists the faults whose callers are behind a balancer that only spreads connections."""
 FAULTS: dict[str, Fault] = {
     **LOST_NODE_FAULTS,
+    **SERVICE_FAULTS,
     "silent-name-server": partial(_lose_name_servers, 1),
     "no-dns": partial(_lose_name_servers, 2),
     "broken-link": _break_one_link,

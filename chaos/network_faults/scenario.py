@@ -18,7 +18,7 @@ import msgspec
 from chaos.live.run import dumped
 from chaos.network_faults.callers import PROJECTS, BusyCallers
 from chaos.network_faults.deployment import NODE_URLS, deploy
-from chaos.network_faults.faults import FAULTS, LOST_NODE_FAULTS, Experiment
+from chaos.network_faults.faults import FAULTS, LOST_NODE_FAULTS, ROLLING_RESTART, SERVICE_FAULTS, Experiment
 from chaos.network_faults.isolation import run_isolated
 from chaos.output import append, markdown_table
 from cluster.chaos.checker.agreement import check_consistency
@@ -50,6 +50,8 @@ class Result(msgspec.Struct, frozen=True):
     seconds_without_write: list[float]
     longest_call_seconds: list[float]
     catch_up_ratios: list[float]
+    sdk_return_seconds: list[float]
+    plain_return_seconds: list[float]
     failed_calls: list[str]
     violations: list[str]
 
@@ -61,7 +63,7 @@ class Result(msgspec.Struct, frozen=True):
 
 async def measure_fault(fault: str, settings: Settings, directory: Path) -> Result:
     """Run a fault on a new cluster in an empty directory. Call this through `run_isolated`."""
-    async with deploy(directory) as deployment:
+    async with deploy(directory, uses_haproxy=fault not in SERVICE_FAULTS) as deployment:
         cluster, done = deployment.cluster, asyncio.Event()
         endpoints = list(NODE_URLS.values()) if settings.is_direct else [deployment.balancer_url]
         callers = BusyCallers(endpoints, cluster.load_key("operator"), settings.policy, settings.pause_seconds)
@@ -90,6 +92,8 @@ async def measure_fault(fault: str, settings: Settings, directory: Path) -> Resu
         seconds_without_write=[_find_longest(pauses, *period) for period in periods],
         longest_call_seconds=[_find_longest(callers.calls, *period) for period in periods],
         catch_up_ratios=run.catch_up_ratios,
+        sdk_return_seconds=run.sdk_return_seconds,
+        plain_return_seconds=run.plain_return_seconds,
         failed_calls=callers.failures,
         violations=violations,
     )
@@ -102,9 +106,12 @@ def _find_longest(spans: Sequence[tuple[float, float]], since: float, until: flo
 def format_result(result: Result) -> str:
     """Format the measures beside their limits and goals, and the verdict."""
     has_limits = result.fault in LOST_NODE_FAULTS
+    pause_limits = ("3.5", "1.5") if has_limits else ("1.5", "0.5") if result.fault == ROLLING_RESTART else ("", "")
     measures: list[tuple[str, Sequence[float], tuple[str, str]]] = [
-        ("seconds without an accepted write", result.seconds_without_write, ("3.5", "1.5") if has_limits else ("", "")),
+        ("seconds without an accepted write", result.seconds_without_write, pause_limits),
         ("seconds of the longest call", result.longest_call_seconds, ("5", "2") if has_limits else ("", "")),
+        ("seconds from the balancer's drop until the SDKs are served", result.sdk_return_seconds, ("2", "1")),
+        ("the same for a plain caller with keep-alive", result.plain_return_seconds, ("2", "1")),
         ("bytes sent to catch up, against the entries", result.catch_up_ratios, ("1.5", "1.1")),
     ]
     rows = [
