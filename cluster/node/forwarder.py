@@ -28,10 +28,10 @@ from msgspec.msgpack import Decoder
 
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import PeerCall, PeerConnections
-from cluster.proposals.ranks import RoundRobinRanker, extract_item_project, extract_item_signer
+from cluster.proposals.ranks import RoundRobinRanker, extract_signer_and_project
 from cluster.proposals.wait_estimate import QueueWaitEstimator
 from cluster.providers.hmmm_votes import TallyResult
-from cluster.runtime.clock import Clock, TimerHandle, run_with_timeout, wait_for_future_or_deadline
+from cluster.runtime.clock import Clock, TimerHandle, wait_for_future_or_deadline
 from swoosh import limits
 from swoosh.entry import Item, count_proposals_and_facts, measure_item_bytes, pack_items
 from swoosh.outcome import Answer, Code, Unavailable, build_not_admitted_response, build_unknown_outcome_response
@@ -237,8 +237,7 @@ class LeaderForwarder:
         answers: asyncio.Future[list[Answer]] = asyncio.get_running_loop().create_future()
         call = ForwardedCall(
             items,
-            extract_item_signer(items[0]),
-            extract_item_project(items[0]),
+            *extract_signer_and_project(items[0]),
             deadline,
             dry_run,
             answers,
@@ -280,12 +279,7 @@ class LeaderForwarder:
 
         If the leader does not respond, it is unknown whether the vote arrived.
         """
-        left = max(0.0, deadline - self._clock.monotonic())
-        request = TALLY_VOTES_CALL.send_to_peer(self._peers, leader, (project, vote, int(left * 1000)))
-        try:
-            return await run_with_timeout(self._clock, left, request)
-        except (UnreachableError, TimeoutError) as error:
-            return build_unknown_outcome_response(f"{leader}, the leader: {error}")
+        return await self._get_channel(leader).send_vote(project, vote, deadline)
 
     def stop(self) -> None:
         """Cancel all messages to the leader.
@@ -312,6 +306,7 @@ class LeaderChannel:
         self._turns = ForwardedCallQueue(SUBMIT_IN_TURN_CALL, TURN_CALLS_IN_FLIGHT_MAX, 1)
         self._deferred: dict[str, ForwardedCallQueue] = {}
         """Holds a queue for each project that the leader is loading, the oldest first."""
+        self._votes: list[asyncio.Task[TallyResult]] = []
         self._is_flush_scheduled = False
         self._fill_timer: TimerHandle | None = None
         self._wait_estimate = QueueWaitEstimator(clock, EXPECTED_SECONDS_PER_CALL)
@@ -367,8 +362,27 @@ class LeaderChannel:
             self._is_flush_scheduled = True
             self._clock.call_later(0, self._send_queued_calls)
 
+    async def send_vote(self, project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
+        """Send a vote, or only the question for the votes, in a message of its own."""
+        left_ms = max(0, int((deadline - self._clock.monotonic()) * 1000))
+        message = asyncio.ensure_future(
+            TALLY_VOTES_CALL.send_to_peer(self._peers, self._leader, (project, vote, left_ms))
+        )
+        self._votes.append(message)
+        try:
+            if not await wait_for_future_or_deadline(self._clock, deadline, message):
+                return build_unknown_outcome_response(f"{self._leader}, the leader, did not answer in time")
+            return build_unknown_outcome_response(self._given_up) if message.cancelled() else message.result()
+        except UnreachableError as error:
+            return build_unknown_outcome_response(f"{self._leader}, the leader: {error}")
+        finally:
+            self._votes.remove(message)
+            message.cancel()
+
     def stop(self) -> None:
-        """Answer all calls: those not yet sent as "not admitted", and those in flight as "unknown"."""
+        """Answer all calls and votes: calls not yet sent as "not admitted", and the others as "unknown"."""
+        for vote in self._votes:
+            vote.cancel()
         for queue in (self._light, self._busy, self._turns, *self._deferred.values()):
             waiting, queue.waiting = queue.waiting, []
             for *_, call in waiting:

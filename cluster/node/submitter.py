@@ -218,16 +218,7 @@ class ProposalSubmitter:
         leader = self._find_reachable_leader()
         if isinstance(leader, Unavailable):
             return leader
-        tally = asyncio.ensure_future(self._forwarder.forward_vote_and_fetch_tally(leader, project, vote, deadline))
-        try:
-            while not await wait_for_future_or_deadline(
-                self._clock, self._clock.monotonic() + LEADER_POLL_SECONDS, tally
-            ):
-                if self._find_reachable_leader() != leader:
-                    return build_unknown_outcome_response(f"{self._raft.me} has lost {leader} as its leader")
-            return tally.result()
-        finally:
-            tally.cancel()
+        return await self._forwarder.forward_vote_and_fetch_tally(leader, project, vote, deadline)
 
     async def tally_votes_as_leader(self, project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
         """Add ``vote`` if given, and return the votes on a project's council. This node must be the leader.

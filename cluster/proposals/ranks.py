@@ -33,20 +33,16 @@ _decoder = msgspec.json.Decoder(_QueuedItemFields)
 
 def extract_item_signer(item: Item) -> str:
     """Return the principal that signed an item, or an empty string if the item cannot be decoded."""
-    sent = _decode_fields(item)
-    return normalise(sent.signer or sent.provider)
+    return extract_signer_and_project(item)[0]
 
 
-def extract_item_project(item: Item) -> str:
-    """Return the project that an item names. For a batch, return that of its first proposal."""
-    return _decode_fields(item).project
-
-
-def _decode_fields(item: Item) -> _QueuedItemFields:
+def extract_signer_and_project(item: Item) -> tuple[str, str]:
+    """Return an item's signer and the project that it names. For a batch, return those of its first proposal."""
     try:
-        return _decoder.decode(item.proposals[0].sent if isinstance(item, SignedBatchItem) else item.sent)
+        sent = _decoder.decode(item.proposals[0].sent if isinstance(item, SignedBatchItem) else item.sent)
     except DECODE_OR_DEPTH_ERRORS:  # another node sent it; the reducer says what is wrong
-        return _QueuedItemFields()
+        sent = _QueuedItemFields()
+    return normalise(sent.signer or sent.provider), sent.project
 
 
 class RoundRobinRanker:

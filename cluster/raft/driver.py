@@ -925,10 +925,7 @@ class Raft:
 
     def has_quorum_contact(self) -> bool:
         """Return whether this node has heard from a majority, itself included, within an election timeout."""
-        oldest = self._clock.monotonic() - self._timing.election_max
-        links = self._transport.get_link_statuses()
-        heard = sum(
-            link.connected and link.last_heard >= oldest and self._members.has_accepted_store(peer)
-            for peer, link in links.items()
-        )
-        return 2 * (heard + (not self.is_rejoining)) > len(self.peer_ids) + 1
+        now, links = self._clock.monotonic(), self._transport.get_link_statuses()
+        heard = {peer: link.last_heard for peer, link in links.items() if link.connected}
+        majority_at = self._find_majority_time(lambda peer: heard.get(peer, float("-inf")), now)
+        return majority_at >= now - self._timing.election_max

@@ -4,7 +4,8 @@ A link keeps its order and loses nothing, so entries are never sent again just b
 that follow them are anchored at the last one, and a peer that has dropped the entries rejects those heartbeats.
 
 Heartbeats, clock probes and reads wait behind entries on the same link. So a peer has at most one append with entries
-in flight, and gets smaller appends once it reports that one is slow to arrive.
+in flight, and gets smaller appends once it reports that one is slow to arrive. They grow again only after a
+full one has arrived in time, since a small one says nothing about the link.
 
 Safety never depends on this module: it decides nothing about what counts as stored.
 """
@@ -45,6 +46,7 @@ class AppendFlow:
         self.term, self._clock = term, clock
         self.in_flight: InFlightAppend | None = None
         self._batch_bytes, self._is_arriving_slowly = BATCH_BYTES_AT_START, False
+        self._is_batch_full = False
         self._sent = self._answered = 0
         self._sent_at = self._round_trip_seconds = 0.0
         self._last_outdated = 0
@@ -53,9 +55,9 @@ class AppendFlow:
 
     def limit_batch(self, entries: list[RaftEntry]) -> list[RaftEntry]:
         """Return the first ``entries`` that fit into the next append, and at least one."""
-        if len(entries) == 1:
-            return entries
-        fitting = sum(size <= self._batch_bytes for size in accumulate(len(command) for command, _, _ in entries))
+        sizes = accumulate(len(command) for command, _, _ in entries)
+        fitting = sum(size <= self._batch_bytes for size in sizes)
+        self._is_batch_full = fitting < len(entries)
         return entries[: max(fitting, 1)]
 
     def on_sent(self, entries: list[RaftEntry]) -> None:
@@ -105,6 +107,6 @@ class AppendFlow:
             self._round_trip_seconds = self._clock.monotonic() - self.in_flight.previous_sent_at
 
     def _end_flight(self) -> None:
-        if self.in_flight and not self._is_arriving_slowly:
+        if self.in_flight and self._is_batch_full and not self._is_arriving_slowly:
             self._batch_bytes = min(SLICE_BYTES_MAX, self._batch_bytes * 3 // 2)
         self.in_flight = None

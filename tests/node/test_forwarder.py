@@ -29,7 +29,7 @@ from cluster.node.forwarder import (
     DeferredForLoad,
     LeaderForwarder,
 )
-from cluster.proposals.ranks import extract_item_signer
+from cluster.proposals.ranks import extract_signer_and_project
 from cluster.proposals.wait_estimate import WAIT_SECONDS_MAX
 from cluster.providers.hmmm_votes import Tally
 from cluster.runtime.clock import ManualClock, SystemClock
@@ -145,10 +145,11 @@ def forwarder(line: Line, clock: ManualClock, monkeypatch: pytest.MonkeyPatch) -
     """Each item that names no signer comes from a caller of its own."""
     callers = itertools.count()
 
-    def whose(each: Item) -> str:
-        return extract_item_signer(each) or f"caller {next(callers)}"
+    def whose(each: Item) -> tuple[str, str]:
+        signer, project = extract_signer_and_project(each)
+        return signer or f"caller {next(callers)}", project
 
-    monkeypatch.setattr("cluster.node.forwarder.extract_item_signer", whose)
+    monkeypatch.setattr("cluster.node.forwarder.extract_signer_and_project", whose)
     return LeaderForwarder(line, clock)
 
 
@@ -616,3 +617,12 @@ async def test_a_vote_without_an_answer_may_have_been_counted(
     clock.advance(5.0)
     polled = await polling
     assert isinstance(polled, Unavailable) and polled.code is Code.OUTCOME_UNKNOWN
+
+
+@pytest.mark.parametrize("end", [LeaderForwarder.stop, lambda forwarder: forwarder.on_leader("n3")])
+async def test_a_vote_at_a_lost_leader_ends_as_unknown(forwarder, line, clock, end):
+    voting = asyncio.ensure_future(forwarder.forward_vote_and_fetch_tally("n2", "default", None, 60.0))
+    post = await line.came()
+    end(forwarder)
+    clock.advance(1)
+    assert verdicts([await voting]) == [(Code.OUTCOME_UNKNOWN, True)] and post.reply.cancelled()

@@ -79,6 +79,15 @@ def test_heartbeats_pass_between_the_batches(group, leader, follower):
     assert max(later - earlier for earlier, later in pairwise(lane.arrivals)) < 0.8 * group.timing.election_max
 
 
+def test_small_appends_do_not_make_the_batches_grow(group, leader, follower):
+    for _ in range(20):
+        commit(group, leader, 1, 10)
+    lane = SlowLane(group, leader, follower, 2 * MBIT)
+    commit(group, leader, 100, 10_000)
+    group.run_until(lambda: follower.raft.applied_index == leader.raft.last_index, 6.0)
+    assert max(later - earlier for earlier, later in pairwise(lane.arrivals)) < 0.8 * group.timing.election_max
+
+
 def test_batches_grow_on_a_fast_link_with_long_round_trips(group, leader, follower):
     group.cut(leader.name, follower.name)
     total = commit(group, leader, 150, 16_000)
