@@ -246,7 +246,7 @@ async def run_node(
         syncer = ThreadSyncer()
         stack.callback(syncer.close)
         addresses = PeerAddressBook(settings)
-        peers = PeerHttpClient(credentials, settings.cluster_id, addresses)
+        peers = PeerHttpClient(credentials, settings.cluster_id, addresses, addresses.seen, settings.peer[1])
         stack.push_async_callback(peers.close)
         if kv.get(ColumnFamily.META, layout.DIVERGENCE_KEY) is not None:
             journal = Journal.open_read_only(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id)
@@ -409,6 +409,7 @@ def _build_peer_transport(
     return PeerTransport(
         me=PeerName(settings.node_id, settings.cluster_id),
         peers=addresses,
+        seen=addresses.seen,
         context=tls.create_client_context(credentials, tls.RAFT_ALPN_PROTOCOL),
         clock=clock,
         entropy=entropy,

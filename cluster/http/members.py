@@ -147,8 +147,7 @@ class MemberReportCollector:
     async def run(self) -> None:
         """Log why members are unreachable, periodically until cancelled.
 
-        Of any two members, only one opens the Raft connection between them. The other member learns why the connection
-        fails only by asking for a report, as this loop does.
+        The transport logs only why it cannot dial. Asking for a report also shows a member that is frozen.
         """
         logged: dict[str, str] = {}
         while True:

@@ -18,6 +18,7 @@ from cluster.http import members, records, responses
 from cluster.http.request import LIMITS_APP_KEY, NODE_APP_KEY, ListenerLimits, read_body
 from cluster.network.peer_calls import PeerCall
 from cluster.network.peer_port import identify_peer
+from cluster.network.seen_addresses import PEER_PORT_HEADER
 from cluster.node import forwarder
 from cluster.node.catch_up import FETCH_ENTRIES_CALL, FetchedEntries
 from cluster.node.forwarder import DeferredForLoad, ForwardedItems, ForwardedResult, TallyRequest
@@ -140,6 +141,8 @@ async def _dispatch_peer_call(call: PeerCall[Any, Any], handler: PeerCallHandler
     peer = identify_peer(request)
     if peer is None or not _is_peer_call_allowed(request.app[NODE_APP_KEY], peer, call):
         return responses.build_refusal_response(Code.NOT_AUTHORISED, "only members are served here")
+    if (port := request.headers.get(PEER_PORT_HEADER, "")).isdecimal() and request.remote:
+        request.app[NODE_APP_KEY].addresses.seen.record(peer, request.remote, int(port))
     try:
         question: Any = request.rel_url.raw_query_string
         if call.question is not None:

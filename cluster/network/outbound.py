@@ -38,6 +38,8 @@ from aiohttp.abc import AbstractStreamWriter
 
 from cluster.network.circuit_breaker import CircuitBreaker
 from cluster.network.idle_timeout import report_received_data
+from cluster.network.peer_routes import NEXT_ADDRESS_SECONDS, PeerRoute, PeerRouteResolver
+from cluster.network.seen_addresses import PEER_PORT_HEADER, SeenAddresses
 from cluster.runtime.clock import Clock
 from cluster.security.tls import HTTP_ALPN_PROTOCOL, NodeTlsCredentials, PeerName, create_client_context
 from swoosh.client import dns, transport
@@ -64,11 +66,6 @@ PEER_KEEPALIVE_SECONDS = 30.0
 """An idle connection to a peer is kept for this many seconds.
 
 The time is shorter than the peer's own idle timeout, so that no connection is reused while the peer is closing it.
-"""
-PEER_LOOKUP_SECONDS = 0.75
-"""A request waits this long for the first lookup of a peer's name, which then goes on for the next request.
-
-The time is shorter than the callers' timeouts, so that their messages can name DNS as the cause.
 """
 PEER_REPLY_BYTES_MAX = 32 << 20
 OUTSIDE_REPLY_BYTES_MAX = 4 << 20
@@ -97,19 +94,32 @@ class PeerHttpClient:
     """Sends requests to the other members' peer ports over pooled connections."""
 
     def __init__(
-        self, credentials: NodeTlsCredentials, cluster_id: str, addresses: Mapping[str, tuple[str, int]]
+        self,
+        credentials: NodeTlsCredentials,
+        cluster_id: str,
+        addresses: Mapping[str, tuple[str, int]],
+        seen: SeenAddresses | None = None,
+        own_port: int | None = None,
     ) -> None:
-        """Create the client in a running event loop. `addresses` maps member ids to peer ports, and may change."""
+        """Create the client in a running event loop. `addresses` maps member ids to peer ports, and may change.
+
+        A serving node gives `own_port`, so that the members can call it back where its requests come from.
+        """
         self._cluster_id = cluster_id
-        self._addresses = addresses
+        self._addresses, self._seen, self._routes = addresses, seen or SeenAddresses(), PeerRouteResolver()
+        self._headers = {"Content-Type": "application/msgpack"} | (
+            {PEER_PORT_HEADER: str(own_port)} if own_port else {}
+        )
         self._sockets: WeakSet[socket.socket] = WeakSet()
         context = create_client_context(credentials, HTTP_ALPN_PROTOCOL)
         context.on_withdrawal.append(self._shut_down_peer_sockets)
         connector = aiohttp.TCPConnector(
             ssl=context,
             socket_factory=self._create_tracked_socket,
-            resolver=dns.build_dns_resolver(PEER_LOOKUP_SECONDS, is_urgent=True),
+            resolver=self._routes,
+            happy_eyeballs_delay=NEXT_ADDRESS_SECONDS,
             ttl_dns_cache=dns.CACHE_SECONDS,
+            limit=0,
             limit_per_host=CONNECTIONS_PER_PEER,
             keepalive_timeout=PEER_KEEPALIVE_SECONDS,
         )
@@ -150,9 +160,9 @@ class PeerHttpClient:
         try:
             async with self._session.request(
                 "GET" if body is None else "POST",
-                f"https://{_format_host_and_port(host, port)}{path}",
+                f"https://{self._routes.name_route(PeerRoute(host, port, self._seen.get(peer)))}{path}",
                 data=None if body is None else _SingleWritePayload(body),
-                headers={"Content-Type": "application/msgpack"},
+                headers=self._headers,
                 server_hostname=str(PeerName(peer, self._cluster_id)),
                 allow_redirects=False,
             ) as reply:
@@ -176,6 +186,8 @@ def _describe_connection_error(host: str, error: Exception) -> str:
         return f"{dns.add_lookup_problem(describe_certificate_error(error), host)}; {advice}"
     if type(error) is aiohttp.ClientConnectorError and error.os_error.errno:
         return dns.add_lookup_problem(os.strerror(error.os_error.errno).lower(), host)
+    if isinstance(error, aiohttp.ClientConnectorError):  # its own text has the made-up name of the route
+        return dns.add_lookup_problem(str(error.os_error) or "the connection was closed during the handshake", host)
     return f"{type(error).__name__} {describe_request_error(error)}"
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from cluster.config import Address, NodeConfig
+from cluster.network.seen_addresses import SeenAddresses
 from swoosh.state import MembersRegion
 
 
@@ -18,6 +19,7 @@ class PeerAddressBook(Mapping[str, Address]):
 
     def __init__(self, config: NodeConfig) -> None:
         self._me, self._configured = config.node_id, config.members
+        self.seen = SeenAddresses()
         self.names: set[str] = set()
         """Every node that may connect. That includes removed nodes, so that they can learn of their removal."""
         self.update_from_members(MembersRegion())

@@ -156,7 +156,7 @@ class Node:
         self.addresses = PeerAddressBook(config) if parts.addresses is None else parts.addresses
         self.installer = create_snapshot_installer(config, (), parts.place, parts.peers, clock)
         self.peer_checks = PeerConnectivityChecker(
-            config, parts.peers, clock, parts.entropy, self.spawn, lambda: self.disk.is_low
+            config, parts.peers, clock, parts.entropy, self.spawn, lambda: self.disk.is_low, self.addresses.seen
         )
         self._forwarder = LeaderForwarder(self.peer_checks, clock)
         self.raft = self._create_raft(genesis, chart, quota, pace)

@@ -1,8 +1,8 @@
 """Lets members regularly check that they could forward proposals to each other, and that their shared settings are
 equal.
 
-A Raft link between two members proves neither of these. Only one of the two members opens the link, so a node whose
-address has changed can have all its links, and even lead, while nobody can forward to it. A check takes the same way as
+A Raft link between two members proves neither of these. Only one of the two members opens the link, so a node behind a
+firewall can have all its links, and even lead, while nobody can forward to it. A check takes the same way as
 forwarded proposals.
 
 Only members with a Raft link are checked, because a member without a link is already known to be unavailable. Any
@@ -10,6 +10,7 @@ response counts as success, including a refusal and the response to a forwarded 
 older release that lacks this call makes a member look unreachable. Both the request and the response list the members
 that their sender cannot reach, since a node that nobody can reach learns of that problem only through its own requests.
 The response also lists its sender's Raft links, from which a node learns that a link between running members is broken.
+It says where those members were seen, so that two nodes with new addresses find each other through a third.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from msgspec.msgpack import Decoder
 from cluster.config import NodeConfig
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConnections
+from cluster.network.seen_addresses import SeenAddress, SeenAddresses
 from cluster.node.fault_tolerance import MemberLink
 from cluster.node.shared_settings import DIGEST_KEY_BYTES, SettingDigests
 from cluster.runtime.clock import Clock, run_with_timeout
@@ -62,13 +64,15 @@ class PeerCheckResponse(msgspec.Struct, frozen=True):
     """Holds the response to a peer's check.
 
     It lists the members that the responding node cannot reach, and the settings in which the two nodes differ. It also
-    says whether that node's disk is nearly full, and to whom it has Raft links. Older releases leave those out.
+    says whether that node's disk is nearly full, to whom it has Raft links, and where it has seen those members. Older
+    releases leave those out.
     """
 
     unreachable: tuple[str, ...]
     differing: tuple[str, ...]
     is_disk_low: bool = False
     linked: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    seen: dict[str, SeenAddress] = {}
 
 
 PEER_CHECK_CALL = PeerCall[PeerCheckRequest, PeerCheckResponse](
@@ -108,8 +112,9 @@ class PeerConnectivityChecker:
         entropy: Entropy,
         spawn: Callable[[Coroutine[Any, Any, None]], object],
         is_disk_low: Callable[[], bool],
+        seen: SeenAddresses,
     ) -> None:
-        self._is_disk_low = is_disk_low
+        self._is_disk_low, self._seen = is_disk_low, seen
         self._me, self._peers, self._clock, self._spawn = config.node_id, peers, clock, spawn
         self._answer_seconds = CHECK_ELECTION_TIMEOUTS * config.timing.election_max
         self._key = entropy.generate_token_bytes(DIGEST_KEY_BYTES)
@@ -125,9 +130,18 @@ class PeerConnectivityChecker:
 
     async def run(self, linked: Callable[[], Collection[str]]) -> None:
         """Check the members that ``linked`` returns, which are those with a consensus link, until cancelled."""
-        while True:
+
+        def check_at_once(_node: str, _ip: str) -> None:
+            """In a rolling restart, the only member that knows the others' addresses may be the next to stop."""
             self._start_due_checks(linked())
-            await self._clock.sleep(RETRY_SECONDS)
+
+        self._seen.on_new_ip.append(check_at_once)
+        try:
+            while True:
+                self._start_due_checks(linked())
+                await self._clock.sleep(RETRY_SECONDS)
+        finally:
+            self._seen.on_new_ip.remove(check_at_once)
 
     def _start_due_checks(self, linked: Collection[str]) -> None:
         self._link_changed_at |= dict.fromkeys(sorted(self._statuses.keys() ^ linked), self._clock.monotonic())
@@ -166,6 +180,9 @@ class PeerConnectivityChecker:
             peer.is_disk_low = answer.is_disk_low
             if answer.linked is not msgspec.UNSET:
                 peer.linked, peer.links_asked_at = answer.linked, began
+            for other, address in answer.seen.items():
+                if other != self._me and other not in self._statuses:
+                    self._seen.record(other, *address)
         peer.is_asked = False
         peer.due_at = began if peer.failures else began + EVERY_SECONDS
 
@@ -176,7 +193,8 @@ class PeerConnectivityChecker:
         """
         differing = self._digests.find_differing_settings(check.key, check.digests)
         self._record_peer_report(name, check.unreachable, differing)
-        return PeerCheckResponse(tuple(self.unreachable), differing, self._is_disk_low(), tuple(self._statuses))
+        seen = {other: address for other in self._statuses if (address := self._seen.get(other))}
+        return PeerCheckResponse(tuple(self.unreachable), differing, self._is_disk_low(), tuple(self._statuses), seen)
 
     def _record_peer_report(self, name: str, unreachable: Collection[str], differing: tuple[str, ...]) -> None:
         if (peer := self._statuses.get(name)) is None:

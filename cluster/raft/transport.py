@@ -3,8 +3,9 @@
 Consensus relies on these rules, and this module must never break them:
 
 * A peer is identified by its certificate, and its hello must name the same node and cluster.
-* There is one link per pair, dialled by the member with the greater id. It carries messages only after each side has
-  accepted the other's hello.
+* There is one link per pair. It carries messages only after each side has accepted the other's hello. Both members dial
+  while they have none, since only one may know the other's address. If both succeed, both keep the link that the member
+  with the greater id has dialled.
 * Messages arrive in order, each at most once. When a link ends or is replaced, its undelivered messages are dropped: an
   old acknowledgement that arrived late would count entries which its sender may no longer have.
 * All queues are bounded: a peer that reads too slowly loses its link and starts again.
@@ -28,6 +29,7 @@ import structlog
 from pysyncobj.node import Node
 from pysyncobj.transport import Transport
 
+from cluster.network.seen_addresses import SeenAddresses
 from cluster.raft import wire
 from cluster.raft.interfaces import MessageReceiver, OutboundFilter, PeerLinkStatus
 from cluster.raft.wire import PeerHello, RaftMessage, WireError
@@ -48,6 +50,8 @@ CONNECT_TIMEOUT_SECONDS = 2.0
 """Each address of a peer gets this many seconds to connect, and so does the lookup of its name before that."""
 REDIAL_SECONDS_MIN = 0.1
 REDIAL_SECONDS_MAX = 1.0
+HEAD_START_SECONDS = 0.25
+"""When a link ends, the member with the smaller id waits this much longer, so that the two rarely dial at once."""
 SEND_BUFFER_BYTES_MAX = 8 << 20
 
 Address = tuple[str, int]
@@ -84,6 +88,7 @@ class PeerTransport(Transport):
         *,
         me: PeerName,
         peers: Mapping[str, Address],
+        seen: SeenAddresses,
         context: MemberTlsContext,
         clock: Clock,
         entropy: Entropy,
@@ -96,25 +101,26 @@ class PeerTransport(Transport):
         self.me = me
         self.clock = clock
         self.refused: Counter[LinkRefusalReason] = Counter()
-        self._addresses, self._peers = peers, tuple(peers)
+        self._addresses, self._seen, self._peers = peers, seen, tuple(peers)
         self._context = context
         self._entropy = entropy
         self._running = False
-        self._dials: list[asyncio.Task[None]] = []
+        self._dials: dict[asyncio.Task[None], str] = {}
+        """Maps each task that dials to its peer, until the task has ended."""
         self._open: set[PeerConnection] = set()
         self._announced: dict[str, PeerConnection] = {}
         self._heard = dict.fromkeys(peers, -math.inf)
-        self._last_good_ips: dict[str, str] = {}
+        self._first_ips: dict[str, str] = {}
+        """Has the address to try first for each peer: the last good one, or one that was learned since."""
 
     # --- start and stop -----------------------------------------------------------------------------------------------
 
     async def start(self) -> None:
-        """Connect to every peer whose id is smaller than this node's id, and from now on accept connections from
-        the peers with a greater id.
-        """
+        """Connect to every peer, and accept their connections from now on."""
         self._running = True
         self._context.on_withdrawal.append(self._close_links_after_trust_change)
-        self._begin_dialling()
+        self._seen.on_new_ip.append(self._dial_new_ip)
+        self._begin_dialling(*self._peers)
 
     def _close_links_after_trust_change(self) -> None:
         for link in list(self._open):
@@ -128,16 +134,25 @@ class PeerTransport(Transport):
         self._announced.clear()
         for link in list(self._open):
             link.close("the members change")
-        self._dials = [dial for dial in self._dials if dial.cancel()]  # `stop` waits for those that have not ended
+        for dial in self._dials:
+            dial.cancel()
         if self._running:
-            self._begin_dialling()
+            self._begin_dialling(*self._peers)
 
-    def _begin_dialling(self) -> None:
-        for peer in sorted(self._peers):
-            if peer < self.me.node:
-                dial = asyncio.create_task(self._keep_dialling(peer), name=f"dial {peer}")
-                dial.add_done_callback(_exit_if_dial_failed)
-                self._dials.append(dial)
+    def _begin_dialling(self, *peers: str) -> None:
+        for peer in sorted(peers):
+            dial = asyncio.create_task(self._keep_dialling(peer), name=f"dial {peer}")
+            dial.add_done_callback(_exit_if_dial_failed)
+            dial.add_done_callback(self._dials.pop)
+            self._dials[dial] = peer
+
+    def _dial_new_ip(self, peer: str, ip: str) -> None:
+        """Try a peer's new address at once, instead of waiting for the attempt at its old one."""
+        if self._running and peer in self._peers and not any(link.peer == peer for link in self._open):
+            self._first_ips[peer] = ip
+            for dial in [dial for dial, dialled in self._dials.items() if dialled == peer]:
+                dial.cancel()
+            self._begin_dialling(peer)
 
     async def stop(self) -> None:
         """End all links, and return when they are closed. `receiver` is not told that the links have ended."""
@@ -186,15 +201,18 @@ class PeerTransport(Transport):
         failures = 0
         last_problem: str | None = None
         while True:
-            link = PeerConnection(self, dialled=peer)
-            problem = await self._try_connect_to_peer(peer, link)
+            link, problem = self._announced.get(peer), None
+            if link is None:
+                link = PeerConnection(self, dialled=peer)
+                problem = await self._try_connect_to_peer(peer, link)
             if problem is None:
                 await link.lost.wait()
             elif problem != last_problem:
                 _log.info("peer cannot be reached", peer=peer, reason=problem)
             last_problem = problem
             failures = 0 if link.stage is HandshakeStage.UP else failures + 1
-            await self.clock.sleep(self._compute_redial_delay_seconds(failures))
+            head_start = HEAD_START_SECONDS if peer > self.me.node else 0.0
+            await self.clock.sleep(head_start + self._compute_redial_delay_seconds(failures))
 
     def _compute_redial_delay_seconds(self, failures: int) -> float:
         """Return a random delay before the next attempt to connect, so that restarted nodes do not all dial at once.
@@ -205,24 +223,28 @@ class PeerTransport(Transport):
         return REDIAL_SECONDS_MIN + (ceiling - REDIAL_SECONDS_MIN) * self._entropy.random()
 
     async def _try_connect_to_peer(self, peer: str, link: "PeerConnection") -> str | None:
-        """Open the TCP and TLS connection to ``peer`` for `link`. Try every address, beginning with the last good one.
+        """Open the TCP and TLS connection to ``peer`` for `link`. Try its configured addresses, and where it was seen.
 
         Return None on success, and otherwise a description of the error.
         """
         if peer not in self._addresses:
             return "its address is not known; add it to [members] in swoosh.toml"
         host, port = self._addresses[peer]
+        problems, ips = [], [seen.ip] if (seen := self._seen.get(peer)) else []
         try:
-            ips = await dns.resolve_host(host, CONNECT_TIMEOUT_SECONDS, is_urgent=True)
+            seconds = dns.FRESH_ANSWER_SECONDS if ips else CONNECT_TIMEOUT_SECONDS
+            ips = await dns.resolve_host(host, seconds, is_urgent=True) + ips
         except (OSError, UnicodeError) as error:  # a name that cannot be encoded is looked up in vain
-            return f"{host}:{port}: {dns.describe_lookup_error(host, error)}"
-        problems = []
-        for ip in sorted(ips, key=lambda ip: ip != self._last_good_ips.get(peer)):
+            if not ips:
+                return f"{host}:{port}: {dns.describe_lookup_error(host, error)}"
+        for ip in sorted(dict.fromkeys(ips), key=lambda ip: ip != self._first_ips.get(peer)):
             problem = await self._try_connect_to_ip(peer, (host, port), ip, link)
             if problem is None:
-                self._last_good_ips[peer] = ip
+                self._first_ips[peer] = ip
                 return None
             problems.append(problem)
+            if self._is_link_up(peer):  # the peer has dialled meanwhile
+                break
             if link in self._open or link.closed:  # it connected just as time ran out, and cannot be used twice
                 break
         return dns.add_lookup_problem("; ".join(sorted(problems)), host)
@@ -270,8 +292,6 @@ class PeerTransport(Transport):
             raise PeerNameError(f"{name} is no peer of {self.me}")
         if connection.selected_alpn_protocol() != RAFT_ALPN_PROTOCOL:
             raise PeerNameError(f"{name} does not speak {RAFT_ALPN_PROTOCOL}")
-        if dialled is None and name.node < self.me.node:
-            raise PeerNameError(f"{name} dialled {self.me}; of two members the greater id dials")
         if dialled is not None and name.node != dialled:
             raise PeerNameError(f"{name} answers where {dialled} was dialled")
         return name.node
@@ -286,16 +306,21 @@ class PeerTransport(Transport):
     def on_link_up(self, link: "PeerConnection") -> None:
         """Tell `receiver` that ``link`` is up, because both sides have accepted each other's hello.
 
-        Close any older link to the same peer first.
+        Close any older link to the same peer first. But if both members have dialled at once, close the one that the
+        smaller id has dialled, in whichever order they came up.
         """
         older = self._announced.get(link.peer)
         if older is not None:
+            if older.has_precedence_over(link):
+                return link.close("both members have dialled at once")
             older.close("replaced by a newer link")
             self._announce_disconnect(older)
         self._announced[link.peer] = link
-        _log.info("peer link up", peer=link.peer)
+        _log.info("peer link up", peer=link.peer, ip=link.ip)
         assert link.hello is not None
         self.call_receiver_or_exit(self.receiver.on_connected, link.peer, link.hello)
+        if link.ip:
+            self._seen.record(link.peer, link.ip)
 
     def on_link_data(self, link: "PeerConnection", now: float) -> None:
         """Record when bytes last arrived on an established link."""
@@ -363,6 +388,23 @@ class PeerConnection(asyncio.Protocol):
         self._transport: asyncio.Transport | None = None
         self._refusal: LinkRefusalReason | None = None
         self._reason = "closed by the peer"
+
+    @property
+    def ip(self) -> str | None:
+        """Return the IP address of the other end, unless the connection is gone."""
+        address = self._transport.get_extra_info("peername") if self._transport else None
+        return str(address[0]) if address else None
+
+    @property
+    def _is_dialled_by_greater_id(self) -> bool:
+        return (self._dialled is None) == (self.peer > self._owner.me.node)
+
+    def has_precedence_over(self, newer: "PeerConnection") -> bool:
+        """Return whether to keep this link instead of a newer one. One to a process that has restarted is dead."""
+        assert self.hello is not None and newer.hello is not None
+        is_same_process = (self.hello.incarnation, self.hello.boots) == (newer.hello.incarnation, newer.hello.boots)
+        is_alive = is_same_process and not self.closed
+        return is_alive and self._is_dialled_by_greater_id and not newer._is_dialled_by_greater_id
 
     # --- called by the event loop -------------------------------------------------------------------------------------
 

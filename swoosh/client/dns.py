@@ -150,28 +150,23 @@ def add_lookup_problem(message: str, host: str) -> str:
     return f"{message}; its last known address was used, since {problem}" if name.addresses else f"{message}; {problem}"
 
 
+def build_resolve_result(host: str, ip: str, port: int) -> ResolveResult:
+    """Describe one address of ``host`` as aiohttp expects it from a resolver."""
+    family, flags = socket.AF_INET6 if ":" in ip else socket.AF_INET, socket.AI_NUMERICHOST | socket.AI_NUMERICSERV
+    return {"hostname": host, "host": ip, "port": port, "family": family, "proto": 0, "flags": flags}
+
+
 class _AiohttpResolver:
     """Implements aiohttp's `AbstractResolver` without inheriting from it, because loading aiohttp is slow."""
 
-    def __init__(self, first_answer_seconds: float, is_urgent: bool) -> None:
-        self._first_answer_seconds, self._is_urgent = first_answer_seconds, is_urgent
-
     async def resolve(self, host: str, port: int = 0, family: int = socket.AF_UNSPEC) -> list[ResolveResult]:
-        addresses = await resolve_host(host, self._first_answer_seconds, is_urgent=self._is_urgent)
-        families = {address: socket.AF_INET6 if ":" in address else socket.AF_INET for address in addresses}
-        flags = socket.AI_NUMERICHOST | socket.AI_NUMERICSERV
-        return [
-            {"hostname": host, "host": address, "port": port, "family": its_family, "proto": 0, "flags": flags}
-            for address, its_family in families.items()
-            if family in (socket.AF_UNSPEC, its_family)
-        ]
+        results = [build_resolve_result(host, address, port) for address in await resolve_host(host)]
+        return [each for each in results if family in (socket.AF_UNSPEC, each["family"])]
 
     async def close(self) -> None:
         """Do nothing, since the answers belong to the process."""
 
 
-def build_dns_resolver(
-    first_answer_seconds: float = FIRST_ANSWER_SECONDS, *, is_urgent: bool = False
-) -> AbstractResolver:
+def build_dns_resolver() -> AbstractResolver:
     """Build a resolver for aiohttp that uses `resolve_host`."""
-    return cast("AbstractResolver", _AiohttpResolver(first_answer_seconds, is_urgent))
+    return cast("AbstractResolver", _AiohttpResolver())

@@ -18,6 +18,7 @@ from msgspec.structs import asdict
 from cluster.config.file import HttpSection
 from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import OutboundRules
+from cluster.network.seen_addresses import SeenAddresses
 from cluster.node.cleanup import CleanupProgress
 from cluster.node.disk_space import DiskSpaceForecaster
 from cluster.node.election_log import ElectionLog
@@ -117,6 +118,7 @@ class Desk:
         self.cluster_id = genesis.cluster_id(self.genesis)
         self.chart = CHART
         self.submitter = self.reader = self.health = self
+        self.addresses = SimpleNamespace(seen=SeenAddresses())
         self.batch_limit = ConcurrentBatchLimiter(self.clock)
         rates = {name: getattr(self, name) for name in ("rate_per_signer", "rate_per_project", "rate_per_ip")}
         self.config = SimpleNamespace(

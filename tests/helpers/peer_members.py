@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Self
 
 from cluster.network.peer_port import PeerPortListener, ProtocolFactory
+from cluster.network.seen_addresses import SeenAddresses
 from cluster.raft import wire
 from cluster.raft.transport import PeerTransport
 from cluster.raft.wire import PeerHello, RaftMessage
@@ -144,6 +145,7 @@ class Member:
         transport = PeerTransport(
             me=PeerName(node, papers.cluster_id),
             peers=addresses,
+            seen=SeenAddresses(),
             context=tls.create_client_context(papers.nodes[node], tls.RAFT_ALPN_PROTOCOL),
             clock=clock or SystemClock(),
             entropy=SeededEntropy(node),

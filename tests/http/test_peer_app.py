@@ -10,14 +10,16 @@ import aiohttp
 import msgspec
 import pytest
 
-from cluster.http.peer_app import PEER_CALL_HANDLERS, build_peer_app
-from cluster.network.outbound import UnreachableError
+from cluster.http.peer_app import LAST_LOG_INDEX_CALL, PEER_CALL_HANDLERS, build_peer_app
+from cluster.network.outbound import PeerHttpClient, UnreachableError
 from cluster.network.peer_calls import PeerCall
+from cluster.network.seen_addresses import SeenAddresses
 from cluster.node.forwarder import SUBMIT_CALL, TALLY_VOTES_CALL
 from cluster.raft.install import NEWEST_SNAPSHOT_CALL, SNAPSHOT_CHUNK_CALL, SNAPSHOT_OFFER_CALL
 from cluster.runtime.clock import ManualClock
 from cluster.storage.snapshot_server import SnapshotServer
 from tests.helpers.desk import Desk, FakeShelf
+from tests.helpers.name_server import NO_SUCH_NAME, serve_names
 from tests.helpers.peer_members import Papers
 from tests.helpers.peers import reached
 from tests.helpers.web import served
@@ -97,3 +99,22 @@ async def test_an_address_that_leads_to_another_node_is_named_as_a_cause(desk: D
     async with reached(desk, papers, at="n3") as way:
         with pytest.raises(UnreachableError, match=r"not trusted: .* does not lead to another node or cluster$"):
             await SUBMIT_CALL.send_to_peer(way, "n3", [])
+
+
+@pytest.mark.parametrize("answer", [["127.0.0.2"], NO_SUCH_NAME])
+async def test_a_member_is_called_where_it_was_seen_if_its_certificate_is_right(answer, tmp_path):
+    desk, papers, seen = Desk(), Papers(tmp_path), SeenAddresses()
+    async with reached(desk, papers) as direct:
+        way = PeerHttpClient(
+            papers.nodes["n1"], papers.cluster_id, dict.fromkeys(["n2", "n3"], ("old.test", 1)), seen, 8201
+        )
+        with serve_names(answer):
+            with pytest.raises(UnreachableError, match=r"old\.test"):
+                await LAST_LOG_INDEX_CALL.send_to_peer(way, "n2", "")
+            for node in ("n2", "n3"):
+                seen.record(node, *direct._addresses["n2"])
+            assert await LAST_LOG_INDEX_CALL.send_to_peer(way, "n2", "") == desk.raft.last_index
+            with pytest.raises(UnreachableError, match="n3 at"):
+                await LAST_LOG_INDEX_CALL.send_to_peer(way, "n3", "")
+        await way.close()
+    assert desk.addresses.seen.get("n1") == ("127.0.0.1", 8201)

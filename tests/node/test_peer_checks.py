@@ -65,6 +65,17 @@ def test_a_leader_that_the_others_cannot_reach_hands_over(ways, fault, seconds):
         assert group.leading().raft.term == term + 1
 
 
+def test_a_member_without_a_link_learns_from_a_third_where_its_peer_was_seen():
+    with Group(1) as group:
+        third = group.leading()
+        one, other = group.others(third)
+        third.node.addresses.seen.record(other.name, "127.0.0.7", 8201)
+        group.run(3)
+        assert one.node.addresses.seen.get(other.name) is None
+        group.cut(one.name, other.name)
+        group.run_until(lambda: one.node.addresses.seen.get(other.name) == ("127.0.0.7", 8201), 8)
+
+
 def test_the_successor_is_one_that_all_reach(ways):
     with Group(2, nodes=5) as group:
         first = group.leading()

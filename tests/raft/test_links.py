@@ -12,6 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from pysyncobj.node import Node
 
+from cluster.network.seen_addresses import SeenAddresses
 from cluster.raft import transport, wire
 from cluster.raft.transport import LinkRefusalReason, PeerConnection, PeerTransport
 from cluster.raft.wire import RaftMessage
@@ -204,19 +205,21 @@ def in_memory() -> tuple[PeerTransport, Notes]:
     """The links of n1 to n2 and n3, without sockets."""
     owner = PeerTransport(
         me=PeerName("n1", CLUSTER),
-        peers={"n2": ("127.0.0.1", 0), "n3": ("127.0.0.1", 0)},
-        context=SimpleNamespace(on_withdrawal=[], is_outdated=lambda connection: False),
+        peers={},
+        seen=SeenAddresses(),
+        context=SimpleNamespace(on_withdrawal=[], is_connection_outdated=lambda connection: False),
         clock=ManualClock(),
         entropy=SeededEntropy(0),
     )
+    owner.set_peers(["n2", "n3"])
     owner.receiver = owner.guard = Notes("n1")
     return owner, owner.receiver
 
 
-def connected(owner: PeerTransport, node: str) -> PeerConnection:
-    link = PeerConnection(owner, dialled=None)
+def connected(owner: PeerTransport, node: str, dialled: str | None = None, boots: int = 1) -> PeerConnection:
+    link = PeerConnection(owner, dialled)
     link.connection_made(Wire(node))
-    link.data_received(wire.encode_hello(hello(node)) + wire.encode_message_frame({"type": "welcome"}))
+    link.data_received(wire.encode_hello(hello(node, boots=boots)) + wire.encode_message_frame({"type": "welcome"}))
     return link
 
 
@@ -294,6 +297,51 @@ async def test_a_link_that_ends_is_dialled_again(arrive: Arrive) -> None:
     await n2.notes.until_seen("connected", "n1", times=2)
     order = [("connected", "n2"), ("disconnected", "n2"), ("connected", "n2")]
     assert n1.notes.seen == order
+
+
+async def test_the_smaller_id_dials_too(arrive: Arrive) -> None:
+    n1, n2 = await arrive("n1"), await arrive("n2")
+    n1.knows(n2)
+    await n2.transport.start()
+    await n1.transport.start()
+    await n2.notes.until_seen("connected", "n1")
+    assert n2.transport._seen.get("n1") == ("127.0.0.1", None)
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "boots", "is_replaced"), [(None, "n2", 1, False), ("n2", None, 1, True), (None, "n2", 2, True)]
+)
+async def test_of_two_links_to_one_process_that_of_the_greater_id_stays(first, second, boots, is_replaced) -> None:
+    owner, _ = in_memory()
+    await owner.start()
+    links = connected(owner, "n2", first), connected(owner, "n2", second, boots)
+    assert [link.closed for link in links] == [is_replaced, not is_replaced]
+
+
+async def test_members_that_dial_at_once_end_up_with_one_link(arrive: Arrive) -> None:
+    n1, n2 = [await arrive(node, clock=ManualClock()) for node in ("n1", "n2")]  # so neither dials again
+    n1.knows(n2)
+    n2.knows(n1)
+    await n1.transport.start()
+    await n2.transport.start()
+    for member in (n1, n2):
+        links = member.transport._announced.values()
+        await member.notes.until(lambda links=links: any(link._is_dialled_by_greater_id for link in links))
+    assert n1.transport.send_unfiltered("n2", ri(1)) and n2.transport.send_unfiltered("n1", ri(2))
+    await n2.notes.until_seen("message", "n1", ri(1))
+    await n1.notes.until_seen("message", "n2", ri(2))
+
+
+@pytest.mark.parametrize("answer", [["127.0.0.2"], NO_SUCH_NAME])
+async def test_a_peer_is_dialled_at_once_where_it_was_seen(arrive: Arrive, answer) -> None:
+    n1, n2 = await arrive("n1"), await arrive("n2", clock=ManualClock())
+    n2.transport._addresses["n1"] = ("n1.test", n1.port.port)
+    with serve_names(answer):
+        await n1.transport.start()
+        await n2.transport.start()
+        await asyncio.sleep(0)
+        n2.transport._seen.record("n1", "127.0.0.1")
+        await n2.notes.until_seen("connected", "n1")
 
 
 async def test_a_peer_that_starts_later_is_found(arrive: Arrive) -> None:

@@ -29,9 +29,11 @@ def with_tokens(cluster):
 
 
 def move(cluster, node):
-    """Give a node another peer port, and do not tell the others."""
+    """Let a node listen at an address that the others neither know nor see its calls come from."""
     file = cluster.get_node_directory(node) / "swoosh.toml"
-    file.write_text(file.read_text().replace(f':{config.load_config(file).peer[1]}"', f':{find_free_port()}"'))
+    file.write_text(
+        file.read_text().replace(f'127.0.0.1:{config.load_config(file).peer[1]}"', f'127.0.0.2:{find_free_port()}"')
+    )
 
 
 async def lead(cluster, node):
