@@ -1406,8 +1406,9 @@ cluster:
       from: [OPEN]
       to: OPEN
       by: [admin]
-      guards: [identity_sound, admin_remains]
+      guards: [identity_sound_v2, admin_remains]
       inputs: NewIdentity
+      logged: [principal]
       effect: add_identity
       why: An admin registers a public key, with its name and roles.
     IDENTITY_REVOKED:
@@ -1417,8 +1418,8 @@ cluster:
       by: [admin]
       guards: [identity_known, admin_remains]
       inputs: IdentityName
-      effect: revoke_identity_v2
-      why: An admin revokes a key, and if it joined by invitation, the keys of its agents. Their facts, claims and votes no longer count.
+      effect: revoke_identity_v3
+      why: An admin revokes a key, with its own agents and its unused invitations. Their facts, claims and votes no longer count.
     INVITATION_ISSUED:
       region: identities
       from: [OPEN]
@@ -1428,7 +1429,7 @@ cluster:
       inputs: Invitation
       unseen: true
       logged: [name, roles, project]
-      effect: issue_invitation
+      effect: issue_invitation_v2
       why: An admin creates an invitation. Whoever has it can register one key, with the given roles in one project.
     INVITATION_ACCEPTED:
       region: identities
@@ -1452,6 +1453,17 @@ cluster:
       logged: [name]
       effect: register_agent
       why: A key that joined by invitation registers the key of one of its agents, for the same project.
+    ADMIN_AGENT_REGISTERED:
+      region: identities
+      from: [OPEN]
+      to: OPEN
+      by: [admin]
+      guards: [only_agent_roles, key_new]
+      inputs: NewIdentity
+      unseen: true
+      logged: [principal]
+      effect: register_admin_agent
+      why: An admin registers the key of an agent on their own machine, which is revoked together with the admin's key.
     FLAG_SET:
       region: flags
       from: [OPEN]

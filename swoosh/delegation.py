@@ -9,7 +9,7 @@ no transition accepts. So the admin's certificate covers those roles, but the in
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Protocol
 
 from swoosh.proposal import CLUSTER
@@ -74,3 +74,19 @@ def may_register_key(issuer: KeyIdentityFields, subject: KeyIdentityFields) -> b
         return False
     is_same = (subject.name, subject.roles, subject.projects) == (allowed.name, allowed.roles, allowed.projects)
     return is_same and bool(subject.projects)  # none would mean all
+
+
+def list_dependent_keys(identities: Mapping[str, Identity], key: str) -> list[str]:
+    """List the working keys that are revoked together with ``key``.
+
+    For a person, these are their own agents and unused invitations. A colleague who has joined does not depend on the
+    admin who invited them, but on the used invitation.
+    """
+    registered: dict[str, list[str]] = {}
+    for other, identity in identities.items():
+        if identity.registered_by and not identity.used_by and not identity.revoked:
+            registered.setdefault(identity.registered_by, []).append(other)
+    keys = [key]
+    for each in keys:  # the list grows while it is walked
+        keys += registered.get(each, ())
+    return sorted(keys[1:])

@@ -303,21 +303,32 @@ class RepositoryHome(NamedTuple):
         """
         import platform
 
-        from cluster.agents.receipts.registry import propose_with_certificate, read_identities, register_identity
+        from cluster.agents.receipts.registry import (
+            build_agent_idem_key,
+            propose_with_certificate,
+            read_identities,
+            register_admin_agent,
+        )
 
-        key, identities = _load_or_create_key(self.get_agent_key_path(name)), await read_identities(client)
-        if key.principal in identities:
-            return key, identities[key.principal].name
-        propose = partial(client.propose, idem_key=f"agent:{key.principal[-64:]}", on_stale="resubmit")
+        path = self.get_agent_key_path(name)
+        key, identities = _load_or_create_key(path), await read_identities(client)
+        if (known := identities.get(key.principal)) is not None:
+            if not known.revoked:
+                return key, known.name
+            if not known.registered_by or known.registered_by == client.principal:
+                raise PermissionError(f"the key of the agent {name} was revoked. To register a new one, delete {path}")
+            path.unlink()  # it has ended together with the person's earlier key
+            key = _load_or_create_key(path)
+        propose = partial(client.propose, idem_key=build_agent_idem_key(key.principal), on_stale="resubmit")
         person = identities.get(client.principal)
         if person is not None and delegation.REGISTRAR in person.roles:
             agent = delegation.build_agent_identity(person, name)
             step = partial(propose, "AGENT_REGISTERED", inputs={"principal": key.principal, "name": name})
             name, outcome = agent.name, await propose_with_certificate(client, key.principal, agent, step)
         else:
-            if any(each.name == name for each in identities.values()):
+            if any(each.name == name and not each.revoked for each in identities.values()):
                 name = f"{name}-{to_agent_name(platform.node())}"
-            outcome = await register_identity(
+            outcome = await register_admin_agent(
                 client, key.principal, state.Identity(name, AGENT_ROLES, (project,)), propose
             )
         if isinstance(outcome, Refused) and outcome.code != Code.IDEM_KEY_REUSED:

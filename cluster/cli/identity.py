@@ -20,12 +20,13 @@ from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import yes_option
 from cluster.cli.output import print_json
 from cluster.cli.project_options import create_key_option
-from cluster.cli.propose import ProposalToSign, print_outcome_and_exit_on_failure, register_proposal_command
+from cluster.cli.propose import print_outcome_and_exit_on_failure
 from cluster.cli.queries import fetch_state_or_exit
+from cluster.cli.revocation import RevocationPlan, fetch_revocation_plan
 from cluster.cli.submitting import submit_proposal
 from cluster.runtime.clock import SystemClock
 from swoosh import delegation
-from swoosh.client import Accepted, Client, Key, Outcome
+from swoosh.client import Accepted, Client, Key, Outcome, Refused, Rejected
 from swoosh.hlc import duration_text
 from swoosh.principal import normalise, parse_public_key
 from swoosh.proposal import CLUSTER
@@ -48,13 +49,13 @@ def identity() -> None:
     "roles",
     multiple=True,
     required=True,
-    help="A role that the key gets, such as agent, operator or proposer:council; repeatable.",
+    help="A role that the key gets, such as agent, operator, proposer:council, reader or backup; repeatable.",
 )
 @click.option(
     "--project",
     "projects",
     multiple=True,
-    help="Let the key sign only in this project; repeatable. Default: in all projects.",
+    help="Let the key read and sign only in this project; repeatable. Default: in all projects.",
 )
 @create_key_option("An admin's key")
 @add_connection_options
@@ -100,7 +101,7 @@ def certify(connection: CommandConnection, yes: bool, key: Key) -> None:
         for principal, each in sorted(registry.identities.items(), key=lambda entry: entry[1].name)
         if not each.revoked
         and "node" not in each.roles
-        and not _is_registered_through_invitation(each, registry.identities)
+        and not each.registered_by  # registered again, it would outlive the key that it belongs to
         and not {*each.roles}.isdisjoint(RECEIPT_ROLES)
         and key.principal not in (principal, *registry.get_valid_certificates(principal))
     }
@@ -122,16 +123,6 @@ def certify(connection: CommandConnection, yes: bool, key: Key) -> None:
     connection.show(due, ("NAME", "ROLES", "PRINCIPAL"), rows, f"Certified now: {len(due)}. No other key needs it.")
 
 
-def _is_registered_through_invitation(identity: Identity, identities: Mapping[str, Identity]) -> bool:
-    """Return whether ``identity`` was registered by an invitation or by an invited key.
-
-    An admin must not register such an identity again, because it would then stay valid after the key that registered it
-    is revoked.
-    """
-    issuer = identities.get(identity.registered_by or "")
-    return issuer is not None and delegation.may_register_key(issuer, identity)
-
-
 async def _reregister_key_to_certify(client: Client, principal: str, identity: Identity, decided_on: str) -> Outcome:
     """Certify the key ``principal`` by registering it again with its unchanged ``identity``.
 
@@ -151,26 +142,47 @@ def _split_comma_lists(texts: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(word for text in texts for word in text.replace(",", " ").split())
 
 
-@register_proposal_command(
-    identity,
-    "An admin's key",
-    epilog="Example: swoosh identity revoke $(swoosh keys show ada.pem) --key admin.pem",
-)
+@identity.command(epilog="Example: swoosh identity revoke $(swoosh keys show ada.pem) --key admin.pem")
 @click.argument("principal")
 @yes_option
-def revoke(connection: CommandConnection, principal: str, yes: bool) -> ProposalToSign:
-    """Revoke a key or an invitation, so that it can no longer sign.
+@create_key_option("An admin's key")
+@add_connection_options
+def revoke(connection: CommandConnection, principal: str, yes: bool, key: Key) -> None:
+    """Revoke a key or an invitation, so that it can no longer sign or read.
 
-    PRINCIPAL is a public key, or the name of an identity. Its claims, votes and facts no longer count. The agents of an
-    invited key are revoked with it. An invitation is revoked by its name too.
+    PRINCIPAL is a public key, or the name of an identity or an invitation. Its claims, votes and facts no longer count.
+    A person's own agents and unused invitations are revoked with them. The other keys that they have registered are
+    listed, and keep working.
     """
+
+    def send(revoked: str, *, dry_run: bool = False) -> Outcome:
+        step = partial(submit_proposal, transition="IDENTITY_REVOKED", project=CLUSTER, inputs={"principal": revoked})
+        return connection.run_with_client(partial(step, on_stale="resubmit", dry_run=dry_run), key)
+
     who, principal = principal, normalise(principal)
     if parse_public_key(principal) is None:
-        principal = _resolve_name_to_public_key(principal, connection.run_with_client(read_identities))
+        principal = _resolve_name_to_public_key(principal, connection.run_with_client(read_identities, key))
         who = f"{who} ({principal})"
+    if isinstance(trial := send(principal, dry_run=True), Refused):
+        print_outcome_and_exit_on_failure(connection, trial)
+    plan = connection.run_with_client(partial(_fetch_plan_or_warn, principal=principal), key)
+    for line in plan.describe():
+        print_message(line)
     if not yes:
         click.confirm(f"Revoke {who} for good?", abort=True, err=True)
-    return ProposalToSign("IDENTITY_REVOKED", {"principal": principal})
+    for each in plan.untied:  # first, so that the command can be repeated, and an admin can revoke their own key
+        if not isinstance(outcome := send(each), Accepted):
+            print_message(f"{who} is not revoked yet; run this command again.")
+            print_outcome_and_exit_on_failure(connection, outcome)
+    print_outcome_and_exit_on_failure(connection, send(principal))
+
+
+async def _fetch_plan_or_warn(client: Client, principal: str) -> RevocationPlan:
+    try:
+        return await fetch_revocation_plan(client, principal)
+    except Rejected as error:  # an unusable token must not keep a stolen key alive
+        print_message(f"The keys that it has registered cannot be read ({error}). Check `swoosh identity list`.")
+        return RevocationPlan({})
 
 
 def _resolve_name_to_public_key(name: str, entries: Mapping[str, Identity]) -> str:
@@ -206,12 +218,13 @@ def list_(connection: CommandConnection) -> None:
 
 
 @identity.command(epilog="Example: swoosh identity token --key admin.pem > admin.token")
-@create_key_option("An admin's or an invited key")
+@create_key_option("A registered key")
 @add_connection_options
 def token(connection: CommandConnection, key: Key) -> None:
     """Print a key's token for reading from the cluster.
 
-    You need it if the nodes require a token for reads. It is valid until the key is revoked.
+    It is for curl, Prometheus or a node's page; commands and the SDKs make their own from the key. It opens the key's
+    projects, and is valid until the key is revoked.
     """
     made = create_read_token(key, connection.run_with_client(Client.health)["cluster_id"])
     if connection.is_json_output:

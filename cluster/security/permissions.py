@@ -25,11 +25,11 @@ from cluster.security.callers import (
 from swoosh.delegation import INVITATION, REGISTRAR
 from swoosh.guards import holds
 from swoosh.outcome import Code
+from swoosh.principal import BACKUP_ROLE, READER_ROLE
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
 from swoosh.state import Identity
 
 ALL_PROJECTS_WILDCARD = "*"
-READER_ROLE, BACKUP_ROLE = "reader", "backup"
 _READING_ROLES = frozenset(
     {READER_ROLE, "admin", "operator", "policy", "agent", "elector", "node", REGISTRAR, "provider:policy", "provider:*"}
 )

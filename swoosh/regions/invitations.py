@@ -5,7 +5,7 @@ that registers the key of the person or machine that joins. swoosh/delegation.py
 each key gets.
 
 Each key that is registered here records in ``registered_by`` which key has registered it, and is revoked together with
-that key. It never has the role admin.
+that key, unless it is an invitation that has been used. It never has the role admin.
 """
 
 from __future__ import annotations
@@ -132,11 +132,13 @@ def agent_fits(c: Context[AgentKey]) -> Verdict:
 
 
 @effect
-def issue_invitation(c: Context[Invitation]) -> Mapping[str, Any]:
-    """Register the invitation, and revoke any unused invitations for the same name."""
+def issue_invitation_v2(c: Context[Invitation]) -> Mapping[str, Any]:
+    """Register the invitation as the signer's, and revoke any unused invitations for the same name."""
     sent = c.inputs
     new = replace(
-        delegation.build_invitation_identity(sent.name, sent.roles, sent.project), expires_ms=c.now_ms + sent.valid_ms
+        delegation.build_invitation_identity(sent.name, sent.roles, sent.project),
+        expires_ms=c.now_ms + sent.valid_ms,
+        registered_by=c.signer,
     )
     replaced = {
         key: replace(held, revoked=True)
@@ -164,17 +166,13 @@ def register_agent(c: Context[AgentKey]) -> Mapping[str, Any]:
 
 
 @effect
-def revoke_identity_v2(c: Context[_HasPrincipal]) -> Mapping[str, Any]:
-    """Mark the key as revoked.
-
-    Also revoke the keys that it has registered as an invitation or as an invited key, and their agents.
+def revoke_identity_v3(c: Context[_HasPrincipal]) -> Mapping[str, Any]:
+    """Mark the key as revoked, together with its own agents and its unused invitations.
 
     All revoked keys stay in the registry, so that their earlier signatures can still be attributed.
     """
-    entries, keys = _get_identities(c), [principal.normalise(c.inputs.principal)]
-    for key in keys:  # the list grows while it is walked
-        if key == keys[0] or delegation.REGISTRAR in entries[key].roles:
-            keys += _list_keys_registered_by(entries, key)
+    entries, named = _get_identities(c), principal.normalise(c.inputs.principal)
+    keys = [named, *delegation.list_dependent_keys(entries, named)]
     return _store_identities(c, {key: replace(entries[key], revoked=True) for key in keys})
 
 

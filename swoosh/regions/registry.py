@@ -26,13 +26,14 @@ from swoosh.inputs import (
     check_distinct,
     check_hashes,
 )
+from swoosh.principal import BACKUP_ROLE, READER_ROLE
 from swoosh.state import ADDED_REGIONS, ClusterRegions, FeatureFlag, Identity, ProjectRegions
 
 _PROPOSER_ROLE_REGIONS = tuple(
     name for name in ProjectRegions.__struct_fields__ if name not in ("epoch", "hlc_last", *ADDED_REGIONS)
 )
 IDENTITY_ROLES = (
-    *("admin", "operator", "policy", "agent", "elector", "node"),
+    *("admin", "operator", "policy", "agent", "elector", "node", READER_ROLE, BACKUP_ROLE),
     *(f"proposer:{region}" for region in ("*", *_PROPOSER_ROLE_REGIONS)),
     *(f"provider:{kind}" for kind in ("*", *KINDS)),
 )
@@ -77,9 +78,9 @@ class IdentityName(Inputs, frozen=True):
 
 
 @guard
-def identity_sound(c: Context[NewIdentity]) -> Verdict:
-    """Reads the identities; refuses a malformed or revoked key, an unknown role, and the role policy together with a
-    node or provider role."""
+def identity_sound_v2(c: Context[NewIdentity]) -> Verdict:
+    """Reads the identities; refuses a malformed or revoked key, an unknown role, the role policy together with a
+    node or provider role, and the role backup for only some projects."""
     sent, entries = c.inputs, _get_cluster_regions(c).identities.entries
     faults = [
         f"there is no role {role[:80]!r}; the roles are {', '.join(IDENTITY_ROLES)}"
@@ -92,6 +93,8 @@ def identity_sound(c: Context[NewIdentity]) -> Verdict:
         )
     if "policy" in sent.roles and any(role == "node" or role.startswith("provider:") for role in sent.roles):
         faults.append("the role policy is for a person's key, which cannot also have a node or provider role")
+    if BACKUP_ROLE in sent.roles and sent.projects:
+        faults.append("a backup holds all projects, so the role backup cannot be limited to some; name no project")
     held = entries.get(principal.normalise(sent.principal))
     if held is not None and held.revoked:
         faults.append(f"this key was registered as {held.name} and revoked; use a new key")
@@ -120,6 +123,21 @@ def admin_remains(c: Context[NewIdentity | IdentityName]) -> Verdict:
     if not any(_is_admin(identity) for other, identity in entries.items() if other != name):
         return refused(f"{held.name} is the last admin; add another one first")
     return passed("another admin remains")
+
+
+@guard
+def only_agent_roles(c: Context[NewIdentity]) -> Verdict:
+    """Reads the inputs; refuses every role but agent and provider:agent."""
+    if others := [role[:80] for role in c.inputs.roles if role not in ("agent", "provider:agent")]:
+        return refused(f"an agent cannot be {', '.join(others)}; register such a key with IDENTITY_ADDED")
+    return passed(f"{c.inputs.name} is an agent")
+
+
+@effect
+def register_admin_agent(c: Context[NewIdentity]) -> Mapping[str, Any]:
+    """Register the key as the signer's own agent."""
+    region, agent = _get_cluster_regions(c).identities, replace(_build_identity(c.inputs), registered_by=c.signer)
+    return {"identities": replace(region, entries=region.entries.set(principal.normalise(c.inputs.principal), agent))}
 
 
 @effect

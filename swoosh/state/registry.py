@@ -15,9 +15,9 @@ from swoosh.state.retention import RetentionPolicy
 class Identity(StateValue, frozen=True):
     """Describes a registered key. An empty ``projects`` means all projects.
 
-    An invitation has ``expires_ms`` (since 1970), and ``used_by`` once a key has joined with it. For an invited key,
-    ``registered_by`` is its invitation, and for that key's agents it is the invited key. ``retired`` marks a key that
-    was revoked because its node left the cluster. The facts that it has reported still count.
+    An invitation has ``expires_ms`` (since 1970), and ``used_by`` once a key has joined with it. ``registered_by`` is
+    the admin of an invitation, the invitation of an invited key, and the person whose own agent a key is. ``retired``
+    marks a key that was revoked because its node left the cluster. The facts that it has reported still count.
     """
 
     name: str

@@ -3,12 +3,19 @@
 from __future__ import annotations
 
 import json
+import re
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from cluster.agents.home import RepositoryHome
+from cluster.agents.receipts.registry import register_identity
+from swoosh.client import Client, Key
+from swoosh.state import Identity
 from tests.cli.conftest import Operator, key_file
-from tests.helpers.desk import KEYS
+from tests.helpers.desk import KEYS, ROLES
+from tests.helpers.invited import ADMIN, step
 
 
 @pytest.fixture
@@ -47,3 +54,48 @@ async def test_a_name_that_two_identities_or_none_have_revokes_nobody(operator: 
     assert (await operator.run("identity", "revoke", stranger, "--yes", "--key", admin)).exit_code == 0
     assert (await operator.run("identity", "revoke", "agent", "--yes", "--key", admin)).exit_code == 0
     assert await revoked(operator) == {stranger, KEYS["agent"].principal}, "a revoked identity does not hold its name"
+
+
+@pytest.mark.parametrize("signer", ["admin", "lead"])
+async def test_revoking_a_person_ends_their_own_keys_and_lists_the_others(operator, admin, tmp_path, signer):
+    keys = {name: Key.generate() for name in ("lead", "helper", "raw", "old-agent", "unused", "used", "grace", "other")}
+    lead, url = keys["lead"], operator.url
+    (tmp_path / "lead.pem").write_bytes(lead.pem())
+    await step(url, ADMIN, "IDENTITY_ADDED", principal=lead.principal, name="lead", roles=["admin"])
+    await step(url, ADMIN, "IDENTITY_ADDED", principal=keys["other"].principal, name="other", roles=["agent"])
+    await step(url, lead, "IDENTITY_ADDED", principal=keys["raw"].principal, name="raw", roles=["reader"])
+    for letter, name in (("unused", "spare"), ("used", "grace")):
+        offer = {"name": name, "roles": ["operator"], "project": "default", "valid_ms": 60_000}
+        await step(url, lead, "INVITATION_ISSUED", principal=keys[letter].principal, **offer)
+    await step(url, keys["used"], "INVITATION_ACCEPTED", principal=keys["grace"].principal)
+    async with Client(url, key=lead) as client:
+        own, _ = await RepositoryHome(tmp_path, tmp_path).register_agent("claude-1", client, "default")
+        old = keys["old-agent"].principal  # registered as earlier releases did
+        as_released = partial(client.propose, idem_key=f"agent:{old[-64:]}")
+        await register_identity(client, old, Identity("old-agent", ("agent",)), as_released)
+        await register_identity(client, keys["helper"].principal, Identity("helper", ("agent",)), client.propose)
+
+    key = admin if signer == "admin" else str(tmp_path / "lead.pem")
+    done = await operator.run("identity", "revoke", "lead", "--yes", "--key", key)
+    assert done.exit_code == 0, done.output
+    assert await revoked(operator) == {lead.principal, own.principal, old, keys["unused"].principal}
+    _, *lists = re.split(r"(?m)^\S.*\n", done.stderr)
+    names = [{line.split()[0] for line in each.splitlines()} for each in lists]
+    assert names == [{"claude-1", "old-agent", "spare"}, {"helper", "raw", "grace"}, set(ROLES)]
+
+    async with Client(url, key=ADMIN) as successor:
+        home = RepositoryHome(tmp_path, tmp_path)
+        new, name = await home.register_agent("claude-1", successor, "default")
+        assert name == "claude-1" and new.principal != own.principal
+        await step(url, ADMIN, "IDENTITY_REVOKED", principal=new.principal)
+        with pytest.raises(PermissionError, match="was revoked"):
+            await home.register_agent("claude-1", successor, "default")
+
+
+async def test_the_agents_of_the_last_admin_stay_when_its_revocation_is_refused(operator, admin):
+    async with Client(operator.url, key=ADMIN) as client:
+        agent = Key.generate().principal
+        as_released = partial(client.propose, idem_key=f"agent:{agent[-64:]}")
+        await register_identity(client, agent, Identity("claude-1", ("agent",)), as_released)
+    done = await operator.run("identity", "revoke", "admin", "--yes", "--key", admin)
+    assert done.exit_code == 1 and "last admin" in done.output and not await revoked(operator)

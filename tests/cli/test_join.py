@@ -45,7 +45,9 @@ class Team:
 
     def keys(self):
         entries = self.desk.machine.registry.cluster.identities.entries
-        return {key: each for key, each in entries.items() if each.registered_by and not each.revoked}
+        return {
+            key: each for key, each in entries.items() if each.registered_by and not (each.revoked or each.expires_ms)
+        }
 
 
 @pytest.fixture

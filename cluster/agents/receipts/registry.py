@@ -9,7 +9,7 @@ serve as a certificate, because the WAL lacks it.
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Mapping
+from collections.abc import Awaitable, Iterable, Mapping
 from functools import partial
 from typing import Any, Protocol
 
@@ -46,6 +46,26 @@ async def register_identity(client: Client, key: str, identity: Identity, propos
     """Register ``key`` with ``identity`` in the cluster, attaching a certificate that ``client`` signs."""
     step = partial(propose, "IDENTITY_ADDED", inputs=_build_registration_inputs(key, identity))
     return await propose_with_certificate(client, key, identity, step)
+
+
+async def register_admin_agent(client: Client, key: str, identity: Identity, propose: ProposalSender) -> Outcome:
+    """Register ``key`` as the own agent of the admin ``client``, or before statechart 9 as any other key."""
+    step = partial(propose, "ADMIN_AGENT_REGISTERED", inputs=_build_registration_inputs(key, identity))
+    outcome = await propose_with_certificate(client, key, identity, step)
+    if isinstance(outcome, Refused) and outcome.code == Code.UNKNOWN_TRANSITION:
+        return await register_identity(client, key, identity, propose)
+    return outcome
+
+
+def build_agent_idem_key(key: str) -> str:
+    """Build the idempotency key with which every release registers a person's own agent."""
+    return f"agent:{key[-64:]}"
+
+
+def list_certified_keys(evidence: Iterable[str]) -> list[str]:
+    """List the principals for which a record's ``evidence`` holds a certificate."""
+    matches = filter(None, map(_CERTIFICATE_ADDRESS_PATTERN.fullmatch, evidence))
+    return [principal.CANONICAL_PREFIX + match[1] for match in matches]
 
 
 def build_identity_registration(client: Client, key: str, identity: Identity) -> dict[str, Any]:

@@ -22,4 +22,5 @@ from swoosh.regions.retired import (  # noqa: F401
     policy_until_3,
     policy_until_7,
     registry_until_5,
+    registry_until_8,
 )
