@@ -77,6 +77,8 @@ _SUBJECTS = (
     "RESULTS_REMOVED RETENTION_SET TIME_GAPS_ACCEPTED EXECUTION_TASK_COMPLETED EXECUTION_NEXT_WINDOW",
     _CYCLE_STEPS,
     f"{_CYCLE_STEPS} TASK_RETURNED COUNCIL_SEAT_CLAIMED COUNCIL_MEMBER_EJECTED CYCLE_INTERRUPTED",
+    f"{_CYCLE_STEPS} BRIEF_ADDED BRIEF_REVISED BRIEF_PLANNED BRIEF_VERIFIED TASK_DROPPED",
+    "POLICY_FINDINGS_ADDED POLICY_FINDINGS_APPROVED POLICY_QUARANTINE_RELEASED INGESTION_REJECTED",
 )
 """What a log favours: a random part of the transitions of some regions, or certain transitions."""
 _SMALL_LIMITS = {
@@ -96,13 +98,23 @@ _WEIGHTS = {
     **dict.fromkeys(("BUDGETS_SET", "TASK_DELIVERY_SET", "TARGET_RESET", "CHECK_STARTED"), 0.4),
     **dict.fromkeys(("PROJECT_CLOSED", "BOOT_LICENSE_FAILED", "POLICY_BLOCK_CONFIRMED"), 0.2),
     **dict.fromkeys(("ENVIRONMENT_TRIAL_RECORDED", "TIME_GAPS_ACCEPTED", "COUNCIL_BOARD_SET"), 0.1),
+    **dict.fromkeys(("BRIEF_PLANNED", "BRIEF_VERIFIED"), 20.0),
+    "BRIEF_REVISED": 0.1,
     "CHART_ACTIVATED": 0.0,
 }
 _BOARD_NEEDS = ("TASKS_ADDED", "TASK_CLAIMED", "TASK_REOPENED", "AGENTS_RESUMED")
 """Without these transitions, a board would soon come to a halt."""
 _SIDE_STEPS = {"IDENTITY_REVOKED": 0.003, "RETENTION_SET": 0.02, "SETTING_SET": 0.003, "IDENTITY_ADDED": 0.001}
 """The shares of steps that change what the rules of other regions decide."""
-_BY_OWNER = ("TASK_RENEWED", "TASK_SENT_BACK", "TASK_DONE", "TASK_RETURNED", "TASK_REQUEST_MADE")
+_BY_OWNER = (
+    "BRIEF_PLANNED",
+    "BRIEF_VERIFIED",
+    "TASK_RENEWED",
+    "TASK_SENT_BACK",
+    "TASK_DONE",
+    "TASK_RETURNED",
+    "TASK_REQUEST_MADE",
+)
 _BY_PLAN_OWNER = ("EXECUTION_TASK_COMPLETED", "EXECUTION_TASK_COMPLETED_LATE", "EXECUTION_TASK_RELEASED")
 
 
@@ -111,6 +123,12 @@ def _suits(transition: str, task: BoardTask, tasks: Mapping[str, BoardTask]) -> 
     match transition:
         case "TASK_CLAIMED":
             return task.state == "OPEN" and not task.waits_for(tasks)
+        case "BRIEF_REVISED":
+            return bool(task.brief)
+        case "BRIEF_PLANNED":
+            return task.state == "CLAIMED" and bool(task.brief)
+        case "BRIEF_VERIFIED":
+            return task.state == "CLAIMED" and task.is_verification
         case "TASK_DONE_LATE":
             return task.state == "OPEN" and task.ended_claim is not None
         case "TASK_JUDGED":
@@ -186,6 +204,7 @@ class _Generator:
         self.regions = {row.region for row in self.rows if row.name in self.subject or row.region in self.subject}
         self.has_board_council = "CYCLE_PLAN_LOCKED" in self.subject
         oldest = 7 if self.has_board_council or "results" in self.regions else 3 if "tasks" in self.regions else 1
+        oldest = 8 if {"BRIEF_ADDED", "POLICY_FINDINGS_ADDED"} & {*self.subject} else oldest
         usable = [each for each in sorted(released_charts()) if each >= oldest]
         first = rng.choice([*usable, *usable[-2:] * 2, usable[-1]] if "tasks" in self.regions else usable)
         source = rng.choice(("always_open", "always_open", "tidal", "backbeat"))
@@ -312,7 +331,7 @@ class _Generator:
                     return row, rng.choice([*regions.execution.tasks] * 9 + ["unknown"])
             elif is_careless:
                 return row, rng.choice([*tasks, "unknown"])
-            elif row.name == "TASKS_ADDED":
+            elif row.name in ("TASKS_ADDED", "BRIEF_ADDED"):
                 if not is_full or rng.random() < 0.1:
                     return row, "unknown"
             elif row.name == "AGENTS_RESUMED":
@@ -386,7 +405,11 @@ class _Generator:
         if planned and transition in _BY_PLAN_OWNER:
             return [each for each in (planned.owner, planned.last_owner) if each]
         needs_seat = regions.council.board and transition in ("TASK_CLAIMED", "TASK_JUDGED")
-        if needs_seat or transition in ("EXECUTION_TASK_CLAIMED", "EXECUTION_APPROVAL_RECORDED"):
+        if needs_seat or transition in (
+            "EXECUTION_TASK_CLAIMED",
+            "EXECUTION_APPROVAL_RECORDED",
+            "EXECUTION_SUBMISSION_RECEIVED",
+        ):
             return [each.principal for each in regions.council.members]
         return []
 

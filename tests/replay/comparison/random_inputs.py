@@ -15,7 +15,7 @@ from msgspec import inspect
 
 from chaos.workload.solo import ELECTORS, Solo, key_of
 from chaos.workload.steer import AGENTS, ROLES, TOOLS
-from swoosh import principal, quorum, state
+from swoosh import briefs, principal, quorum, state
 from swoosh.catalog import INPUTS
 from swoosh.state import BoardTask, Following, MergeQueue
 
@@ -366,6 +366,16 @@ class RandomInputs:
                 return {
                     "findings": [{"rule": each.rule, "location": each.location} for each in regions.policy.findings]
                 }
+            case "BRIEF_ADDED":
+                return {"task": self._new_task(), "checklist": rng.random() < 0.1}
+            case "BRIEF_PLANNED" if (goal := regions.tasks.entries.get(self.task)) and goal.brief:
+                criteria = [{"id": "c1", "text": rng.choice(_TEXTS[:2]), "quote": goal.title}]
+                tasks = [{"id": self._new_task(), "title": "one"}] * (rng.random() < 0.3)
+                return {"revision": goal.brief.revision, "criteria": criteria, "proposal": tasks, "drop": []}
+            case "BRIEF_VERIFIED" if goal := briefs.find_verified_brief(self.task, regions.tasks.entries):
+                result = {"verdict": rng.choice(tuple(state.CriterionVerdict)), "evidence": "one"}
+                results = [{"id": each.id, **result} for each in goal.brief.criteria]
+                return {"revision": goal.brief.revision, "results": results, "missed": []}
             case "SETTING_SET" | "FLAG_SET" as step:
                 name, value = rng.choice(_SETTINGS if step == "SETTING_SET" else _FLAGS)
                 return {"name": name, "value": value}
