@@ -61,6 +61,14 @@ def is_task_running(task: BoardTask) -> bool:
     return task.state == "CLAIMED" and task.open_request is None
 
 
+class RemainingWork(msgspec.Struct, frozen=True):
+    """Counts the planned tasks that are running or can be claimed. A claim is due if an idle member can make it now."""
+
+    running: int
+    claimable: int
+    is_claim_due: bool
+
+
 class SeatAttendance(StrEnum):
     """Says whether the agent in a council seat is present and can work."""
 
@@ -378,6 +386,20 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         ready = (name for name in open_tasks if not tasks[name].waits_for(tasks))
         waiting = (name for name in ready if self.find_claim_obstacle(name, tasks[name]) in obstacles)
         return approved + self.select_tasks_with_idle_worker(waiting, tasks)
+
+    def count_remaining_work(self, tasks: Mapping[str, BoardTask], open_tasks: Iterable[str]) -> RemainingWork:
+        """Count what the phase WORK still waits for. ``open_tasks`` are those that an available member would claim."""
+        obstacles = {name: self.find_claim_obstacle(name, tasks[name]) for name in open_tasks}
+        free = (name for name, obstacle in obstacles.items() if obstacle is None)
+        return RemainingWork(
+            running=sum(is_task_running(task) for _, task in self.list_planned_tasks(tasks)),
+            claimable=sum(each in (None, ClaimObstacle.WINDOW) for each in obstacles.values()),
+            is_claim_due=bool(self.select_tasks_with_idle_worker(free, tasks)),
+        )
+
+    def may_phase_end(self, tasks: Mapping[str, BoardTask], rules: TaskRules, open_tasks: Iterable[str]) -> bool:
+        """Return whether the phase is past its deadline, or holds up other work."""
+        return self.is_past_deadline or bool(self.list_tasks_held_up_by_phase(tasks, rules, open_tasks))
 
     def list_tasks_awaiting_merger(self, tasks: Mapping[str, BoardTask]) -> list[str]:
         """Return the ids of the plan's accepted tasks that still wait for a merger.

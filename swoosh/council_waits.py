@@ -11,7 +11,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from swoosh.board_council import (
     BoardCouncil,
-    ClaimObstacle,
     CouncilSeat,
     Opening,
     SeatAttendance,
@@ -212,21 +211,18 @@ class CouncilWaitReasonFinder:
             )
 
     def _may_phase_end(self) -> bool:
-        """Return whether the phase is past its deadline, or holds up other work."""
-        council, ready = self._council, () if self._rules.paused else self._ready
-        return council.is_past_deadline or bool(council.list_tasks_held_up_by_phase(self._tasks, self._rules, ready))
+        return self._council.may_phase_end(self._tasks, self._rules, () if self._rules.paused else self._ready)
 
     def _iter_work_phase_wait_reasons(self) -> Iterator[WaitReason]:
         council = self._council
-        running = sum(is_task_running(task) for _, task in council.list_planned_tasks(self._tasks))
-        obstacles = {
-            name: council.find_claim_obstacle(name, task)
-            for name, task in self._ready.items()
-            if not (task.goal or self._rules.paused) and council.has_available_worker(task)
-        }
-        claimable = sum(each in (None, ClaimObstacle.WINDOW) for each in obstacles.values())
-        free = (name for name, obstacle in obstacles.items() if obstacle is None)
-        is_claim_due = not council.is_past_deadline and council.select_tasks_with_idle_worker(free, self._tasks)
+        ready = () if self._rules.paused else self._ready.items()
+        open_tasks = (name for name, task in ready if not task.goal and council.has_available_worker(task))
+        work = council.count_remaining_work(self._tasks, open_tasks)
+        running, claimable, is_claim_due = (
+            work.running,
+            work.claimable,
+            work.is_claim_due and not council.is_past_deadline,
+        )
         if (self._may_phase_end() and not is_claim_due) or not (running or claimable):
             yield self._describe_wait_for_helper(
                 "its review to begin", "CYCLE_REVIEW_OPENED", council.openings["review"]

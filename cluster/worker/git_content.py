@@ -24,7 +24,8 @@ from cluster.agents.workspace.repository import GitRepository
 from cluster.shhh.scanner import SecretFinding
 from cluster.shhh.tree import decode_for_scanning
 from cluster.worker.content import SUBMODULE, ContentTreeEntry, compute_content_hash, encode_tree
-from cluster.worker.repository import KINDS_BY_GIT_MODE, CommitSource
+from cluster.worker.repository import KINDS_BY_GIT_MODE
+from swoosh.commit_source import CommitSource
 from swoosh.hashing import HASH_PREFIX, compute_file_digest
 from swoosh.state import TaskRules
 from swoosh.text import replace_unprintable

@@ -31,9 +31,10 @@ from cluster.worker import validation
 from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait, get_state_or_wait_reason
 from cluster.worker.content import SUBMODULE, ContentTreeEntry
 from cluster.worker.corpus import ContentMissing, Corpus
-from cluster.worker.repository import CommitSource, GitRepositoryReader, RepositoryUnreachable, UnacceptableContent
+from cluster.worker.repository import GitRepositoryReader, RepositoryUnreachable, UnacceptableContent
 from swoosh.client import State
 from swoosh.client.tasks import HOLD_REGIONS
+from swoosh.commit_source import CommitSource
 from swoosh.guards import is_finding_released_or_allowed
 from swoosh.state import Policy
 

@@ -23,6 +23,7 @@ from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from cluster.runtime.git_dns import build_git_address_options, find_git_lookup_problem
 from cluster.worker.content import EXECUTABLE, FILE, SUBMODULE, SYMLINK, ContentTreeEntry
 from cluster.worker.corpus import Corpus
+from swoosh.commit_source import CommitSource
 from swoosh.hashing import is_commit
 
 INHERITED_GIT_VARIABLES = (
@@ -74,27 +75,6 @@ class RepositoryUnreachable(Exception):
 
 class UnacceptableContent(Exception):
     """Signals that the content exceeds a limit, so that retrying cannot help."""
-
-
-class CommitSource(NamedTuple):
-    """Identifies one commit of one repository.
-
-    In a project's source set, it is written as ``git+<repository>@<commit>``.
-    """
-
-    repository: str
-    commit: str
-
-    def __str__(self) -> str:
-        return f"git+{self.repository}@{self.commit}"
-
-    @classmethod
-    def parse(cls, text: str) -> CommitSource | None:
-        """Parse text of the form ``git+<repository>@<commit>``. Return None if the text has any other form."""
-        repository, at, commit = text.removeprefix("git+").rpartition("@")
-        if not text.startswith("git+") or not at or not is_commit(commit):
-            return None
-        return cls(repository, commit)
 
 
 class GitRepositoryReader:

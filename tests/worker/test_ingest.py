@@ -15,8 +15,9 @@ from cluster.network.repositories import parse_repository_address
 from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait
 from cluster.worker.corpus import ContentMissing, Corpus
 from cluster.worker.ingest import IngestionWorker
-from cluster.worker.repository import CommitSource, RepositoryLimits
+from cluster.worker.repository import RepositoryLimits
 from swoosh.client import State
+from swoosh.commit_source import CommitSource
 from swoosh.outcome import Accepted
 from tests.helpers.gits import Repository, git
 from tests.helpers.worker_world import World, seen

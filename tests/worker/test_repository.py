@@ -20,12 +20,12 @@ from cluster.worker.content import SUBMODULE, ContentTreeEntry
 from cluster.worker.corpus import Corpus
 from cluster.worker.repository import (
     INHERITED_GIT_VARIABLES,
-    CommitSource,
     GitRepositoryReader,
     RepositoryLimits,
     RepositoryUnreachable,
     UnacceptableContent,
 )
+from swoosh.commit_source import CommitSource
 from tests.helpers.gits import Repository, git
 from tests.helpers.web import served
 

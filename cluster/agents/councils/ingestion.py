@@ -13,12 +13,13 @@ from typing import Any, NamedTuple
 import msgspec
 
 from cluster.agents.councils.interfaces import CommitMissing, CouncilRepository
-from cluster.agents.policy.submissions.gate_rules import SECRET_HOLD_PREFIX
+from cluster.agents.policy.submissions.secret_holds import SecretHold
 from cluster.shhh.policy import BUILT_IN
 from cluster.shhh.report import breach, select_quarantining_findings
 from cluster.shhh.scanner import SecretFinding
 from swoosh import limits
 from swoosh.client import State
+from swoosh.commit_source import CommitSource
 from swoosh.guards import is_finding_released_or_allowed
 from swoosh.state import BoardTask, IngestionRegion, Policy, TaskState
 
@@ -91,12 +92,12 @@ def _report(findings: Sequence[SecretFinding]) -> dict[str, Any]:
 
 async def _find_approved_secrets(content: CouncilRepository, source: str, task: BoardTask) -> set[str]:
     """Return the hashes of the secrets that ``task`` has added, if it was held for secrets and then accepted."""
-    is_held = any(each.startswith(SECRET_HOLD_PREFIX) for each in task.holds or ())
-    if not (is_held and task.base and task.state in (TaskState.ACCEPTED, TaskState.MERGED)):
+    is_held, ingested = any(map(SecretHold.parse, task.holds or ())), CommitSource.parse(source)
+    if not (is_held and ingested and task.base and task.state in (TaskState.ACCEPTED, TaskState.MERGED)):
         return set()
-    repository = source.rpartition("@")[0]
+    sources = (CommitSource(ingested.repository, each) for each in (task.base, task.commit))
     try:
-        before, after = [await content.scan_for_secrets(f"{repository}@{each}") for each in (task.base, task.commit)]
+        before, after = [await content.scan_for_secrets(str(each)) for each in sources]
     except CommitMissing:
         return set()
     return {each.value_hash for each in after} - {each.value_hash for each in before}

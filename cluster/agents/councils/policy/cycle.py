@@ -16,7 +16,7 @@ from cluster.agents.policy.scheduling import members, scheduler
 from cluster.agents.policy.scheduling.routing import PresentWorkerPools
 from cluster.agents.policy.text import format_count_with_noun
 from swoosh import limits
-from swoosh.board_council import BoardCouncil, ClaimObstacle, Opening, is_task_running
+from swoosh.board_council import BoardCouncil, Opening, is_task_running
 from swoosh.client.task_index import sort_by_start_order
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.state import BoardTask, TaskState
@@ -163,18 +163,13 @@ def _decide_whether_to_lock_plan(
 
 
 def _decide_work_phase_end(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Propose | WaitForBoardChange:
-    tasks = snapshot.board.tasks
-    planned = [task for _, task in council.list_planned_tasks(tasks)]
-    obstacles = {
-        name: council.find_claim_obstacle(name, tasks[name]) for name in _list_member_claimable_tasks(snapshot, council)
-    }
-    left = sum(map(is_task_running, planned)) + sum(each in (None, ClaimObstacle.WINDOW) for each in obstacles.values())
-    if council.plan and council.list_tasks_held_up_by_phase(tasks, snapshot.board.rules, obstacles):
+    tasks, open_tasks = snapshot.board.tasks, _list_member_claimable_tasks(snapshot, council)
+    work = council.count_remaining_work(tasks, open_tasks)
+    if council.plan and council.list_tasks_held_up_by_phase(tasks, snapshot.board.rules, open_tasks):
         wait_ms = min(council.plan.locked_ms + CLAIM_WAIT_MS, council.deadline_ms) - council.now_ms
-        claimable = (name for name, obstacle in obstacles.items() if obstacle is None)
-        if wait_ms > 0 and council.select_tasks_with_idle_worker(claimable, tasks):
+        if wait_ms > 0 and work.is_claim_due:
             return WaitForBoardChange("the claims of idle members", wait_ms / 1000)
-    elif left and not council.is_past_deadline:
+    elif (left := work.running + work.claimable) and not council.is_past_deadline:
         return _build_wait_until_deadline(council, f"the work on {format_count_with_noun(left, 'task')}")
     return _propose_if_window_open(council.openings["review"], "the review window", "CYCLE_REVIEW_OPENED", {})
 
@@ -199,9 +194,8 @@ def _decide_cycle_end(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Pro
 
 
 def _must_phase_end(snapshot: FullBoardSnapshot, council: BoardCouncil) -> bool:
-    """Return whether the phase is past its deadline, or holds up other work."""
-    board, claimable = snapshot.board, _list_member_claimable_tasks(snapshot, council)
-    return council.is_past_deadline or bool(council.list_tasks_held_up_by_phase(board.tasks, board.rules, claimable))
+    board = snapshot.board
+    return council.may_phase_end(board.tasks, board.rules, _list_member_claimable_tasks(snapshot, council))
 
 
 def _list_member_claimable_tasks(snapshot: FullBoardSnapshot, council: BoardCouncil) -> list[str]:

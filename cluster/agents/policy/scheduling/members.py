@@ -12,6 +12,7 @@ from cluster.agents.policy.scheduling.routing import PresentWorkerPools, build_l
 from swoosh.board_council import BoardCouncil, CouncilSeat, SeatAttendance, build_role_label
 from swoosh.briefs import VERIFIER_LABEL, find_verified_brief, get_brief
 from swoosh.client.tasks import BoardSnapshot
+from swoosh.commit_source import CommitSource
 from swoosh.state import AttemptRole, BoardTask, TaskState
 
 REVIEW_TURN_TIMEOUT_MS = 30 * 60_000
@@ -82,7 +83,8 @@ def find_planned_start_commit(board: BoardSnapshot, name: str) -> str | None:
         return None
     needed = (board.tasks[each] for each in task.after)
     is_contained = all(each.is_finished and each.since_ms <= council.plan.locked_ms for each in needed)
-    return council.sources[0].rpartition("@")[2] if is_contained else None
+    source = CommitSource.parse(council.sources[0])
+    return source.commit if source and is_contained else None
 
 
 def _choose_verifier(council: BoardCouncil) -> CouncilSeat | None:

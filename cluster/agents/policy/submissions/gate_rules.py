@@ -26,6 +26,7 @@ from cluster.agents.policy.ecosystems.settings import extract_check_settings, mi
 from cluster.agents.policy.inert_text import sanitize_for_forge
 from cluster.agents.policy.paths import build_exact_path_pattern, matches_path_patterns
 from cluster.agents.policy.submissions.findings import CHANGES_CHECK, DELETES_TEST_FILES, REMOVES_TESTS
+from cluster.agents.policy.submissions.secret_holds import SecretHold
 from cluster.agents.policy.text import format_name_list, get_secret_scanner, sanitize_text, to_one_line, to_short_line
 from swoosh import limits
 from swoosh.regions.board.submissions import SUBMISSION_NOTES_MAX
@@ -62,7 +63,6 @@ _SKIPPED_TEST_PATTERN = re.compile(
     r"\b(?:mark\.(?:skip|xfail)|(?:pytest|unittest)\.(?:skip|xfail)|(?:it|test|describe)\.(?:skip|only)\b|t\.Skip)"
     r"|#\[ignore|@Disabled"
 )
-SECRET_HOLD_PREFIX = "it adds what looks like a secret"
 _PLACEHOLDER_SECRET_PATTERN = re.compile(
     r"example|sample|dummy|fake|mock|test|placeholder|your|change.?me|redacted|xxxxx|000000|123456|abcdef"
     r"|eyJzdWIiOiIxMjM0NTY3ODkw",  # the token that every introduction to JWT shows
@@ -343,7 +343,7 @@ def _find_reasons_for_human_approval(changes: Sequence[FileChange], project: Gat
     )
     for each in changes:
         if rules := {secret.rule for secret in each.lines.secrets if secret.value not in project.known_secrets}:
-            yield f"{SECRET_HOLD_PREFIX} ({', '.join(sorted(rules))}) to {to_short_line(each.path)}"
+            yield str(SecretHold(rules, each.path))
 
 
 def adds_very_large_file(change: FileChange) -> bool:

@@ -13,8 +13,9 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from cluster.agents.policy.paths import matches_path_patterns
-from cluster.agents.policy.submissions.gate_rules import CI_FILE_PATTERNS, SECRET_HOLD_PREFIX, fit_notes_to_board_limits
-from cluster.agents.policy.text import format_path_list, sanitize_last_lines, sanitize_text, to_one_line, to_short_line
+from cluster.agents.policy.submissions.gate_rules import CI_FILE_PATTERNS, fit_notes_to_board_limits
+from cluster.agents.policy.submissions.secret_holds import SecretHold
+from cluster.agents.policy.text import format_path_list, sanitize_last_lines, sanitize_text, to_one_line
 
 _CI_EXECUTED_FILE_PATTERNS = (
     *CI_FILE_PATTERNS,
@@ -131,5 +132,5 @@ def format_withheld_push_reasons(secrets: Iterable[tuple[str, str]], ci_files: I
     paths = sorted(set(ci_files))
     found = [f"it changes protected paths: {format_path_list(paths)}"] if paths else []
     for place in sorted(rules):
-        found.append(f"{SECRET_HOLD_PREFIX} ({', '.join(sorted(rules[place]))}) to {to_short_line(place)}")
+        found.append(str(SecretHold(rules[place], place)))
     return fit_notes_to_board_limits(found)

@@ -1,0 +1,31 @@
+"""Writes and reads the hold of work that adds a secret.
+
+The board stores a hold as text, also for agents of earlier releases. So this text is a stored format.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from typing import NamedTuple
+
+from cluster.agents.policy.text import to_short_line
+
+_PREFIX = "it adds what looks like a secret"
+_PATTERN = re.compile(rf"{_PREFIX} \(([^)]*)(?:\) to )?(.*)")  # the end of a long hold is cut off
+
+
+class SecretHold(NamedTuple):
+    """Says which of the scanner's ``rules`` have found a secret in which ``place``."""
+
+    rules: Collection[str]
+    place: str
+
+    def __str__(self) -> str:
+        return f"{_PREFIX} ({', '.join(sorted(self.rules))}) to {to_short_line(self.place)}"
+
+    @classmethod
+    def parse(cls, hold: str) -> SecretHold | None:
+        """Read one of a task's holds. Return None if it has another cause."""
+        found = _PATTERN.match(hold)
+        return cls(found[1].split(", "), found[2]) if found else None

@@ -1,0 +1,26 @@
+"""Starts the command ``swoosh``, whose code is in the package ``cluster``.
+
+That name is common, so somebody else's module may come first on Python's path. Only code outside it can say so.
+"""
+
+from __future__ import annotations
+
+from importlib import import_module
+from importlib.util import find_spec
+
+_INTERRUPTED_EXIT_CODE = 130
+
+
+def main() -> None:
+    """Run the command, unless another module hides its code."""
+    found, expected = find_spec("cluster"), __file__.replace("swoosh/entry_point.py", "cluster/__init__.py")
+    if found and found.origin and found.origin != expected:
+        raise SystemExit(
+            f"Error: SWOOSH cannot load its package `cluster`, because {found.origin} has the same name and comes "
+            "first on Python's path. Unset PYTHONPATH for this command, or give SWOOSH an environment of its own, as "
+            "`uv tool install` and pipx do."
+        )
+    try:
+        import_module("cluster.cli").main()
+    except KeyboardInterrupt:  # while modules are loaded; a command handles it itself
+        raise SystemExit(_INTERRUPTED_EXIT_CODE) from None

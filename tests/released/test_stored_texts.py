@@ -1,0 +1,38 @@
+"""Releases have stored these sentences, and code decides by them. New decisions use a type or a code instead."""
+
+import pytest
+
+from cluster.agents.issues.policy import decision, issue_tasks
+from cluster.agents.policy import rules
+from cluster.agents.policy.attempts import replies
+from cluster.agents.policy.plans import model, proposals
+from cluster.agents.policy.submissions.secret_holds import SecretHold
+from cluster.agents.policy.tasks import revert
+from cluster.http.whoosh import ingest
+
+
+@pytest.mark.parametrize(
+    ("today", "stored"),
+    [
+        (issue_tasks.CLOSED, "its issue was closed"),
+        (issue_tasks.REOPENED, "its issue was opened again"),
+        (decision.ISSUE_GONE_REASON, "its issue was deleted or moved"),
+        (rules.APPROVALS_LOWERED_REASON, "fewer approvals are needed now"),
+        (replies.UNCHANGED_EVIDENCE_PREFIX, "unchanged:"),
+        (model.PHASE_INTRODUCTION_PREFIX, "About its phase:\n\n"),
+        (proposals._ACCEPTANCE_CRITERIA_PREFIX, "Acceptance criteria:\n- "),
+        (revert._REVERT_REASON_PREFIX, "\n\nThe reason for the revert: "),
+        (ingest.MORE_SOURCES_REASON, "more sources were named"),
+    ],
+)
+def test_a_stored_text_is_not_reworded(today, stored):
+    assert today == stored
+
+
+def test_a_hold_for_a_secret_is_written_and_read_as_released():
+    stored, hold = (
+        "it adds what looks like a secret (jwt, token) to a (1).txt",
+        SecretHold(["jwt", "token"], "a (1).txt"),
+    )
+    assert (str(hold), SecretHold.parse(stored)) == (stored, hold)
+    assert SecretHold.parse(f"it changes protected paths: {stored}") is None
