@@ -73,6 +73,13 @@ def does_brief_list_tasks(path: Path) -> bool:
     return isinstance(parse_design_brief(read_user_file(path), str(path)), Plan)
 
 
+def describe_brief_reading(path: Path) -> str:
+    """Say how the design brief at ``path`` is read."""
+    from cluster.agents.councils.briefs import describe_reading
+
+    return describe_reading(read_user_file(path), path.name)
+
+
 def read_role_file(path: Path) -> CouncilRoleSet:
     """Read a council's roles from the YAML file ``path``.
 

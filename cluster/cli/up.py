@@ -36,6 +36,7 @@ from cluster.cli.connection import parse_endpoint
 from cluster.cli.council_options import (
     DEFAULT_BRIEF_FILE_NAME,
     add_council_options,
+    describe_brief_reading,
     does_brief_list_tasks,
     read_role_file,
 )
@@ -428,8 +429,8 @@ def _print_dry_run_preview(
     from cluster.agents.local.dry_run import preview_forge_changes, preview_plan_changes
     from cluster.agents.local.up import EXPECTED_ERRORS
 
-    if brief and brief not in plans:
-        click.echo(f"{brief} lists no tasks, so the council would plan it.")
+    if brief:
+        click.echo(to_plain_text(describe_brief_reading(brief)))
     elif not (plans or forge.wanted):
         raise click.UsageError("--dry-run shows how a plan is read; name one with --tasks, or try --forge")
     try:

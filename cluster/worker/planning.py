@@ -11,7 +11,13 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
-from cluster.agents.plans.brief import InvalidBriefPlan, Plan, build_plan_from_checkboxes, is_task_checkbox
+from cluster.agents.plans.brief import (
+    InvalidBriefPlan,
+    Plan,
+    build_plan_from_checkboxes,
+    describe_other_checkboxes,
+    list_task_checkboxes,
+)
 from cluster.agents.plans.markdown import MarkdownDocument
 from swoosh.hashing import digest
 from swoosh.member_submissions import SUBMISSION_TASK_PREFIX, derive_role_task_id, format_submission_title
@@ -33,15 +39,17 @@ def plan_project_brief(brief: str, roles: Iterable[str]) -> ExplainedPlan:
 
     Nobody can correct a project's brief, so an invalid list gives tasks for the roles too. Their agents still read it.
     """
+    document = MarkdownDocument(brief, "the brief")
+    others = "".join(f"; no task: {each}" for each in describe_other_checkboxes(document))
     try:
-        plan = build_plan_from_checkboxes(filter(is_task_checkbox, MarkdownDocument(brief, "the brief").checkboxes))
+        plan = build_plan_from_checkboxes(list_task_checkboxes(document))
         if len(plan.tasks) <= _BRIEF_TASKS_MAX:
-            return ExplainedPlan(plan, "the tasks that the project's brief lists")
+            return ExplainedPlan(plan, f"the tasks that the project's brief lists{others}")
         reason = f"the brief has more than {_BRIEF_TASKS_MAX} open items"
     except InvalidBriefPlan as error:
         reason = str(error)
     tasks = {derive_role_task_id(role): f"Do the part of the role {role} in the project's brief" for role in roles}
-    return ExplainedPlan(Plan(tasks, digest("plan", tasks)), f"one task for each role, because {reason}")
+    return ExplainedPlan(Plan(tasks, digest("plan", tasks)), f"one task for each role, because {reason}{others}")
 
 
 def plan_member_submissions(submissions: Iterable[MemberSubmission]) -> ExplainedPlan | None:

@@ -7,8 +7,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from cluster.agents.councils.policy.briefs import choose_unused_brief_id
 from cluster.agents.plans.applying import apply_sync_steps
-from cluster.agents.plans.brief import list_task_checkboxes
+from cluster.agents.plans.brief import describe_other_checkboxes, list_task_checkboxes
 from cluster.agents.plans.markdown import MarkdownDocument
 from cluster.agents.plans.reading import parse_plan
 from cluster.agents.policy.plans.goals import NewGoal
@@ -46,22 +47,25 @@ def parse_design_brief(text: str, name: str, *, auto_accept: bool = False) -> Ne
 
 
 def describe_reading(text: str, name: str) -> str:
-    """Say how the brief ``name`` is read, and how to choose the other way."""
+    """Say how the brief ``name`` is read and how to choose the other way, and name each checkbox that is no task."""
     document = MarkdownDocument(text, name)
-    tasks = len(list_task_checkboxes(document))
-    others = len(document.checkboxes) - tasks
-    if tasks:
-        rest = " Criteria, constraints, questions and sign-offs are no tasks." * bool(others)
-        return (
-            f"The checkboxes of {name} are read as tasks, so it is not planned or verified.{rest} "
+    if list_task_checkboxes(document):
+        lines = [
+            f"The checkboxes of {name} are read as tasks, so it is not planned or verified. "
             'To have it planned, put them under a heading "Acceptance criteria".'
-        )
-    if others:
-        return (
-            f"{name} is planned, since its checkboxes are criteria, constraints, questions or sign-offs. "
-            "To run one as a task instead, end it with a name in braces, such as {#export}."
-        )
-    return f"{name} is planned. To list its tasks yourself, write lines like `- [ ] Do this`."
+        ]
+    else:
+        lines = [f"{name} is planned. To list its tasks yourself, write lines like `- [ ] Do this`."]
+        lines += [f"  {note}" for note in document.find_malformed_checkboxes()]
+    if others := describe_other_checkboxes(document):
+        lines.append("These checkboxes are no tasks. To run one, end it with a name in braces, such as {#export}.")
+        lines += [f"  {each}" for each in others]
+    return "\n".join(lines)
+
+
+def list_other_checkboxes(text: str) -> list[str]:
+    """Name each checkbox of the brief ``text`` that is no task, with the reason."""
+    return describe_other_checkboxes(MarkdownDocument(text, "the brief"))
 
 
 def has_more_than_tasks(text: str) -> bool:
@@ -95,7 +99,7 @@ async def add_new_brief(
 ) -> Refused | Unknown | None:
     """Add a brief beside the board's ``tasks``, as ``add_project_brief`` does. ``source`` is the URL of its issue."""
     is_checklist, whole = bool(build_checklist_steps(text, board.project, outside=outside)), NewGoal.from_text(text)
-    name = f"{whole.id}-{len(tasks)}" if whole.id in tasks else whole.id
+    name = choose_unused_brief_id(whole, tasks)
     outcome = await board.add_brief(
         name, whole.title, whole.text, source=source, checklist=is_checklist, outside=outside
     )

@@ -14,7 +14,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from cluster.agents.councils import ingestion
-from cluster.agents.councils.briefs import ProjectBriefAdder, add_project_brief
+from cluster.agents.councils.briefs import ProjectBriefAdder, add_project_brief, list_other_checkboxes
 from cluster.agents.councils.interfaces import CouncilRepository
 from cluster.agents.councils.policy.cycle import (
     Propose,
@@ -174,6 +174,8 @@ class CouncilDriver:
         state = await self._board.client.state(self._board.project, projection=["Meta"])
         meta = state.projection["Meta"] if state else {}
         if meta.get("Formation"):
+            for each in () if snapshot.board.tasks else list_other_checkboxes(meta["Brief"]):
+                self._say(sanitize_text(f"This checkbox of the brief is no task: {each}"))
             try:
                 if failure := await self._add_brief(self._board, meta["Brief"], snapshot.board.tasks):
                     return await self._report_refusal_and_choose_wait(failure)

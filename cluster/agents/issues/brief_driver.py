@@ -30,6 +30,7 @@ from cluster.agents.policy.tasks.source_issue import find_brief_from_issue
 from cluster.agents.steps import is_refused_by_guard
 from cluster.runtime.clock import Clock, WakeupSignal
 from cluster.runtime.together import run_until_first_ends
+from swoosh.briefs import get_newest_text
 from swoosh.client import Accepted, Board, ClientError, Outcome, Refused, Unavailable, Unknown
 from swoosh.client.tasks import PROGRESS_ONLY_TRANSITIONS
 from swoosh.outcome import Code
@@ -195,7 +196,8 @@ class BriefIssueSync:
         name = find_brief_from_issue(board.tasks)
         if not self._view or not (name or self._problem) or now < self._written_at + STATUS_EDIT_INTERVAL_SECONDS:
             return
-        text = format_brief_comment(self._view, name, board, self._board.project, self._problem)
+        no_tasks = briefs.list_other_checkboxes(get_newest_text(board.tasks[name])) if name else []
+        text = format_brief_comment(self._view, name, board, self._board.project, self._problem, no_tasks)
         shown = self._view.find_swoosh_comment(STATUS)
         if shown and (text == self._written or shown.text.split() == text.split()):  # forges change line ends
             return

@@ -16,7 +16,12 @@ import msgspec
 from cluster.agents.actions.base import SECRET_REDACTED_NOTICE, require_step_accepted
 from cluster.agents.actions.goals import accept_plan_unseen, add_goal_if_missing
 from cluster.agents.councils import briefs as reading
-from cluster.agents.councils.policy.briefs import find_brief_from_file, has_same_words, has_text_of
+from cluster.agents.councils.policy.briefs import (
+    choose_unused_brief_id,
+    find_brief_from_file,
+    has_same_words,
+    has_text_of,
+)
 from cluster.agents.git.command import GitError
 from cluster.agents.local.files import get_synced_brief_path
 from cluster.agents.local.plan_checkout import GitPlanFiles, PlanSnapshot
@@ -162,8 +167,8 @@ class BriefSync:
             say(reading.describe_reading(text, self.name))
             if current and has_text_of(seen.tasks[current], goal):
                 goal = replace(goal, name=current)
-            elif current and self._before and goal.id in seen.tasks:  # the user has gone back to an earlier text
-                goal = replace(goal, name=f"{goal.id}-{len(seen.tasks)}")
+            elif current and self._before:  # the user may have gone back to an earlier text
+                goal = replace(goal, name=choose_unused_brief_id(goal, seen.tasks))
             say(describe_goal_status(goal.id, await add_goal_if_missing(board, replace(goal, file=self.name))))
         elif not self._follows_tasks:
             raise ValueError(f"it now lists tasks. To run them, start again with --brief {self.name}")

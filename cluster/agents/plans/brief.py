@@ -11,16 +11,23 @@ from typing import NamedTuple
 
 from cluster.agents.plans import first_notation
 from cluster.agents.plans.markdown import Checkbox, MarkdownDocument
+from cluster.agents.policy.text import to_short_line
 from swoosh import limits
 from swoosh.hashing import digest
 from swoosh.task_ids import slugify
 
+_NON_TASK_SUBJECT = (
+    r"(?:(?:\w+ )?acceptance criteria|(?:review (?:&|and) )?acceptance(?: checklist| scenarios)?|success criteria"
+    r"|definition of done|execution status|constraints|(?:open |unresolved )?questions|sign[- ]?offs?"
+    r"|non[- ]?goals?|out of scope)"
+)
 _NON_TASK_HEADING_PATTERN = re.compile(
-    r"[\W\d_]*(?:(?:\w+ )?(?:acceptance criteria|constraints|questions|sign[- ]?offs?)"
-    r"|(?:review (?:&|and) )?acceptance(?: checklist| scenarios)?|execution status"
-    r"|success criteria|definition of done|non[- ]?goals?|out of scope)(?:[\W_]*|\s*(?:[(:&/,]|and ).*)",
+    rf"[\W\d_]*{_NON_TASK_SUBJECT}(?:\s*(?:[&/,]|and )\s*(?:{_NON_TASK_SUBJECT}|assumptions|risks))*"
+    r"(?:[\s*_]*\([^()]*\))?[\W_]*",
     re.IGNORECASE,
 )
+"""Matches a heading that says nothing else. "Database constraints" or "Constraints and indexes" may well list work."""
+_TASK_HEADING_PATTERN = re.compile(r"\b(?:tasks?|to[- ]?dos?)\b", re.IGNORECASE)
 _LABEL_PATTERN = re.compile(r"\**[\w &-]+[*:]*")
 _DECLARATION_PATTERN = re.compile(
     r"[\W_]*(?:yes\W+)?I(?:\W(?:ve|m|d)| have| am| would(?: be)?)? "
@@ -28,6 +35,11 @@ _DECLARATION_PATTERN = re.compile(
     re.IGNORECASE,
 )
 """Matches what issue forms ask their authors to tick, such as "I have searched the existing issues"."""
+_ISSUE_FORM_SUBJECT_PATTERN = re.compile(
+    r"\b(?:issues?|code of conduct|contribut\w+|guidelines|documentation|docs|pull request|PR|patch|this)\b",
+    re.IGNORECASE,
+)
+"""Tells such a declaration from a user story like "I confirm my order with one click"."""
 _TASK_MARK_PATTERN = re.compile(r"\{(?:#|\w+=)[^{}]*\}\s*$", re.MULTILINE)
 
 
@@ -42,18 +54,27 @@ class InvalidBriefPlan(Exception):
     """The brief has no valid plan. The error message gives the reason."""
 
 
-def is_task_checkbox(box: Checkbox) -> bool:
-    """Return whether a brief's checkbox is a task, and not a criterion, constraint, non-goal, question or sign-off.
+def _explain_why_no_task(box: Checkbox) -> str | None:
+    """Say why a brief's checkbox is a criterion, constraint, non-goal, question or sign-off, if it certainly is one.
 
     The headings above it decide, as does a label before its list such as "**Constraints:**". A declaration of the
     author is a sign-off wherever it stands. Only tasks have a mark in braces, such as ``{#name}``.
     """
     if _TASK_MARK_PATTERN.search(box.paragraph):
-        return True
+        return None
+    if _DECLARATION_PATTERN.match(box.paragraph) and (
+        box.symbol in "xX" or _ISSUE_FORM_SUBJECT_PATTERN.search(box.paragraph)
+    ):
+        return "a declaration of the author"
     titles = [each.title for each in box.headings]
     if _LABEL_PATTERN.fullmatch(box.lead_in):
         titles.append(box.lead_in)
-    return not (any(map(_NON_TASK_HEADING_PATTERN.fullmatch, titles)) or _DECLARATION_PATTERN.match(box.paragraph))
+    for title in reversed(titles):
+        if _NON_TASK_HEADING_PATTERN.fullmatch(title):
+            return f'under "{to_short_line(title.strip("*:"))}"'
+        if _TASK_HEADING_PATTERN.search(title):
+            break
+    return None
 
 
 def parse_brief_plan(markdown: str) -> Plan:
@@ -100,5 +121,12 @@ def list_task_checkboxes(document: MarkdownDocument) -> list[Checkbox]:
     def find_outermost(box: Checkbox) -> Checkbox:
         return find_outermost(box.parent) if box.parent else box
 
-    with_task = {find_outermost(box) for box in document.checkboxes if is_task_checkbox(box)}
+    with_task = {find_outermost(box) for box in document.checkboxes if not _explain_why_no_task(box)}
     return [box for box in document.checkboxes if find_outermost(box) in with_task]
+
+
+def describe_other_checkboxes(document: MarkdownDocument) -> list[str]:
+    """Name each checkbox of a brief that is no task, with the reason. Whoever reads a brief must show these."""
+    tasks = set(list_task_checkboxes(document))
+    others = (box for box in document.checkboxes if box not in tasks)
+    return [f"{to_short_line(box.paragraph)} ({_explain_why_no_task(box)})" for box in others]

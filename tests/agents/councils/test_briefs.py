@@ -16,6 +16,7 @@ from cluster.agents.policy.plans.goals import NewGoal
 from cluster.agents.runner import prompts
 from cluster.cli.up import up
 from cluster.runtime.clock import SystemClock
+from cluster.worker.planning import plan_project_brief
 from swoosh.client import Accepted, Board
 from tests.helpers.board_council import commit_of, story_with
 from tests.helpers.gits import Repository
@@ -95,7 +96,40 @@ def test_the_checkboxes_of_templates_do_not_replace_the_brief(boxes):
 def test_a_dry_run_says_that_prose_would_be_planned(tmp_path):
     (tmp_path / "BRIEF.md").write_text(PROSE)
     result = CliRunner().invoke(up, [str(tmp_path), "--council", "--dry-run"])
-    assert result.exit_code == 0 and "would plan it" in result.output
+    assert result.exit_code == 0 and "BRIEF.md is planned" in result.output
+    assert 'No new dependencies (under "Acceptance criteria")' in result.output
+
+
+@pytest.mark.parametrize(
+    "above",
+    [
+        "## Database constraints",
+        "## Security questions",
+        "## Constraints and indexes",
+        "## Questions & answers page",
+        "## Manager sign-off",
+        "## Acceptance: terms of service",
+        "**Foreign-key constraints:**",
+        "# Questions\n## Tasks",
+        "## Constraints\nTo do:",
+    ],
+)
+def test_in_doubt_a_checkbox_stays_a_task(above):
+    plan = parse_design_brief(f"# Shop\n\n{above}\n- [ ] I confirm my order with one click\n", "BRIEF.md")
+    assert [each.title for each in plan.items] == ["I confirm my order with one click"]
+
+
+def test_each_checkbox_that_is_no_task_is_named():
+    brief = "- [ ] Parse\n- [x] I agree\n## Constraints & assumptions\n" + "".join(
+        f"- [ ] Rule {n}\n" for n in range(30)
+    )
+    named = [
+        "I agree (a declaration of the author)",
+        *(f'Rule {n} (under "Constraints & assumptions")' for n in range(30)),
+    ]
+    assert [each.strip() for each in describe_reading(brief, "BRIEF.md").splitlines()[2:]] == named
+    plan, origin = plan_project_brief(brief, ["developer"])
+    assert list(plan.tasks) == ["parse"] and all(each in origin for each in named)
 
 
 async def test_the_open_items_of_a_checklist_become_tasks_that_quote_the_brief():

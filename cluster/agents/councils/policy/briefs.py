@@ -18,6 +18,11 @@ def find_brief_from_file(file: str, tasks: Mapping[str, BoardTask]) -> str | Non
     return max(names, key=lambda name: tasks[name].number, default=None)
 
 
+def choose_unused_brief_id(goal: NewGoal, tasks: Mapping[str, BoardTask]) -> str:
+    """Return the id for a new brief. It gets a number if an earlier brief had the same text."""
+    return f"{goal.id}-{len(tasks)}" if goal.id in tasks else goal.id
+
+
 def has_same_words(before: str, now: str) -> bool:
     """Return whether two texts of a brief differ only in ticked checkboxes and white space, which is no revision."""
     return _TICK_PATTERN.sub(r"\1[ ]", before).split() == _TICK_PATTERN.sub(r"\1[ ]", now).split()

@@ -24,14 +24,17 @@ from swoosh.client.tasks import BoardSnapshot
 from swoosh.council_waits import list_open_roles
 from swoosh.state import CriterionVerdict, TaskState
 
-_LIST_CHARS_MAX = 12_000
+_LIST_CHARS_MAX = 10_000
 """Limits each list, so that the whole comment has fewer than the 65,536 characters that forges accept."""
 
 
 def format_brief_comment(
-    view: IssueView, name: str | None, board: BoardSnapshot, project: str, problem: str | None
+    view: IssueView, name: str | None, board: BoardSnapshot, project: str, problem: str | None, no_tasks: Sequence[str]
 ) -> str:
-    """Format the comment for the brief ``name``, or for none yet. ``problem`` says why the text is unusable."""
+    """Format the comment for the brief ``name``, or for none yet.
+
+    ``problem`` says why the text is unusable, and ``no_tasks`` names the brief's checkboxes that are no tasks.
+    """
     paragraphs = [*_format_answer(view, name, board)] if name else ["**SWOOSH: the council has no brief yet.**"]
     if problem:
         paragraphs.append(f"The council does not follow this issue as it is now: {escape_as_one_line(problem)}.")
@@ -40,6 +43,7 @@ def format_brief_comment(
         paragraphs.append("This issue seems to contain a secret, which the agents do not get.")
     if name:
         paragraphs += _format_work(name, board, project)
+    paragraphs += _format_list(no_tasks, "### Checkboxes that are no tasks")
     if board.council:
         paragraphs += _format_council(board.council, project)
     paragraphs += (
@@ -54,10 +58,7 @@ def _format_answer(view: IssueView, name: str, board: BoardSnapshot) -> Iterator
     if goal.is_checklist_brief:
         finished = [board.tasks[each].is_finished for each in list_brief_work(name, board.tasks) if each != name]
         yield f"**SWOOSH: {sum(finished)} of {format_count_with_noun(len(finished), 'task')} finished.**"
-        yield (
-            "The checkboxes of this issue are read as tasks, so it is not planned or verified. "
-            'Those under a heading such as "Acceptance criteria" are no tasks.'
-        )
+        yield "The checkboxes of this issue are read as tasks, so it is not planned or verified."
     else:
         status = derive_brief_status(name, board)
         yield f"**SWOOSH: {status.headline}.** {escape_as_one_line(' '.join(status.notes))}"
