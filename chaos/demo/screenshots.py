@@ -65,7 +65,6 @@ async def _take_all(board: Board, camera: Camera) -> None:
     await camera.visit("/links", "links")
     await _wait_for_state(board, HELD_TASK, TaskState.DONE)
     await _wait_for_state(board, "shortener", TaskState.CLAIMED)
-    await camera.take("page-board")
 
     await camera.visit(f"/links/tasks/{HELD_TASK}/changes", "is_expired")
     await page.get_by_role("button", name="Comment on line 18").first.click()
@@ -86,20 +85,24 @@ async def _take_all(board: Board, camera: Camera) -> None:
     await camera.visit("/links/statechart", "Last steps")
     await camera.take("page-statechart")
 
+    await board.judge(HELD_TASK, (await board.read()).tasks[HELD_TASK].commit, "approve")
+    await _wait_until(board, "its brief to be met", lambda seen: not seen.unfinished)
+    await camera.visit("/links", "4 of 4 criteria met")
+    await page.get_by_text("6 tasks, ").first.wait_for()
+    await camera.take("page-board")
+
 
 async def conduct(target: Path, folder: Path) -> RunVerdict:
     """Run the sample in ``folder``, and write the pictures into ``target``."""
     require("chromium")
     top = await repository.create_sample_repository(folder)
     options = ("--nodes", 3, "--port", find_free_ports(3)[0], "--protect", "migrations")
-    variables = {"XDG_CACHE_HOME": str(folder / "cache")}
     up = BackgroundProgram(
         folder / "up.log",
         *SWOOSH_COMMAND,
         "up",
         *repository.build_swoosh_up_arguments(top),
         *options,
-        variables=variables,
     )
     async with async_playwright() as playwright:
         browser = await launch(playwright)

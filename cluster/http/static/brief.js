@@ -6,23 +6,22 @@ import { taskHref } from "./routes.js";
 import { card, cardBody, written } from "./task-parts.js";
 import { badge, foldButton, notice } from "./ui.js";
 
-const CRITERIA_SHOWN = 4; // until the list is unfolded; none before a verification
+const CRITERIA_SHOWN = 6; // until the list is unfolded
 const VERDICTS = { met: ["Met", "good"], unmet: ["Unmet", "bad"], cannot_tell: ["Cannot tell", "warn"] };
 
-/** Without `folding`, it shows all criteria. */
+/** Without `folding`, it shows all criteria. Until there is a verdict, the brief's title is the heading. */
 export function briefSection({ task, title, headline, notes, commit, criteria }, project, folding = null) {
   const sorted = criteria.toSorted((a, b) => (a.verdict === "met") - (b.verdict === "met"));
-  const most = commit ? CRITERIA_SHOWN : 0;
-  const rest = folding ? sorted.length - most : 0;
-  const shown = rest > 0 && !folding.isUnfolded ? sorted.slice(0, most) : sorted;
+  const rest = folding ? sorted.length - CRITERIA_SHOWN : 0;
+  const shown = rest > 0 && !folding.isUnfolded ? sorted.slice(0, CRITERIA_SHOWN) : sorted;
   const link = (name) => element("a", { class: "life-work", href: taskHref(project, name) }, name);
   const body = cardBody(
-    element("p", { class: "muted small" }, notes.join(" "), !commit && rest > 0 && ` Criteria: ${rest}.`),
+    element("p", { class: "muted small" }, notes.join(" "), !commit && ` ${headline}.`),
     criteriaList(shown, link),
     rest > 0 && element("div", {}, foldButton(folding, rest)),
   );
-  const extra = element("a", { class: "small brief-title", href: taskHref(project, task) }, title);
-  return card(headline, body, { key: `brief-${task}`, extra });
+  const extra = element("a", { class: "small brief-title", href: taskHref(project, task) }, commit ? title : "Brief and plan");
+  return card(commit ? headline : title, body, { key: `brief-${task}`, extra });
 }
 
 /** What a person accepts together with the tasks of a brief's plan. */

@@ -14,7 +14,7 @@ const CARDS_MAX = 500; // of one column; the server sends no more
 
 /** `showMore(state, limit)` is called when somebody wants more cards of a column. */
 export function columnsSection(board, query, showMore) {
-  const { project, progress } = board;
+  const { project, progress, work_progress: work } = board;
   const columns = board.columns.filter(({ state }) => !query.state || state === query.state);
   const isFiltered = Boolean(query.q || query.state || query.agent);
   const found = columns.reduce((sum, column) => sum + column.total, 0);
@@ -30,7 +30,7 @@ export function columnsSection(board, query, showMore) {
     );
   const summary = isFiltered
     ? `${count(found)} of ${count(progress.total - progress.removed)} tasks`
-    : progressText(progress);
+    : work.total > 0 && progressText(work);
   const nothing = isFiltered
     ? empty("search", "No task matches", "The search looks at the id, title, text and agents of each task.")
     : empty("check-circle", "No task is left", "Finished tasks are removed after the retention period.");
@@ -41,7 +41,7 @@ export function columnsSection(board, query, showMore) {
       "div",
       { class: "row board-head" },
       element("h2", { id: "columns-title" }, "Board"),
-      !isFiltered && progressBar(progress),
+      !isFiltered && work.total > 0 && progressBar(work),
       element("p", { class: "count", role: isFiltered ? "status" : null }, summary),
       element(
         "div",

@@ -26,6 +26,7 @@ from cluster.agents.policy.views.slices import Sliced
 from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.agents.policy.views.usage import TodaysUsageSummary, build_todays_usage_summary, compute_todays_usage
 from swoosh.client.task_index import list_open_tasks_in_start_order
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AgentPause, BoardTask, TaskState
 
 SHOWN, SHOWN_MAX = 20, 500
@@ -110,6 +111,7 @@ class BoardPageView(msgspec.Struct, frozen=True, kw_only=True):
         briefs: They say how far the council's briefs are met.
         needs: It holds the first of the ``needs_total`` needs.
         all_done: It is set if there are tasks and all are finished.
+        work_progress: It is ``progress`` without briefs and their verifications, so it counts as a brief does.
         agents: It holds the first of the ``agents_total`` agents.
         today: It is the usage of the current day in UTC.
         actions: These actions apply to the whole project.
@@ -124,6 +126,7 @@ class BoardPageView(msgspec.Struct, frozen=True, kw_only=True):
     all_done: NeedForPerson | None
     columns: list[BoardColumn]
     progress: BoardProgress
+    work_progress: BoardProgress
     agents: list[AgentListRow]
     agents_total: int
     queue: MergeQueueView
@@ -153,6 +156,7 @@ def build_board_view(source: BoardViewInputs, selection: BoardCardFilter) -> Sli
     agents, agents_total = build_agent_rows(source, SHOWN_AGENTS_MAX)
     used_today, day_budget = compute_todays_usage(source)
     counts: dict[str, int] = {each: board.count_in(each) for each in _COLUMN_TITLE_BY_STATE}
+    progress = BoardProgress(len(board.tasks), board.totals.finished, counts, board.totals.removed)
     return BoardPageView(
         project=source.project,
         now_ms=source.now_ms,
@@ -162,7 +166,8 @@ def build_board_view(source: BoardViewInputs, selection: BoardCardFilter) -> Sli
         needs_total=len(needs),
         all_done=build_all_done_notice(source),
         columns=columns,
-        progress=BoardProgress(len(board.tasks), board.totals.finished, counts, board.totals.removed),
+        progress=progress,
+        work_progress=_leave_out_briefs(progress, board),
         agents=agents,
         agents_total=agents_total,
         queue=build_queue_view(source),
@@ -172,6 +177,14 @@ def build_board_view(source: BoardViewInputs, selection: BoardCardFilter) -> Sli
         pause=_build_pause_banner(paused) if paused else None,
         actions=[PageActionName.ADD, PageActionName.RESUME if paused else PageActionName.PAUSE, PageActionName.BUDGETS],
     )
+
+
+def _leave_out_briefs(progress: BoardProgress, board: BoardSnapshot) -> BoardProgress:
+    names = board.in_state(*(each for each in TaskState if each != TaskState.MERGED)) if board.council else []
+    others = [task for name in names if (task := board.tasks[name]).brief or task.is_verification]
+    counts = {state: count - sum(task.state == state for task in others) for state, count in progress.counts.items()}
+    finished = progress.finished - sum(task.is_finished for task in others)
+    return BoardProgress(progress.total - len(others), finished, counts, progress.removed)
 
 
 def _build_pause_banner(pause: AgentPause) -> PauseBanner:
