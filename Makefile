@@ -8,6 +8,9 @@ PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 # --locked would refuse the lock file wherever the user has configured uv. `make check` tests that it is current.
 UV_SYNC := $(BIN)/uv sync --quiet --frozen --compile-bytecode --python $(BIN)/python
 
+# Two runs of make in a fresh clone would both create .venv.
+LOCKED := $(if $(shell command -v flock),flock .ci/create-venv)
+
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
 
@@ -40,8 +43,8 @@ install: $(BIN)/uv ## Install the swoosh command for you, or for all users if yo
 	@command -v swoosh >/dev/null || echo 'Type this once, and add it to your shell profile: export PATH="$(PREFIX)/bin:$$PATH"'
 
 .PHONY: demo
-demo: $(STAMP) ## Run the sample: a council of scripted agents turns a design brief into merged work (OPTIONS='--agent claude')
-	@$(BIN)/swoosh dev --sample $(OPTIONS)
+demo: $(STAMP) ## Let a council of scripted agents turn a design brief into merged work, while the leader is killed (OPTIONS='--agent claude')
+	@$(BIN)/swoosh dev --demo $(OPTIONS)
 
 .PHONY: test
 test: $(STAMP) ## Run the fast tests; about five minutes on two cores (FAILED=1 repeats those that failed)
@@ -71,7 +74,7 @@ test-all: $(STAMP) ## Run all checks and test suites, the long simulations and t
 	@$(BIN)/python .ci/steps.py $(if $(FAILED),--failed) \
 	  $(foreach target,test-tools check check-js test-system test-extended test-ecosystems test-agents sim,'make $(target)') \
 	  $(foreach version,3.11 3.12 3.13 3.14,'.ci/as-new-user $(version) test') \
-	  'make sim-mutants' 'make compare-rules OPTIONS=--seeds=28' \
+	  'make sim-mutants' 'make compare-rules OPTIONS=--seeds=30' \
 	  'make sim-agents SEEDS=64' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants' \
 	  'make sim-operations SEEDS=30' 'make sim-operations-mutants' 'make sim-councils SEEDS=30' 'make sim-councils-mutants'
 
@@ -368,14 +371,13 @@ bench-audit: $(STAMP) ## Measure how long `swoosh audit` takes to verify 10,000 
 venv: $(STAMP) ## Create .venv, with exactly the packages in uv.lock
 
 $(BIN)/uv: FORCE
-	@sh .ci/create-venv
+	@$(LOCKED) sh .ci/create-venv
 
 FORCE:
 
 # Without the stamp, an interrupted install may have left half of a package.
 $(STAMP): $(BIN)/uv pyproject.toml uv.lock
-	@UV_PROJECT_ENVIRONMENT=.venv $(UV_SYNC) $$(rm $@ 2>/dev/null || echo --reinstall)
-	@touch $@
+	@UV_PROJECT_ENVIRONMENT=.venv $(LOCKED) sh -c '$(UV_SYNC) $$(rm $@ 2>/dev/null || echo --reinstall) && touch $@'
 
 .PHONY: test-tools
 test-tools: gitea go ## Install the programs that the slow suite drives: Gitea, Go, and from npm a coding agent, an inspector of MCP servers, and axe-core

@@ -17,6 +17,7 @@ from cluster.agents.local.dev_record import DEV_CLUSTER_NAME
 from cluster.agents.local.supervisor import ServiceFailed
 from cluster.cli import dev_cluster
 from cluster.cli.dev_cluster import DEV_RESTART_POLICY, DevCluster
+from cluster.cli.dev_demo import DemoResult, DevDemo
 from cluster.cli.dev_folder import DEV_NODE_COUNT
 from cluster.cli.dev_sample import DevSampleProject
 from cluster.cli.errors import run_async_command
@@ -53,6 +54,9 @@ SWOOSH is ready, with three nodes. Ctrl-C stops it.
 A council now turns the design brief of a small repository into merged work. {members}
 To watch a failover, type in another terminal: swoosh dev --kill-leader
 """
+_DEMO_GREETING = (
+    "A council now turns the design brief of a small repository into merged work. Its members are {members}."
+)
 _WRITE_ACCESS_HINT = (
     "`swoosh dev` must be able to write to ~/.config, and to ~/.local/state or the folder of --data. "
     "XDG_CONFIG_HOME and XDG_STATE_HOME name other places"
@@ -82,8 +86,16 @@ _WRITE_ACCESS_HINT = (
     help="Add a sample project, whose council turns a design brief into merged work in about a minute. Its members "
     "are scripts, so it needs no login. Windows last seconds.",
 )
-@click.option("--agent", metavar="NAME", help="With --sample: a real coding agent for the council, such as claude.")
-def dev(data: Path | None, port: int | None, kill_leader: bool, sample: bool, agent: str | None) -> None:
+@click.option(
+    "--demo",
+    is_flag=True,
+    help="Run the sample once, and kill the leader on the way. Exit with 0 only if the brief is met and the nodes "
+    "agree. In a terminal, the page stays up until you press a key.",
+)
+@click.option(
+    "--agent", metavar="NAME", help="With --sample or --demo: a real coding agent for the council, such as claude."
+)
+def dev(data: Path | None, port: int | None, kill_leader: bool, sample: bool, demo: bool, agent: str | None) -> None:
     """Run three nodes and the helper on this machine, for trials and development.
 
     WHOOSH's routes need no token, and councils need no reviews. A node that is killed starts again after a few seconds.
@@ -92,9 +104,9 @@ def dev(data: Path | None, port: int | None, kill_leader: bool, sample: bool, ag
     """
     if kill_leader and (data or port):
         raise click.UsageError("--kill-leader finds the running cluster by itself; leave out --data and --port")
-    if kill_leader and sample:
+    if kill_leader and (sample or demo):
         raise click.UsageError("--kill-leader is for a second terminal; start `swoosh dev --sample` first")
-    if agent and not sample:
+    if agent and not (sample or demo):
         raise click.UsageError("--agent takes the seats of the sample; add --sample")
     try:
         if kill_leader:
@@ -103,6 +115,8 @@ def dev(data: Path | None, port: int | None, kill_leader: bool, sample: bool, ag
         else:
             if agent:
                 create_adapter(agent)
+            if demo:
+                raise click.exceptions.Exit(run_async_command(_run_demo(data, port, agent)))
             run_async_command(_run_dev_cluster(data, port, has_sample=sample, agent=agent))
     except OSError as error:
         exit_with_error(f"{error.filename}: {error.strerror}. {_WRITE_ACCESS_HINT}" if error.filename else str(error))
@@ -118,6 +132,18 @@ async def _run_dev_cluster(data: Path | None, port: int | None, *, has_sample: b
         print_message("Starting three nodes. This takes a few seconds.")
         sample = DevSampleProject(cluster.folder, agent, print_message) if has_sample else None
         await cluster.run(stopped, lambda: _print_greeting(cluster, sample, is_kept=data is not None), sample)
+
+
+async def _run_demo(data: Path | None, port: int | None, agent: str | None) -> DemoResult:
+    await require_supported_git()
+    stopped = catch_stop_signals()
+    with dev_cluster.open_dev_cluster(data, port, SystemClock(), print_message) as cluster:
+        print_message("Starting three nodes. This takes a few seconds.")
+        demo = DevDemo(DevSampleProject(cluster.folder, agent, print_message), SystemClock())
+        await cluster.run(stopped, lambda: click.echo(_DEMO_GREETING.format(members=agent or "scripts")), demo)
+    if demo.result is DemoResult.INTERRUPTED:
+        print_message("The demo was interrupted before its verdict. Its nodes and agents have stopped.")
+    return demo.result
 
 
 def _print_greeting(cluster: DevCluster, sample: DevSampleProject | None, *, is_kept: bool) -> None:

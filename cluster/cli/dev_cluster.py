@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 import signal
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
+from typing import Protocol
 
 from cluster.agents.local import dev_record
 from cluster.agents.local.nodes import LocalNodeRunner
@@ -27,7 +28,6 @@ from cluster.agents.local.throwaway import (
     remove_abandoned_folders,
 )
 from cluster.cli import dev_folder
-from cluster.cli.dev_sample import DevSampleProject
 from cluster.cli.local_cluster import LocalServer
 from cluster.cli.node_survey import SURVEY_INTERVAL_SECONDS, fetch_health_of_cluster_nodes, find_common_leader
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
@@ -49,6 +49,17 @@ seconds.
 _DEV_SERVICE_NAME = "dev"
 
 
+class DevProject(Protocol):
+    """Runs a project on the cluster, without the helper."""
+
+    @property
+    def project(self) -> str:
+        """Is the project's name."""
+
+    async def run(self, client: Client, endpoints: Sequence[str], supervisor: ServiceSupervisor) -> None:
+        """Work on the project. The cluster stops when this returns."""
+
+
 class DevCluster:
     """Runs the cluster in a folder that ``dev_folder.prepare_cluster_folder`` has prepared."""
 
@@ -58,7 +69,7 @@ class DevCluster:
         self.endpoints = self._nodes.endpoints
 
     async def run(
-        self, stopped: Awaitable[object], when_serving: Callable[[], None], sample: DevSampleProject | None = None
+        self, stopped: Awaitable[object], when_serving: Callable[[], None], sample: DevProject | None = None
     ) -> None:
         """Run the nodes until ``stopped`` completes.
 
@@ -84,7 +95,7 @@ class DevCluster:
 
         await run_until_first_ends_then_cancel_in_order(run_until_first_ends(stopped, serve()), self._nodes.run())
 
-    def _build_helper_service(self, sample: DevSampleProject | None) -> SupervisedService:
+    def _build_helper_service(self, sample: DevProject | None) -> SupervisedService:
         """Build the description of the supervised service that runs `swoosh helper`.
 
         If `swoosh dev` is killed, the helper first gets SIGTERM, so that it can end its git commands.

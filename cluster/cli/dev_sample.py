@@ -56,33 +56,40 @@ class DevSampleProject:
     say: Callable[[str], None]
     project: str = repository.SAMPLE_REPOSITORY_NAME
 
+    @property
+    def top(self) -> Path:
+        """Is the folder of the sample's repository."""
+        return self.folder / "sample" / self.project
+
     async def run(self, client: Client, endpoints: Sequence[str], supervisor: ServiceSupervisor) -> None:
-        """Shorten the cluster's tide, which is the period of a council's time windows, and keep `swoosh up` running on
-        the sample project until the coroutine is cancelled.
+        """Keep `swoosh up` running on the sample until cancelled. Raise ``ServiceFailed`` if it does not stay up."""
+        service = await self.prepare_service(client, endpoints, log=None)
+        await run_until_first_ends(
+            supervisor.keep_service_running(service), self._announce_sample_finished(Board(client, self.project))
+        )
+
+    async def prepare_service(self, client: Client, endpoints: Sequence[str], log: Path | None) -> SupervisedService:
+        """Shorten the cluster's tide, which is the period of a council's time windows, and create the repository.
+
+        Return the `swoosh up` that works on it.
 
         Raises:
             GitError, OSError: The sample's repository cannot be created.
-            ServiceFailed: `swoosh up` does not stay up.
         """
         tide = {"name": "tidal_schedule", "value": tidal_schedule(SAMPLE_TIDE_MS)}
         raise_unless_options_stored(
             "the tide", await client.propose("SETTING_SET", project=CLUSTER, inputs=tide, on_stale="resubmit")
         )
-        top = await repository.create_sample_repository(self.folder / "sample")
+        top = await repository.create_sample_repository(self.top.parent)
         joining = ("--join", ",".join(endpoints), "--key", str(dev_folder.get_user_key_path(self.folder)))
         command = build_swoosh_command("up", *repository.build_swoosh_up_arguments(top, self.agent), *joining)
         variables = {
             "XDG_CACHE_HOME": str(self.folder / "cache"),  # so that its workspaces go with the cluster
             "PATH": link_own_python(top.with_name("bin")),  # the machine's `python3` may be old, or missing
         }
-        service = SupervisedService(
-            "sample", command, variables, log=None, watchdog=partial(stop_tree_if_parent_dies, self.folder)
-        )
-        await run_until_first_ends(
-            supervisor.keep_service_running(service), self._announce_sample_finished(Board(client, self.project), top)
-        )
+        return SupervisedService("sample", command, variables, log, partial(stop_tree_if_parent_dies, self.folder))
 
-    async def _announce_sample_finished(self, board: Board, top: Path) -> None:
+    async def _announce_sample_finished(self, board: Board) -> None:
         """Wait until the sample council's last cycle has ended, and tell the user how to view the result.
 
         Then keep waiting until the coroutine is cancelled.
@@ -96,7 +103,7 @@ class DevSampleProject:
                     merged = format_count_with_noun(seen.count_in(TaskState.MERGED), "task")
                     self.say(
                         _SAMPLE_FINISHED_MESSAGE.format(
-                            merged=merged, top=shlex.quote(str(top)), target=DEFAULT_TARGET_BRANCH
+                            merged=merged, top=shlex.quote(str(self.top)), target=DEFAULT_TARGET_BRANCH
                         )
                     )
                     break

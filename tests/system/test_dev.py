@@ -163,3 +163,30 @@ def test_the_sample_turns_its_brief_into_merged_work_and_leaves_nothing(user):
     assert "6 merges verified" in user.type("unset SWOOSH_ENDPOINTS\n" + said.partition("another terminal:\n\n")[2])
     processes = descendants(dev)
     assert dev.interrupt() == 0 and all(map(has_ended, processes)) and not user.files()
+
+
+def test_the_demo_loses_its_leader_and_ends_with_the_verdict(user):
+    demo = user.start("dev", "--demo", "--port", user.port)
+    demo.wait_for_log_pattern("Cycle . begins", 200)
+    processes, second = descendants(demo), user.start("dev", "--demo")
+    assert second.wait() == 1 and "is running already" in second.read_log()
+    assert demo.wait(400) == 0, demo.read_log()
+    said = demo.read_log()
+    assert said.count("was killed, and starts again") == 1
+    assert re.search(r"node-1 +\w+ +(index \d+ +sha256-\w+)\n +node-2 +\w+ +\1\n +node-3 +\w+ +\1\n", said)
+    assert said.endswith("The brief is met, with 6 tasks merged.\n")
+    assert not re.search(rf"{re.escape(str(user.home))}|http://127|swoosh \w", said), "all of these are gone by now"
+    assert all(map(has_ended, processes)) and not user.files()
+
+
+@pytest.mark.parametrize("cause", ["Ctrl-C", pytest.param("agents", marks=pytest.mark.extended)])
+def test_a_demo_that_cannot_finish_says_why_and_leaves_nothing(cause, user):
+    demo = user.start("dev", "--demo", "--port", user.port)
+    demo.wait_for_log_pattern("A council now" if cause == "Ctrl-C" else "Cycle . begins", 200)
+    processes = descendants(demo)
+    if cause == "Ctrl-C":
+        assert demo.interrupt() == 130 and "interrupted before its verdict" in demo.read_log()
+    else:
+        os.kill(int(next(user.home.rglob("sample.pid")).read_text()), signal.SIGTERM)
+        assert demo.wait() == 1 and "cannot finish, because its agents have ended" in demo.read_log()
+    assert all(map(has_ended, processes)) and not user.files()

@@ -52,9 +52,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setenv("UV_CACHE_DIR", run(UV, "cache", "dir").strip())
     monkeypatch.setenv("UV_CONSTRAINT", str(locked))
     monkeypatch.setenv("UV_PYTHON", sys.executable)
-    for name in [
-        name for name in os.environ if name.startswith(("SWOOSH_", "XDG_", "MAKE", "PYTHON", "SSH_", "UV_TOOL"))
-    ]:
+    for name in [name for name in os.environ if name.startswith(("PYTHON", "UV_TOOL"))]:
         monkeypatch.delenv(name)
     monkeypatch.setenv("HOME", str(home))
     monkeypatch.setenv("BROWSER", str(programs / "browser"))
@@ -139,4 +137,4 @@ def test_the_first_command_runs_the_sample_in_a_fresh_clone(home: Path, terminal
     # The terminal has no network to install from.
     run("env", "-u", "UV_CONSTRAINT", "make", "venv", cwd=home / "source")
     demo = terminal(f"cd ~/source; {DEMO}")
-    demo.wait_for_log_pattern("The sample is finished: 6 tasks", 4 * DEADLINE)
+    assert demo.wait(4 * DEADLINE) == 0 and demo.read_log().endswith("The brief is met, with 6 tasks merged.\n")

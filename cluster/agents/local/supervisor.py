@@ -81,7 +81,7 @@ class ServiceSupervisor:
         name, quick = service.name, 0
         while True:
             began = self._clock.monotonic()
-            code = await self._run_service_once(service)
+            code = await self.run_service_once(service)
             if code == ExitCode.DISK and (why := describe_disk_shortage([self._folder])):
                 await self._wait_for_disk_space(name, why)
                 continue
@@ -105,7 +105,7 @@ class ServiceSupervisor:
             await self._clock.sleep(self._restarts.pause_seconds)
         del self.notices[name]
 
-    async def _run_service_once(self, service: SupervisedService) -> int:
+    async def run_service_once(self, service: SupervisedService) -> int:
         """Run the service once, and return its exit code."""
         has_pid_file = self._restarts.expects_kills
         with service.watchdog() as watchdog:
