@@ -47,6 +47,7 @@ from chaos.network_faults.faults import FAULTS as NETWORK_FAULTS
 from chaos.output import append, tell
 from chaos.power import scenario as power
 from chaos.power.disk import KINDS
+from chaos.scratch_user import become_scratch_user
 from chaos.soak import scenario as soak
 from chaos.soak.acts import DEFAULT_RELEASE
 from chaos.whoosh_traffic import council_scenario as whoosh_councils
@@ -317,4 +318,5 @@ def _parser() -> argparse.ArgumentParser:
 
 
 if __name__ == "__main__":
+    become_scratch_user()
     sys.exit(main())

@@ -4,21 +4,26 @@ Fixtures for single packages belong next to the tests that use them, not here.
 """
 
 import asyncio
+import errno
 import gc
 import logging
 import os
 import signal
+import socket
 import sys
 from collections.abc import Generator, Iterator
 from functools import cache
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 import structlog
 from hypothesis import given, settings, strategies
 
+from chaos.scratch_user import TEST_TOOLS, become_scratch_user
 from cluster.agents.git.command import GitError
 from cluster.agents.git.version import require_supported_git
+from cluster.cli.known_clusters import DEFAULT_ENDPOINT
 
 # No deadline: how long an example takes is a matter of the machine. The same examples at every run, so that a change
 # is judged by what it changed; `pytest --hypothesis-profile explore` looks for new ones, and a failure prints the blob
@@ -32,14 +37,9 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # Python's container images forbid writing bytecode. Each program that a test starts would then compile SWOOSH again.
 sys.dont_write_bytecode = False
-os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 
-# Options for this run must not reach the pytest of the sample projects that tests create.
-os.environ.pop("PYTEST_ADDOPTS", None)
-
-# Programs that `make test-tools` installs from conda-forge, unless the machine has them.
-for tool in ("go", "etcd"):
-    os.environ["PATH"] += os.pathsep + str(Path.home() / ".cache" / "swoosh-test-tools" / tool / "bin")
+become_scratch_user()
+os.environ["PATH"] += os.pathsep + str(TEST_TOOLS / "go" / "bin")
 
 SYSTEM = Path(__file__).parent / "system"
 FAST, SLOW = "not system", "system and not extended"
@@ -55,6 +55,22 @@ def pytest_sessionstart() -> None:
         asyncio.run(require_supported_git())
     except GitError as error:
         raise pytest.UsageError(str(error)) from None
+
+
+@pytest.fixture(autouse=True, scope="session")
+def hide_the_users_clusters() -> Iterator[None]:
+    """A command without an endpoint would use the cluster of this clone's own `swoosh up`, or the default port."""
+    connect, default = socket.socket.connect, urlsplit(DEFAULT_ENDPOINT)
+
+    def connect_elsewhere(self, address):
+        if address[:2] == (default.hostname, default.port):
+            raise ConnectionRefusedError(errno.ECONNREFUSED, "tests do not call the default endpoint")
+        connect(self, address)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(Path.home())
+        patch.setattr(socket.socket, "connect", connect_elsewhere)
+        yield
 
 
 @pytest.fixture(autouse=True)

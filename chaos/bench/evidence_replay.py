@@ -14,6 +14,7 @@ from tempfile import TemporaryDirectory
 
 import click
 
+from chaos.scratch_user import become_scratch_user
 from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.examiner import ExaminedWork, FailureCausedByWork, SubmissionExaminer
 from cluster.agents.evidence.policy.conclusions import EvidenceMode, build_submission_evidence
@@ -89,4 +90,5 @@ def main(clone: Path, check: str, commits: int) -> None:
 
 
 if __name__ == "__main__":
+    become_scratch_user()
     main()

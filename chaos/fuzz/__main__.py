@@ -20,6 +20,7 @@ from typing import Any
 
 from chaos.fuzz.damage import damaged
 from chaos.output import OUT
+from chaos.scratch_user import become_scratch_user
 
 INPUT_SECONDS_MAX = 5
 """No input may keep a parser busy for so long."""
@@ -95,4 +96,5 @@ def _name(data: bytes) -> str:
 
 
 if __name__ == "__main__":
+    become_scratch_user()
     main()

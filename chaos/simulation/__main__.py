@@ -35,6 +35,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from chaos import output
+from chaos.scratch_user import become_scratch_user
 from chaos.simulation import hours, report
 from chaos.simulation import plan as plans
 from chaos.simulation.checks import CRASH
@@ -230,6 +231,7 @@ def _by_test(name: str, mutant: Mutant) -> SearchResult:
 
 
 if __name__ == "__main__":
+    become_scratch_user()
     try:
         sys.exit(main(sys.argv[1:]))
     except (KeyboardInterrupt, asyncio.CancelledError):

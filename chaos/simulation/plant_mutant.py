@@ -1,4 +1,4 @@
-"""A pytest plugin (`-p chaos.simulation.plant_mutant`): plants the mutant that SWOOSH_PLANTED names.
+"""A pytest plugin (`-p chaos.simulation.plant_mutant`): plants the mutant that CHAOS_PLANTED names.
 
 It ends pytest with ``FOUND_STATUS`` only if a check in a test has failed, and nothing has crashed.
 """
@@ -15,7 +15,7 @@ from chaos.simulation.subjects import ALL_MUTANTS, plant
 if TYPE_CHECKING:
     import pytest
 
-VARIABLE = "SWOOSH_PLANTED"
+VARIABLE = "CHAOS_PLANTED"
 FOUND_STATUS = 42
 """Neither Python nor pytest ends with this status."""
 

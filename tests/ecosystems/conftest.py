@@ -11,12 +11,12 @@ from subprocess import DEVNULL, PIPE, STDOUT
 
 import pytest
 
+from chaos.scratch_user import REAL_HOME, TEST_TOOLS
 from tests.helpers.users import NOBODY, give_all
 
 ROOT = Path(__file__).parents[2]
-TOOLS = Path.home() / ".cache" / "swoosh-test-tools"
-_FOLDERS = (TOOLS / "python" / "bin", TOOLS / "pnpm" / "node_modules" / ".bin", TOOLS / "go" / "bin")
-_RUST = (Path.home() / ".cargo" / "bin", Path(os.environ.get("RUSTUP_HOME") or Path.home() / ".rustup"))
+_FOLDERS = (TEST_TOOLS / "python" / "bin", TEST_TOOLS / "pnpm" / "node_modules" / ".bin", TEST_TOOLS / "go" / "bin")
+_RUST = (REAL_HOME / ".cargo" / "bin", Path(os.environ.get("RUSTUP_HOME") or REAL_HOME / ".rustup"))
 _PASSED_ON = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS", "PIP_INDEX_URL", "HTTPS_PROXY", "LANG")
 
 
@@ -58,9 +58,9 @@ class User:
             return []
         if self.home.stat().st_uid != NOBODY:
             give_all(self.home, NOBODY)
-        words = ["bwrap", "--die-with-parent", "--dev-bind", "/", "/", "--tmpfs", str(Path.home())]
-        for folder in (ROOT, TOOLS, Path(sys.prefix), Path(sys.base_prefix), *_RUST):
-            if folder.is_relative_to(Path.home()) and folder.exists():
+        words = ["bwrap", "--die-with-parent", "--dev-bind", "/", "/", "--tmpfs", str(REAL_HOME)]
+        for folder in (ROOT, TEST_TOOLS, Path(sys.prefix), Path(sys.base_prefix), *_RUST):
+            if folder.is_relative_to(REAL_HOME) and folder.exists():
                 words += [word for above in reversed(folder.parents[:-1]) for word in ("--dir", str(above))]
                 words += ["--ro-bind", str(folder), str(folder)]
         return [*words, "setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
@@ -70,5 +70,5 @@ class User:
 def user():
     if shutil.which("bwrap") is None:
         pytest.skip("bubblewrap is not installed")
-    with tempfile.TemporaryDirectory(dir="/home" if os.geteuid() == 0 else Path.home(), prefix="swoosh-user-") as home:
+    with tempfile.TemporaryDirectory(dir="/home" if os.geteuid() == 0 else REAL_HOME, prefix="swoosh-user-") as home:
         yield User(Path(home))

@@ -26,13 +26,14 @@ from urllib.parse import quote, urlencode
 
 import pytest
 
+from chaos.scratch_user import TEST_TOOLS
 from cluster.agents.forges.address import derive_forge_address
 from cluster.agents.forges.registry import create_forge_client
 from cluster.chaos.programs import find_free_port, is_listening
 from cluster.runtime.clock import SystemClock
 from swoosh.state import ForgeKind
 
-PROGRAM = shutil.which("gitea") or shutil.which(Path.home() / ".cache/swoosh-test-tools/gitea/bin/gitea")
+PROGRAM = shutil.which("gitea") or shutil.which(TEST_TOOLS / "gitea/bin/gitea")
 needs_gitea = pytest.mark.skipif(not PROGRAM, reason="gitea is not installed (`make test-tools`, with micromamba)")
 PASSWORD = "only-for-tests-1"
 SCOPES = ("write:repository", "write:issue", "read:user", "read:organization")

@@ -32,8 +32,7 @@ def swoosh_in(folder: Path, options: str = "") -> dict[str, str]:
     folder.mkdir()
     (folder / "swoosh").write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m cluster "$@" {options}\n')
     (folder / "swoosh").chmod(0o755)
-    kept = {name: text for name, text in os.environ.items() if not name.startswith("SWOOSH_")}
-    return {**kept, "PATH": f"{folder}:{os.environ['PATH']}", "PYTHONPATH": str(Path(__file__).parents[2])}
+    return {**os.environ, "PATH": f"{folder}:{os.environ['PATH']}", "PYTHONPATH": str(Path(__file__).parents[2])}
 
 
 def _made(space: str) -> bool:

@@ -13,6 +13,7 @@ import aiohttp
 import pytest
 
 from chaos.live import BackgroundProgram, find_free_port, swoosh
+from chaos.scratch_user import TEST_TOOLS
 from cluster.agents.home import RepositoryHome
 from cluster.agents.page.address import build_page_url, load_or_create_token, read_stored_port
 from cluster.chaos.programs import SWOOSH_COMMAND
@@ -20,7 +21,7 @@ from swoosh.client import Accepted, Board
 from tests.helpers import scripted_claude
 from tests.helpers.gits import Repository
 
-AXE = Path.home() / ".cache" / "swoosh-test-tools" / "node_modules" / "axe-core" / "axe.min.js"
+AXE = TEST_TOOLS / "node_modules" / "axe-core" / "axe.min.js"
 SECONDS = 60
 
 

@@ -11,10 +11,11 @@ import socket
 import sys
 from pathlib import Path
 
+from chaos.scratch_user import TEST_TOOLS
 from tests.helpers.model import Call, Model
 from tests.helpers.scripted_claude import script
 
-TOOLS = Path.home() / ".cache" / "swoosh-test-tools"
+TOOLS = TEST_TOOLS
 PROGRAMS = {
     "claude": "claude/node_modules/@anthropic-ai/claude-code-*/claude",
     "codex": "node_modules/.bin/codex",

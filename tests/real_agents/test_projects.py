@@ -11,6 +11,7 @@ from typing import NamedTuple
 import pytest
 
 from chaos.live import find_free_port
+from chaos.scratch_user import REAL_HOME
 from tests.helpers.model import Script
 from tests.helpers.web import served
 from tests.real_agents.package_source import package_source
@@ -76,7 +77,7 @@ NPM = Project(
 @pytest.fixture
 def root():
     """Codex may write to temporary folders, so a home there would hide that it cannot write its caches."""
-    with tempfile.TemporaryDirectory(dir=Path.home(), prefix="swoosh-agents-", ignore_cleanup_errors=True) as folder:
+    with tempfile.TemporaryDirectory(dir=REAL_HOME, prefix="swoosh-agents-", ignore_cleanup_errors=True) as folder:
         yield Path(folder)
 
 

@@ -17,8 +17,7 @@ class Machine:
     def __init__(self, folder, start):
         folder.mkdir()
         self.folder, self.clone, self._start = folder, folder / "atlas", start
-        kept = {name: text for name, text in swoosh_in(folder / "bin").items() if not name.startswith("XDG_")}
-        self.variables = kept | {"HOME": str(folder), "XDG_CACHE_HOME": str(folder / "cache")}
+        self.variables = swoosh_in(folder / "bin") | {"HOME": str(folder), "XDG_CACHE_HOME": str(folder / "cache")}
         scripted_claude.install(folder / "bin")
 
     def types(self, text):

@@ -20,6 +20,7 @@ import pytest
 from mcp import Client, StdioServerParameters
 
 from chaos.live import BackgroundProgram, find_free_port
+from chaos.scratch_user import TEST_TOOLS
 from cluster.agents.home import find_repository_home
 from cluster.agents.mcp import http as mcp_http
 from cluster.runtime.clock import SystemClock
@@ -29,7 +30,7 @@ from tests.helpers.gits import Repository
 from tests.helpers.model import Call, Model, serving
 
 SWOOSH = str(Path(sys.executable).parent / "swoosh")
-TOOLS = Path.home() / ".cache" / "swoosh-test-tools" / "node_modules" / ".bin"
+TOOLS = TEST_TOOLS / "node_modules" / ".bin"
 
 
 class Atlas:

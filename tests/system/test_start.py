@@ -47,8 +47,7 @@ def test_the_page_leads_to_merged_work(tmp_path: Path) -> None:
     (tmp_path / ".gitconfig").write_text("[user]\nname = Ada\nemail = ada@example.org\n")
     binary = tmp_path / ".local" / "bin"
     scripted_claude.install(binary)
-    kept = {name: text for name, text in os.environ.items() if not name.startswith(("SWOOSH_", "XDG_", "MAKE"))}
-    variables = {**kept, "HOME": str(tmp_path), "PATH": f"{binary}:{os.environ['PATH']}"}
+    variables = {**os.environ, "HOME": str(tmp_path), "PATH": f"{binary}:{os.environ['PATH']}"}
     here = {**variables, "HOME": os.environ.get("HOME", ""), "PREFIX": str(tmp_path / ".local")}
     subprocess.run(["make", "install"], cwd=ROOT, env=here, check=True)
     with own_loopback("start") as network, ExitStack() as terminals:

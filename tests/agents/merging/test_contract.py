@@ -1,6 +1,5 @@
 """What ``cluster/agents/merging/interfaces.py`` promises, held against real git and against the simulation's fake."""
 
-import os
 from contextlib import nullcontext
 
 import pytest
@@ -89,8 +88,6 @@ class Fake:
 
 @pytest.fixture(params=["git", "fake"])
 def world(request, tmp_path, monkeypatch):
-    for name in [name for name in os.environ if name.startswith(("GIT_", "XDG_"))]:
-        monkeypatch.delenv(name)
     monkeypatch.setenv("HOME", str(tmp_path))
     return Real(tmp_path) if request.param == "git" else Fake()
 

@@ -4,7 +4,6 @@ The simulation proves something about the drivers only as far as its repository 
 """
 
 import asyncio
-import os
 import subprocess
 
 import pytest
@@ -155,8 +154,6 @@ class Fake:
 
 @pytest.fixture(params=["git", "fake"])
 def world(request, tmp_path, monkeypatch):
-    for name in [name for name in os.environ if name.startswith(("GIT_", "XDG_"))]:
-        monkeypatch.delenv(name)
     monkeypatch.setenv("HOME", str(tmp_path))
     return Real(tmp_path) if request.param == "git" else Fake()
 
