@@ -238,7 +238,7 @@ async def _backup(cluster: LiveCluster, node: str, file: Path) -> float:
     """The cost to send and write a backup."""
     async with Client(cluster.nodes[node], key=cluster.load_key("admin"), policy=PATIENCE) as client:
         order, before = await client.signed_order("backup", node), _spent()
-        await snapshot.download_backup(cluster.nodes[node] + "/admin/backup", order, file)
+        await snapshot.download_backup(cluster.nodes[node] + "/admin/backup", node, order, file)
     return _spent() - before
 
 

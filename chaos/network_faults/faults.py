@@ -218,7 +218,7 @@ async def _cut_off_with_callers(role: int, run: Experiment) -> None:
     service.close_connections()
     reading = asyncio.create_task(plain.run())
     try:
-        await cluster.wait_for("a plain read", lambda: plain.served_at)
+        await cluster.wait_for("a plain read", lambda: bool(plain.served_at))
         await run.expect_writes(0.5)
         service.withheld = set()
         with deployment.cut_off(node):

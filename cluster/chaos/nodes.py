@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar, overload
 
 from cluster.chaos.programs import ExpectationFailed
-from cluster.cli.inspect import ClusterHealthSurvey, HealthReport
+from cluster.cli.health_survey import ClusterHealthSurvey, HealthReport
 from cluster.cli.node_survey import (
     SURVEY_INTERVAL_SECONDS,
     SURVEY_TIMEOUT_SECONDS,

@@ -11,7 +11,7 @@ from cluster.chaos.command_faults import run_undo_commands
 from cluster.chaos.faults import RunAborted
 from cluster.chaos.leftovers import ChaosLeftoversFile
 from cluster.chaos.nodes import ObservedCluster
-from cluster.cli.inspect import ClusterHealthSurvey, fetch_health_of_endpoints
+from cluster.cli.health_survey import ClusterHealthSurvey, fetch_health_of_endpoints
 from swoosh.client import Accepted, Client, ClientError, Key, Policy
 
 ANSWER_SECONDS, CLOSE_SECONDS, SETTLE_SECONDS = 5.0, 90.0, 60.0

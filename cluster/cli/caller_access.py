@@ -1,20 +1,49 @@
 """Finds out whether callers can reach and trust a new node in the same ways as the cluster's current members.
 
 Only a caller can find that out. So `swoosh member change` contacts each node from the operator's machine, in every way
-that works for a current member: plain HTTP, TLS with the trusted authorities, and TLS with a pinned key.
+that works for a current member: plain HTTP, TLS with the trusted authorities, and TLS with a pinned key. Where
+only a balancer can be reached, it asks each new node through that, and compares only whether it offers TLS.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
+from cluster.cli.connection import CommandConnection
+from cluster.cli.health_survey import fetch_health_of_endpoints, fetch_health_of_members
 from swoosh.client import Client, ClientError, Policy, Rejected, pins
 from swoosh.outcome import Code
 
 RESPONSE_TIMEOUT_SECONDS = 5.0
 _PLAIN, _TLS = "http://", "https://"
+
+
+async def is_only_balancer_reachable(cluster_id: str, endpoints: Sequence[str], nodes: Sequence[str]) -> bool:
+    """Return whether the cluster responds at ``endpoints``, but at none of the ``nodes``' own URLs in any way."""
+    ways = _list_ways(endpoints, has_tls=True)
+    if set(endpoints) & set(nodes) or any(await asyncio.gather(*(_fetch_health_responses(way, nodes) for way in ways))):
+        return False
+    return bool((await fetch_health_of_endpoints(endpoints, RESPONSE_TIMEOUT_SECONDS, cluster_id=cluster_id)).reports)
+
+
+async def find_problems_behind_balancer(
+    connection: CommandConnection, new: Collection[str], *, has_tls: bool
+) -> dict[str, str]:
+    """Return why a balancer could not use each of the ``new`` nodes like the present members, by node id."""
+    found, problems = await fetch_health_of_members(connection, with_joining=True), {}
+    for node in new:
+        if node not in found.reports:
+            problems[node] = (found.silent | found.unasked).get(node, "it does not answer through the other nodes")
+        elif has_tls and not found.reports[node].get("caller_certificate_until"):
+            problems[node] = "unlike the present members, it has no certificate for callers"
+    return problems
+
+
+def _list_ways(endpoints: Collection[str], *, has_tls: bool) -> list[str]:
+    pinned = [f"{_TLS}{pin}@" for pin in dict.fromkeys(map(pins.extract_pin, endpoints)) if pin]
+    return [_PLAIN, *([_TLS, *pinned] if has_tls else ())]
 
 
 async def find_caller_access_problems(
@@ -30,8 +59,7 @@ async def find_caller_access_problems(
         endpoints: Lists the addresses that the operator uses, which may contain pinned keys.
         has_tls: Says whether the current members have a certificate for callers.
     """
-    pinned = [f"{_TLS}{pin}@" for pin in dict.fromkeys(map(pins.extract_pin, endpoints)) if pin]
-    ways = [_PLAIN, *([_TLS, *pinned] if has_tls else ())]
+    ways = _list_ways(endpoints, has_tls=has_tls)
     baselines = await asyncio.gather(*(_fetch_health_responses(way, present) for way in ways))
     working = {way: answers for way, answers in zip(ways, baselines, strict=True) if answers}
     if has_tls and working.keys() <= {_PLAIN}:

@@ -10,7 +10,7 @@ import click
 
 from cluster.cli.connection import CommandConnection
 from cluster.cli.errors import run_async_command
-from cluster.cli.inspect import HealthReport, fetch_health_of_members
+from cluster.cli.health_survey import HealthReport, fetch_health_of_members
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import yes_option
 from cluster.cli.propose import ProposalToSign, register_proposal_command

@@ -10,7 +10,7 @@ import functools
 import importlib
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from contextlib import closing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -24,6 +24,7 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.cli import known_clusters
 from cluster.cli.errors import run_async_command
 from cluster.cli.known_clusters import DEFAULT_ENDPOINT
+from cluster.cli.member_transport import direct_to_node
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FILE, CommandFunction, read_user_file
 from cluster.cli.output import output_option, print_result
@@ -57,6 +58,12 @@ class CommandConnection:
     token: str | None = None
     own_nodes: OnDemandRepositoryNodes | None = None
     is_timeout_given: bool = True
+    node: str | None = None
+    """If this is set, all requests are for that node, whichever one they reach first."""
+
+    def to_node(self, node: str, endpoint: str) -> CommandConnection:
+        """Return a connection to one node, through an endpoint that leads to any."""
+        return replace(self, node=node, endpoints=(endpoint,))
 
     @property
     def is_local_cluster_stopped(self) -> bool:
@@ -77,12 +84,17 @@ class CommandConnection:
             importlib.import_module("aiohttp")  # on a busy machine, loading it in the first request uses up the timeout
         policy = Policy(budget=self.timeout, attempt=min(attempt, self.timeout))
         if self.own_nodes is None:
-            return Client(self.endpoints, key=key, policy=policy, transport=LoopbackTransport(bearer=self.token))
+            return Client(
+                self.endpoints,
+                key=key,
+                policy=policy,
+                transport=direct_to_node(LoopbackTransport(bearer=self.token), self.node),
+            )
         if may_start and self.is_local_cluster_stopped:
             budget = self.timeout + START_SECONDS if self.is_timeout_given else UNLIMITED_SECONDS
             policy = Policy(budget, policy.attempt, pause_max=START_PAUSE_SECONDS)
         transport = AutoStartingNodesTransport(self.own_nodes, self.token, may_start=may_start)
-        return Client(self.endpoints, key=key, policy=policy, transport=transport)
+        return Client(self.endpoints, key=key, policy=policy, transport=direct_to_node(transport, self.node))
 
     def run_with_client(
         self, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None, attempt: float = 5.0

@@ -17,12 +17,14 @@ import click
 
 from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
+from cluster.cli.health_survey import fetch_health_of_members
+from cluster.cli.member_transport import direct_to_node
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FILE
 from cluster.cli.policy import load_policy_or_exit
 from cluster.shhh.scanner import Scanner
 from cluster.shhh.tree import decode_for_scanning
-from swoosh.client.transport import HttpTransport, RequestNotSent, ResponseLost
+from swoosh.client.transport import HttpTransport, RequestNotSent, ResponseLost, Transport
 
 DIAGNOSTIC_ROUTES = {
     **{name: f"/{name}" for name in ("health", "members", "metrics", "outboxes", "rejections", "snapshots")},
@@ -91,7 +93,7 @@ def debug() -> None:
 def bundle(connection: CommandConnection, out: Path, files: tuple[Path, ...], policy: Path | None) -> None:
     """Collect the nodes' reports in an archive for a bug report.
 
-    It asks every endpoint, adds the files named with --file, and removes secrets.
+    It asks every node, adds the files named with --file, and removes secrets.
     """
     scanner = Scanner(load_policy_or_exit(policy))
     found = {
@@ -132,19 +134,27 @@ def build_tar_archive(files: dict[str, bytes]) -> bytes:
 
 async def _fetch_node_diagnostics(connection: CommandConnection) -> dict[str, bytes]:
     transport, found = HttpTransport(bearer=connection.token), dict[str, bytes]()
+    survey = await fetch_health_of_members(connection, with_joining=True)
+    targets: list[tuple[str | None, str]] = []
+    for url in connection.endpoints:
+        targets += [(node, url) for node in survey.endpoints if survey.endpoints[node] == url] or [(None, url)]
+    for node, reason in (survey.silent | survey.unasked).items():
+        if node not in connection.endpoints:
+            found[f"nodes/{node}/health"] = f"no answer: {reason}".encode()
+            print_message(f"{node} is unavailable: {reason}")
     try:
-        for number, url in enumerate(connection.endpoints, 1):
+        for number, (target, url) in enumerate(targets, 1):
             found[f"nodes/{number}/url"] = url.encode()
             for name, path in DIAGNOSTIC_ROUTES.items():
                 found[f"nodes/{number}/{name}"] = await _fetch_body_or_error(
-                    transport, url.rstrip("/") + path, connection.timeout
+                    direct_to_node(transport, target), url.rstrip("/") + path, connection.timeout
                 )
     finally:
         await transport.close()
     return found
 
 
-async def _fetch_body_or_error(transport: HttpTransport, url: str, timeout: float) -> bytes:
+async def _fetch_body_or_error(transport: Transport, url: str, timeout: float) -> bytes:
     try:
         return (await transport.request("GET", url, headers={}, body=None, timeout=timeout)).body
     except (RequestNotSent, ResponseLost) as error:

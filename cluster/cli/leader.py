@@ -10,7 +10,7 @@ import click
 
 from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
-from cluster.cli.inspect import fetch_health_of_endpoints
+from cluster.cli.health_survey import add_remaining_members, fetch_health_of_endpoints
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json
 from cluster.cli.project_options import create_key_option
@@ -32,8 +32,7 @@ def leader() -> None:
 def transfer(connection: CommandConnection, successor: str | None, key: Key) -> None:
     """Make another node the leader.
 
-    Nothing is lost, and callers wait a few milliseconds at most. The request is signed for the current leader, so one
-    of the endpoints must be its own address, not a load balancer's.
+    Nothing is lost, and callers wait a few milliseconds at most.
     """
     before, after = run_async_command(_transfer_leadership(connection, key, successor))
     if connection.is_json_output:
@@ -47,7 +46,7 @@ async def _transfer_leadership(connection: CommandConnection, key: Key, successo
     before, endpoint = await find_leader(connection)
     if before == successor:
         exit_with_error(f"{before} is already the leader")
-    async with connection.create_client(key) as client:
+    async with connection.to_node(before, endpoint).create_client(key) as client:
         await client.order("transfer-leadership", before, endpoint, to=successor)
     clock = SystemClock()
     deadline = clock.monotonic() + connection.timeout
@@ -60,19 +59,11 @@ async def _transfer_leadership(connection: CommandConnection, key: Key, successo
 
 
 async def find_leader(connection: CommandConnection) -> tuple[str, str]:
-    """Return the name and the endpoint of the leader of the newest known term.
-
-    End the command if no leader is known, or if the leader's address is not among the command's endpoints.
-    """
-    found = {
-        endpoint: await fetch_health_of_endpoints([endpoint], connection.timeout) for endpoint in connection.endpoints
-    }
-    reports = {endpoint: report for endpoint, one in found.items() for report in one.reports.values()}
-    newest = max(reports.values(), key=lambda report: int(report["consensus"]["term"]), default=None)
-    name = newest["consensus"]["leader"] if newest else None
-    if name is None:
+    """Return the leader of the newest term, and an endpoint that leads to it. End the command if there is none."""
+    found = await fetch_health_of_endpoints(connection.endpoints, connection.timeout)
+    if found.leader is None:  # a balancer may have chosen a node that is cut off
+        found = await add_remaining_members(found, connection.timeout)
+    if (name := found.leader) is None:
         exit_with_error("no leader is known; see swoosh status")
-    for endpoint, report in reports.items():
-        if report["node"] == name:
-            return str(name), endpoint
-    exit_with_error(f"{name} is the leader, but none of the endpoints is its address; add it with --endpoint")
+    follower = next(node for node, report in found.reports.items() if report["consensus"]["leader"] == name)
+    return name, found.endpoints.get(name, found.endpoints[follower])

@@ -14,6 +14,7 @@ import click
 from cluster.cli.connection import CommandConnection, add_connection_options, parse_endpoint, token_option
 from cluster.cli.errors import run_async_command
 from cluster.cli.formatting import format_table_cell
+from cluster.cli.member_transport import direct_to_node
 from cluster.cli.messages import exit_if_nothing_to_check, print_message
 from cluster.cli.output import output_option, print_json, print_table
 from cluster.cli.project_options import project_option
@@ -32,6 +33,7 @@ from cluster.runtime.paths import exists
 from cluster.storage.store import Store
 from swoosh import limits
 from swoosh.client import Client
+from swoosh.client.transport import HttpTransport
 
 LOCAL_READ_QUERY = {"consistency": "local", "max_staleness": "1000000000"}
 """These query parameters request a node's local state, however stale it is."""
@@ -96,6 +98,7 @@ def bisect(one: str, other: str, token: str | None, output: str) -> None:
 
     Use it when nodes disagree about the state. Each of ONE and OTHER is the URL of a running node, the directory of a
     stopped one, a snapshot, or a backup. Records are chained by their hashes, so only a few have to be read.
+    Behind a load balancer, write URL#NODE.
 
     Exit 0 when there is no difference, 1 when there is one.
     """
@@ -125,7 +128,9 @@ async def _open_and_compare_copies(one: str, other: str, token: str | None) -> C
 async def _open_state_copy(stack: AsyncExitStack, place: str, token: str | None) -> StateCopyReader:
     is_there = exists(Path(place))
     if "://" in place or (":" in place and not is_there):
-        return _RunningNodeStateReader(await stack.enter_async_context(Client(parse_endpoint(place), token=token)))
+        url, _, node = place.partition("#")
+        client = Client(parse_endpoint(url), transport=direct_to_node(HttpTransport(bearer=token), node or None))
+        return _RunningNodeStateReader(await stack.enter_async_context(client))
     if not is_there:
         raise click.BadParameter(f"{place} is not a URL, and there is no such file or directory")
     return StoredStateReader(Store(open_store_at(stack, Path(place))))

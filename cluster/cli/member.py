@@ -6,7 +6,7 @@ import click
 
 from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
-from cluster.cli.inspect import fetch_health_of_members
+from cluster.cli.health_survey import fetch_health_of_members
 from cluster.cli.member_change import change
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import add_unsupported_command, yes_option

@@ -20,10 +20,14 @@ import click
 import msgspec
 
 from cluster import config
-from cluster.cli.caller_access import find_caller_access_problems
+from cluster.cli.caller_access import (
+    find_caller_access_problems,
+    find_problems_behind_balancer,
+    is_only_balancer_reachable,
+)
 from cluster.cli.cluster_directory import ClusterDirectory, derive_http_address, derive_peer_address
 from cluster.cli.connection import CommandConnection, add_connection_options, is_option_or_cluster_given
-from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE, exit_on_storage_error
+from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE, exit_on_storage_error, run_async_command
 from cluster.cli.init import MAX_PORT
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FOLDER, yes_option
@@ -103,15 +107,22 @@ def change(
         with exit_on_storage_error():
             files = ClusterDirectory(directory)
             urls = [*files.urls.values(), *files.iter_unlisted_new_node_urls(wanted)]
-            endpoints = tuple(
-                dict.fromkeys([*(connection.endpoints if is_option_or_cluster_given("endpoints") else ()), *urls])
-            )
+            given = connection.endpoints if is_option_or_cluster_given("endpoints") else ()
+            is_balanced = bool(given) and run_async_command(is_only_balancer_reachable(files.cluster_id, given, urls))
+            endpoints = given if is_balanced else tuple(dict.fromkeys([*given, *urls]))
             admin = key if key and is_option_or_cluster_given("key") else _load_admin_key(directory)
             token = connection.token or create_read_token(admin, files.cluster_id)
-            guide = MemberChangeCommand(files, wanted, wait, frozenset(allowed), (*connection.endpoints, *urls))
+            guide = MemberChangeCommand(
+                files,
+                wanted,
+                wait,
+                frozenset(allowed),
+                (*connection.endpoints, *urls),
+                replace(connection, token=token, own_nodes=None) if is_balanced else None,
+            )
             connection = replace(connection, endpoints=endpoints, token=token, own_nodes=None)
             before = connection.run_with_client(guide.verify_cluster_and_fetch_members)
-            added = [files.build_node_url(http) for http in wanted.values() if http]
+            added = [files.build_node_url(http) for http in wanted.values() if http and not is_balanced]
             connection = replace(connection, endpoints=tuple(dict.fromkeys([*endpoints, *added])))
             removing = sorted(before.nodes.keys() - wanted.keys())
             if removing and not (cancel or yes or before.change) and sys.stdin.isatty():
@@ -165,7 +176,7 @@ class MemberChangeCommand:
     ``wait`` is the time in seconds to wait for the new members. ``allowed`` has the names from --allow-difference.
     ``endpoints`` are the addresses at which the operator reaches the cluster. ``reported_secrets`` collects the names
     of the secrets that the running members report, since the local copies of the members' configurations may be
-    outdated.
+    outdated. ``balancer`` is set if the operator reaches no node at its own address.
     """
 
     files: ClusterDirectory
@@ -173,6 +184,7 @@ class MemberChangeCommand:
     wait: float
     allowed: frozenset[str]
     endpoints: tuple[str, ...]
+    balancer: CommandConnection | None = None
     reported_secrets: set[str] = field(default_factory=set)
 
     async def verify_cluster_and_fetch_members(self, client: Client) -> MembersRegion:
@@ -382,7 +394,10 @@ class MemberChangeCommand:
             for name in names or ()
             if name not in self.allowed
         ]
-        if pending.adding and ACCESS not in self.allowed:
+        if pending.adding and ACCESS not in self.allowed and self.balancer:
+            problems = await find_problems_behind_balancer(self.balancer, pending.adding, has_tls=has_tls)
+            found += [(ACCESS, f"Callers cannot use {node}: {why}") for node, why in problems.items()]
+        elif pending.adding and ACCESS not in self.allowed:
             present = [url for node, url in self.files.urls.items() if node in members.nodes]
             new = {
                 node: self.files.build_node_url(derive_http_address((each.host, each.port)))
@@ -414,7 +429,7 @@ class MemberChangeCommand:
             f"[members] is up to date in each swoosh.toml in {self.files.path}. Copy that table to nodes on other "
             "machines, which need it if they ever lose their store. No restart is needed."
         )
-        print_message("Update the nodes' addresses in SWOOSH_ENDPOINTS, your monitoring and your backups.")
+        print_message("Update the nodes' addresses wherever you list them, as in your monitoring.")
 
     def _print_secrets_to_rotate(self, nodes: Iterable[str]) -> None:
         """Print the shared secrets that the operator should change because ``nodes`` knew them.

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from cluster.cli.inspect import ClusterHealthSurvey, fetch_health_of_endpoints
+from cluster.cli.health_survey import ClusterHealthSurvey, fetch_health_of_endpoints
 from swoosh.proposal import DEFAULT_PROJECT
 
 SURVEY_INTERVAL_SECONDS = 0.2

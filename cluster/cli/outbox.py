@@ -1,12 +1,11 @@
 """Implements ``swoosh outbox``, which shows why records wait for delivery to outside systems or are blocked, and lets
 an admin intervene.
 
-Only the leader delivers records, so one of the command's endpoints must be the leader's own address.
+Only the leader delivers records, so the command's requests are for that node.
 """
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
 
 import click
@@ -83,8 +82,7 @@ def pass_over(connection: CommandConnection, name: str, project: str, seq: int, 
 
 
 async def _fetch_outboxes(connection: CommandConnection) -> dict[str, Any]:
-    _, endpoint = await find_leader(connection)
-    async with replace(connection, endpoints=(endpoint,)).create_client() as client:
+    async with connection.to_node(*await find_leader(connection)).create_client() as client:
         found: dict[str, Any] = await client.get("/outboxes")
     if found["outboxes"] is None:
         exit_with_error(f"{found['node']} is no longer the leader; try again")
@@ -93,7 +91,7 @@ async def _fetch_outboxes(connection: CommandConnection) -> dict[str, Any]:
 
 async def _send_admin_order_to_leader(connection: CommandConnection, key: Key, order: str, target: str) -> None:
     leader, endpoint = await find_leader(connection)
-    async with connection.create_client(key) as client:
+    async with connection.to_node(leader, endpoint).create_client(key) as client:
         await client.order(order, leader, endpoint, to=target)
 
 

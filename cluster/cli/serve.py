@@ -308,12 +308,12 @@ async def run_node(
         metrics = Metrics(node.machine.build)
         metrics.register_process_metrics()
         syncer.on_synced = metrics.record_sync_duration
-        make_app = partial(build_public_app, node, metrics, member_reports=member_reports, traces=traces)
+        make_app = partial(build_public_app, node, metrics, member_reports=member_reports, traces=traces, peers=peers)
         listener = await stack.enter_async_context(_open_public_port(settings, clock, make_app, caller_certificate))
         await node.start()
         stack.push_async_callback(node.stop)
         stopped = catch_stop_signals()
-        await stack.enter_async_context(_open_peer_port(settings, accepting, node, transport, member_reports))
+        await stack.enter_async_context(_open_peer_port(settings, accepting, node, transport, member_reports, listener))
         _log.info("policy", version=settings.policy.version, hash=settings.policy.hash)
         _log.info("serving", http=config.format_address(settings.http), peer=config.format_address(settings.peer))
         await stopped
@@ -480,6 +480,7 @@ async def _open_peer_port(
     node: Node,
     transport: PeerTransport,
     member_reports: MemberReportCollector,
+    listener: HttpListener,
 ) -> AsyncIterator[None]:
     """Open the port for members, which carries the consensus stream and forwarded requests."""
     runner = web.AppRunner(build_peer_app(node, member_reports), handle_signals=False)
@@ -490,6 +491,7 @@ async def _open_peer_port(
         members=node.addresses.names,
         protocols={
             tls.RAFT_ALPN_PROTOCOL: transport.create_incoming_protocol,
+            tls.RELAY_ALPN_PROTOCOL: listener.create_relayed_connection,
             tls.HTTP_ALPN_PROTOCOL: build_connection_handler_factory(runner, access_log=None),
         },
     )

@@ -20,18 +20,30 @@ import msgspec
 from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import exit_on_storage_error, run_async_command
 from cluster.cli.formatting import shorten_hash
-from cluster.cli.inspect import fetch_health_of_endpoints
+from cluster.cli.health_survey import (
+    HealthReport,
+    add_remaining_members,
+    fetch_health_of_endpoints,
+    fetch_health_of_members,
+)
 from cluster.cli.messages import exit_with_error, print_message, show_transfer_progress
 from cluster.cli.options import EXISTING_FILE, add_unsupported_command
 from cluster.cli.output import output_option, print_json, print_table
 from cluster.cli.project_options import create_key_option
+from cluster.network.node_list import TARGET_NODE_HEADER
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.paths import exists, is_dir, is_file
 from cluster.storage import backup
 from cluster.storage.backup import BackupContents
 from cluster.storage.snapshots import MANIFEST_FILE_NAME, MIN_INTERVAL_SECONDS, read_manifest
-from swoosh.client import Client, Key, answers
-from swoosh.client.transport import ProxyUpstream, RequestNotSent, ResponseLost, build_http_reply
+from swoosh.client import Key, answers
+from swoosh.client.transport import (
+    ProxyUpstream,
+    RequestNotSent,
+    ResponseLost,
+    build_http_reply,
+    describe_request_error,
+)
 from swoosh.errors import CorruptDataError
 from swoosh.read_tokens import create_read_token
 
@@ -69,16 +81,16 @@ def snapshot() -> None:
 def save(connection: CommandConnection, file: str | None, keep: int | None, key: Key, wait: bool) -> None:
     """Take a snapshot, and with FILE, save it as a backup.
 
-    The snapshot is taken on the node at the first endpoint. If FILE is a directory, the backup in it is named after the
-    cluster and the log index. A FILE that ends with / is a directory, and is created if it is missing.
+    The snapshot is taken on the node that answers at the first endpoint, or on a ready one if that is not. If FILE is a
+    directory, the backup in it is named after the cluster and the log index. A FILE that ends with / is a directory,
+    and is created if it is missing.
 
-    It is taken now, or once the minimum interval since the last one has passed; --timeout does not limit that. The
-    request is signed for one node, so the endpoint must be its own address, not a load balancer's.
+    It is taken now, or once the minimum interval since the last one has passed; --timeout does not limit that.
     """
     if file is None:
         if keep:
             raise click.UsageError("--keep needs a directory for the backups, such as backups/")
-        listing = connection.run_with_client(lambda client: _request_snapshot(connection, client, key, wait=wait), key)
+        listing = run_async_command(_request_snapshot(connection, key, wait=wait))
         _print_snapshot_listings(connection, listing, [listing])
         return
     place = Path(file)
@@ -95,28 +107,40 @@ def save(connection: CommandConnection, file: str | None, keep: int | None, key:
     print_json(contents) if connection.is_json_output else _print_backup(written, contents)
 
 
-async def _request_snapshot(
-    connection: CommandConnection, client: Client, key: Key, *, wait: bool = True
-) -> SnapshotListing:
-    """Ask the node at the first endpoint to take a snapshot, and return that node's list of snapshots.
+async def _choose_snapshot_node(connection: CommandConnection) -> HealthReport:
+    """Return the health report of the node that is to take a snapshot. One that is not ready may have old data."""
+    found = await fetch_health_of_endpoints(connection.endpoints[:1], connection.timeout)
+    if not found.reports:
+        exit_with_error("; ".join(found.silent.values()))
+    [first] = found.reports.values()
+    if not first["missing"]:
+        return first
+    found = await add_remaining_members(found, connection.timeout)
+    if ready := next((each for each in found.reports.values() if not each["missing"]), None):
+        return ready
+    print_message(f"No ready node answers, so the snapshot of {first['node']} may lack the newest changes.")
+    return first
+
+
+async def _request_snapshot(connection: CommandConnection, key: Key, *, wait: bool = True) -> SnapshotListing:
+    """Ask a node behind the first endpoint to take a snapshot, and return that node's list of snapshots.
 
     With ``wait``, return only once the new snapshot is complete. If reads need a token and the user has given none,
     sign one with the admin's ``key``.
     """
     endpoint, clock = connection.endpoints[0], SystemClock()
     deadline = clock.monotonic() + max(SNAPSHOT_TIMEOUT_SECONDS, connection.timeout)
-    found = await fetch_health_of_endpoints([endpoint], connection.timeout)
-    if not found.reports:
-        exit_with_error("; ".join(found.silent.values()))
-    [(node, report)] = found.reports.items()
+    report = await _choose_snapshot_node(connection)
+    connection = connection.to_node(node := report["node"], endpoint)
     if connection.token is None and report.get("readers", {}).get("state") == "token":
         connection = replace(connection, token=create_read_token(key, report["cluster_id"]))
     wanted = report["consensus"]["last_applied"]
-    await client.order("snapshot", node, endpoint)
+    async with connection.create_client(key) as client:
+        await client.order("snapshot", node, endpoint)
     if wait:
         print_message("Waiting for a snapshot; there is at most one a minute.")
     while True:
-        listing = await _fetch_snapshot_listing(connection, endpoint)
+        listing = await _fetch_snapshot_listing(connection)
         if not wait or any(each["lastAppliedIndex"] >= wanted for each in listing["snapshots"]):
             return listing
         if clock.monotonic() >= deadline:
@@ -131,7 +155,7 @@ async def _save_backup(connection: CommandConnection, key: Key, file: Path) -> P
     if is_file(file):
         exit_with_error(f"{file} exists, and is not overwritten; choose another name")
     async with connection.create_client(key) as client:
-        listing = await _request_snapshot(connection, client, key)
+        listing = await _request_snapshot(connection, key)
         if is_dir(file):
             cluster_id = (await client.health())["cluster_id"]
             file = backup.build_backup_path(file, cluster_id, listing["snapshots"][-1]["lastAppliedIndex"])
@@ -139,16 +163,20 @@ async def _save_backup(connection: CommandConnection, key: Key, file: Path) -> P
                 print_message("Nothing has changed since the last backup.")
                 return file
         order = await client.signed_order("backup", listing["node"])
-    await download_backup(connection.endpoints[0].rstrip("/") + "/admin/backup", order, file)
+    await download_backup(connection.endpoints[0].rstrip("/") + "/admin/backup", listing["node"], order, file)
     return file
 
 
-async def download_backup(url: str, order: bytes, file: Path) -> None:
+async def download_backup(url: str, node: str, order: bytes, file: Path) -> None:
     """Download a node's newest snapshot to a new file, authorized by the signed ``order``."""
     upstream = ProxyUpstream()
     try:
         answer = await upstream.open(
-            "POST", url, [("Content-Type", "application/json")], order, idle=DOWNLOAD_IDLE_TIMEOUT_SECONDS
+            "POST",
+            url,
+            [("Content-Type", "application/json"), (TARGET_NODE_HEADER, node)],
+            order,
+            idle=DOWNLOAD_IDLE_TIMEOUT_SECONDS,
         )
         async with answer:
             if answer.status != HTTPStatus.OK:
@@ -163,7 +191,10 @@ async def download_backup(url: str, order: bytes, file: Path) -> None:
                     archive.write(piece)
                     advance(len(piece))
     except (RequestNotSent, ResponseLost, aiohttp.ClientError, TimeoutError) as error:
-        exit_with_error(f"the backup's download failed, and nothing was written: {error or type(error).__name__}")
+        exit_with_error(
+            f"the backup's download failed, and nothing was written; try again. "
+            f"{node}: {describe_request_error(error) or type(error).__name__}"
+        )
     finally:
         await upstream.close()
 
@@ -187,16 +218,25 @@ def inspect(file: Path, output: str) -> None:
 def list_snapshots(connection: CommandConnection, directory: Path | None) -> None:
     """List snapshots or backups.
 
-    Without DIRECTORY, it lists the snapshots on the node at each endpoint. With DIRECTORY, it lists the snapshots and
-    backups in it. You can also name a single backup.
+    Without DIRECTORY, it lists the snapshots on each node. With DIRECTORY, it lists the snapshots and backups in it.
+    You can also name a single backup.
     """
+    silent: dict[str, str] = {}
     if directory is not None:
         listings = list(_read_local_snapshot_listings(directory))
     else:
+        found = run_async_command(fetch_health_of_members(connection))
         listings = [
-            run_async_command(_fetch_snapshot_listing(connection, endpoint)) for endpoint in connection.endpoints
+            run_async_command(_fetch_snapshot_listing(connection.to_node(*each))) for each in found.endpoints.items()
         ]
+        silent = found.silent
+        for remark in found.unasked.values():
+            print_message(remark)
     _print_snapshot_listings(connection, listings, listings)
+    for name, reason in silent.items():
+        print_message(f"{name} is unavailable: {reason}")
+    if silent.keys() & set(connection.endpoints):
+        exit_with_error("the list is incomplete; see swoosh status")
 
 
 add_unsupported_command(
@@ -211,8 +251,8 @@ add_unsupported_command(
 )
 
 
-async def _fetch_snapshot_listing(connection: CommandConnection, endpoint: str) -> SnapshotListing:
-    async with replace(connection, endpoints=(endpoint,)).create_client() as client:
+async def _fetch_snapshot_listing(connection: CommandConnection) -> SnapshotListing:
+    async with connection.create_client() as client:
         listing: SnapshotListing = await client.get("/snapshots")
         return listing
 

@@ -1,8 +1,7 @@
 """Implements ``swoosh upgrade``, which checks whether the next step of an upgrade is safe, and activates a new
 statechart.
 
-Run the command from the new version of SWOOSH, and give it the address of every node, because each node reports only
-the statecharts that it has itself.
+Run the command from the new version of SWOOSH. It asks every node, because each reports only its own statecharts.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ import click
 from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
 from cluster.cli.formatting import shorten_hash
-from cluster.cli.inspect import ClusterHealth, ClusterHealthSurvey, HealthReport, fetch_health_of_members
+from cluster.cli.health_survey import ClusterHealth, ClusterHealthSurvey, HealthReport, fetch_health_of_members
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.propose import ProposalToSign, register_proposal_command
 from cluster.config import packaged_chart
@@ -40,7 +39,7 @@ def check(connection: CommandConnection) -> None:
 
     Exit 0 if that step is safe, and 1 if something must be fixed first.
     """
-    chart, found = packaged_chart(), run_async_command(fetch_health_of_members(connection))
+    chart, found = packaged_chart(), run_async_command(fetch_health_of_members(connection, with_joining=True))
     obstacles, step = list(_find_upgrade_obstacles(found, chart)), describe_next_upgrade_step(found, chart)
     having = _list_nodes_with_chart(found, chart)
     rows = (
@@ -67,7 +66,9 @@ def activate(connection: CommandConnection, wait: bool) -> ProposalToSign:
     """
     chart = packaged_chart()
     found = run_async_command(
-        _wait_until_all_nodes_have_chart(connection, chart) if wait else fetch_health_of_members(connection)
+        _wait_until_all_nodes_have_chart(connection, chart)
+        if wait
+        else fetch_health_of_members(connection, with_joining=True)
     )
     obstacles = list(_find_upgrade_obstacles(found, chart))
     if obstacles:
@@ -83,7 +84,7 @@ async def _wait_until_all_nodes_have_chart(connection: CommandConnection, chart:
     """
     last_reasons, clock = "", SystemClock()
     while True:
-        found = await fetch_health_of_members(connection)
+        found = await fetch_health_of_members(connection, with_joining=True)
         lacking = sorted(found.reports.keys() - set(_list_nodes_with_chart(found, chart)))
         reasons = "; ".join(
             [*_find_upgrade_obstacles(found, chart), *(f"{name} lacks statechart {chart.version}" for name in lacking)]
@@ -117,11 +118,11 @@ def _find_upgrade_obstacles(found: ClusterHealthSurvey, chart: Chart) -> Iterato
     """
     if found.overall_health is ClusterHealth.DIVERGED:
         yield "the nodes disagree about the state; see `swoosh status`"
-    members = {peer["id"] for said in found.reports.values() for peer in said["consensus"]["peers"]}
-    joining = {name for said in found.reports.values() for name in (said.get("member_change") or {}).get("adding", ())}
-    silent = sorted((members | joining) - found.reports.keys())
+    joining = found.joining_ids
+    silent = sorted((found.member_ids | joining) - found.reports.keys())
     if silent or not found.reports:
-        yield f"{', '.join(silent) or 'every node'} did not answer; name the address of each node with --endpoint"
+        advice = "name the address of each older node with --endpoint" if found.unasked else "`swoosh status` says why"
+        yield f"{', '.join(silent) or 'every node'} did not answer; {advice}"
     for name, said in sorted(found.reports.items()):
         if said["missing"] and name not in joining:
             yield f"{name} is not ready: {'; '.join(said['missing'])}"

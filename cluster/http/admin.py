@@ -21,6 +21,7 @@ from cluster.http.open_streams import OPEN_STREAMS
 from cluster.http.rate import charge_address_rate_limit
 from cluster.http.request import LIMITS_APP_KEY, NODE_APP_KEY, get_request_context, read_body
 from cluster.http.responses import EarlyResponse
+from cluster.network.node_list import TARGET_NODE_HEADER
 from cluster.node.node import Node
 from cluster.runtime.clock import run_with_timeout
 from cluster.security.permissions import Permission, explain_order_denial
@@ -263,7 +264,7 @@ def _verify_admin_order(node: Node, wanted: str, document: Any) -> SignedAdminOr
     if (order.order, order.node) != (wanted, node.config.node_id):
         raise Malformed(
             f"expected the order {wanted} for {node.config.node_id}, got {order.order[:40]} for {order.node[:40]}. "
-            "An order is signed for one node, so send it to that node's own address, and not to a load balancer"
+            f"An order is signed for one node, so name that in {TARGET_NODE_HEADER}, or send it to its own address"
         )
     signer = principal.normalise(order.signer)
     key, identity = principal.parse_public_key(signer), node.machine.registry.get_active_identity(signer)

@@ -21,6 +21,7 @@ from cluster.http import (
     page,
     parameters,
     records,
+    relay,
     responses,
     shared_answers,
     state,
@@ -50,6 +51,7 @@ from cluster.http.request import (
     get_request_context,
 )
 from cluster.http.short_waits import SHORT_WAIT_LIMITER, ShortWaitLimiter
+from cluster.network.outbound import PeerHttpClient
 from cluster.node.node import Node
 from cluster.security.permissions import Permission
 from cluster.storage.project_summaries import TaskSelector, TaskSummaries
@@ -79,6 +81,7 @@ def build_public_app(
     limits: ListenerLimits | None = None,
     member_reports: members.MemberReportCollector | None = None,
     traces: TransitionTracer | None = None,
+    peers: PeerHttpClient | None = None,
 ) -> web.Application:
     """Build the HTTP application that a node serves to callers.
 
@@ -97,6 +100,7 @@ def build_public_app(
     )
     app[NODE_APP_KEY], app[LIMITS_APP_KEY], app[METRICS_APP_KEY], app[TRACES_APP_KEY] = node, limits, metrics, traces
     config, clock = node.config, node.clock
+    app[relay.RELAY_PEERS] = peers
     app[READ_THROTTLE] = ReadThrottle()
     app[members.MEMBER_REPORTS] = member_reports or members.MemberReportCollector(node)
     app[RATE_LIMITS] = RateLimits(
@@ -126,7 +130,7 @@ def build_public_app(
     app[SHORT_WAIT_LIMITER] = ShortWaitLimiter(limits.answer)
     app[OPEN_STREAMS] = OpenStreams(node)
     node.on_applied.append(app[OPEN_STREAMS].on_applied)
-    node.contact.on_unavailable.append(watchers.wake_all_readers)
+    node.health.on_cannot_serve.append(watchers.wake_all_readers)
     node.on_leader.append(lambda: watchers.on_leader_changed(node.raft.leader))
     metrics.set_gauge_source(lambda: health.collect_node_gauges(node, watchers=watchers.open_count))
     app.on_shutdown.append(watchers.end_all_streams)

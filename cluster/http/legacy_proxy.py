@@ -15,7 +15,7 @@ It keeps no data, so it may be killed at any moment, and any number of proxies m
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from http import HTTPStatus
 from typing import Any
 
@@ -25,6 +25,7 @@ from aiohttp import web
 
 from cluster.http import responses
 from cluster.http.connections import serve_app_on_port
+from cluster.http.hop_headers import remove_hop_by_hop_headers
 from cluster.http.request import read_limited_body
 from cluster.runtime.clock import Clock
 from cluster.runtime.process import catch_stop_signals
@@ -44,12 +45,6 @@ IDLE_TIMEOUT_SECONDS = 30.0
 SHUTDOWN_GRACE_SECONDS = 15.0
 """Requests may take this long to finish after a stop signal, so that callers learn their outcomes."""
 VIA_HEADER_PSEUDONYM = "swoosh-shim"
-_HOP_BY_HOP_HEADERS = frozenset(
-    {
-        *("connection", "keep-alive", "proxy-connection", "te", "trailer", "transfer-encoding", "upgrade"),
-        *("proxy-authenticate", "proxy-authorization", "expect"),
-    }
-)
 _FAILOVER_STATUSES = frozenset({500, 502, 503, 504})
 """These status codes may be specific to one endpoint, so another endpoint is worth trying."""
 
@@ -212,14 +207,6 @@ def build_forwarded_headers(headers: Iterable[tuple[str, str]], caller: str) -> 
     before = [text for name, text in kept if name.lower() == "x-forwarded-for"]
     kept = [(name, text) for name, text in kept if name.lower() != "x-forwarded-for"]
     return [*kept, ("X-Forwarded-For", ", ".join([*before, caller])), ("Via", f"1.1 {VIA_HEADER_PSEUDONYM}")]
-
-
-def remove_hop_by_hop_headers(headers: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str]]:
-    """Remove the headers that concern only one connection: those HTTP defines, and those listed in `Connection`."""
-    pairs = list(headers)
-    listed = ",".join(text for name, text in pairs if name.lower() == "connection")
-    of_this_one = _HOP_BY_HOP_HEADERS | {name.strip().lower() for name in listed.split(",")}
-    return ((name, text) for name, text in pairs if name.lower() not in of_this_one)
 
 
 def _is_streaming_request(request: web.Request) -> bool:

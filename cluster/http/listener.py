@@ -127,8 +127,18 @@ class HttpListener:
             return self._create_time_limited_connection()
         return _TlsRequiredProtocol(self._clock)
 
+    def create_relayed_connection(self) -> TimeLimitedConnection:
+        """Create the protocol for a connection on the peer port that carries operators' requests (relay.py)."""
+        handler = self._create_handler()
+        return TimeLimitedConnection(handler, self._clock, self._limits, self._connections, None, self._admission)
+
     def _create_time_limited_connection(self) -> TimeLimitedConnection:
-        handler = build_connection_handler_factory(
+        return TimeLimitedConnection(
+            self._create_handler(), self._clock, self._limits, self._connections, self._fast_path, self._admission
+        )
+
+    def _create_handler(self) -> HttpConnectionHandler:
+        return build_connection_handler_factory(
             self._runner,
             access_log_class=_RequestEndNotifier,
             access_log=logging.getLogger(__name__),  # aiohttp needs one, and nothing is written to it
@@ -139,9 +149,6 @@ class HttpListener:
             max_headers=HEADER_LINES_MAX,
             auto_decompress=False,
         )()
-        return TimeLimitedConnection(
-            handler, self._clock, self._limits, self._connections, self._fast_path, self._admission
-        )
 
 
 class _TlsRequiredProtocol(asyncio.Protocol):
@@ -182,7 +189,7 @@ class TimeLimitedConnection(asyncio.Protocol):
         clock: Clock,
         limits: ListenerLimits,
         connections: set[TimeLimitedConnection],
-        fast_path: FastPath,
+        fast_path: FastPath | None,
         admission: RequestStartScheduler,
     ) -> None:
         self._handler = handler
@@ -278,7 +285,7 @@ class TimeLimitedConnection(asyncio.Protocol):
         """
         if self not in self._connections or self._transport is None or self._transport.is_closing():
             return
-        if head is not None and len(data) == head.body_end:
+        if self._fast_path is not None and head is not None and len(data) == head.body_end:
             work = self._fast_path.serve_request(self._handler, self._address, head, data)
             if work is not None:
                 run_eagerly(self._serve_on_fast_path(self._transport, work))

@@ -20,6 +20,7 @@ from cluster.http import (
     authorisation,
     health,
     parameters,
+    relay,
     responses,
     transition,
 )
@@ -34,15 +35,17 @@ from cluster.http.request import (
     get_request_context,
 )
 from cluster.http.short_waits import SHORT_WAIT_LIMITER, SHORT_WAIT_THRESHOLD_SECONDS
+from cluster.node.health import ServingAbility
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.security.permissions import Permission, RouteRequirement
 from swoosh import retry_hints
 from swoosh.errors import CorruptDataError, Malformed
-from swoosh.outcome import Refused
+from swoosh.outcome import Code, Refused
 from swoosh.proposal import DEFAULT_PROJECT
 from swoosh.read_tokens import TOKEN_SECONDS, TOKEN_SECONDS_HEADER
 
+_LAGGING_CODES = (Code.COLD, Code.DISK_SLOW, Code.NO_LEADER, Code.NO_QUORUM)
 _log = structlog.get_logger(__name__)
 
 
@@ -51,6 +54,8 @@ async def check_and_handle_request(request: web.Request, handler: Handler) -> we
     """Check a request, call its handler if it passes, and turn every error into a response in SWOOSH's format."""
     try:
         decision = authorisation.decide_access(request)
+        if not decision.is_host_refused and (target := relay.find_relay_target(request)) is not None:
+            return await relay.relay_request(request, target)
         if decision.denial is not None and request.app[NODE_APP_KEY].health.has_caught_up:
             decision = await authorisation.confirm_denial(request, decision)
         context = get_request_context(request)
@@ -154,13 +159,26 @@ def add_swoosh_headers(request: web.Request, response: web.StreamResponse) -> No
     for name, value in build_common_headers(node.machine.cluster_id, node.config.node_id, node.raft.leader).items():
         headers.setdefault(name, value)
     headers.setdefault(responses.INDEX_HEADER, str(node.machine.position.index))
-    if node.health.stopping:
-        response.force_close()  # so that the next request goes to another node
+    if _should_let_caller_go(request, response):
+        response.force_close()
         headers["Connection"] = "close"
     if get_request_context(request).wants_token:
         headers[TOKEN_SECONDS_HEADER] = str(TOKEN_SECONDS)
     parameters.add_warning_header(request, response)
     access.add_request_id_and_cors_headers(request, response)
+
+
+def _should_let_caller_go(request: web.Request, response: web.StreamResponse) -> bool:
+    """Return whether to close the connection, so that a balancer of connections can choose another node.
+
+    A node that only lags may be overloaded, and new connections would add to that. So it keeps those that it can serve.
+    """
+    node_health = request.app[NODE_APP_KEY].health
+    if node_health.stopping:
+        return True
+    if (ability := node_health.serving_ability) is ServingAbility.ABLE or request.path in health.PROBE_PATHS:
+        return False
+    return ability is ServingAbility.UNABLE or response.get(responses.REFUSAL_CODE_KEY) in _LAGGING_CODES
 
 
 @lru_cache(maxsize=1)

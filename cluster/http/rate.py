@@ -24,6 +24,7 @@ from aiohttp import web
 
 from cluster.http.request import NODE_APP_KEY, RequestContext
 from cluster.http.responses import EarlyResponse
+from cluster.network.peer_port import identify_peer
 from cluster.runtime.clock import Clock
 from swoosh.outcome import Answer, Code, Unavailable
 
@@ -199,7 +200,7 @@ def get_client_address(request: web.Request) -> str:
     """
     trusted = request.app[NODE_APP_KEY].config.trusted_proxies
     peer = _parse_ip_address(request.remote or "") if trusted else None
-    if peer is None or not _is_in_networks(peer, trusted):
+    if peer is None or not is_from_trusted_proxy(request):
         return request.remote or ""
     nearest = peer
     for text in reversed(_list_forwarded_addresses(request)):
@@ -213,8 +214,8 @@ def get_client_address(request: web.Request) -> str:
 
 
 def is_from_trusted_proxy(request: web.Request) -> bool:
-    """Return whether a trusted proxy sent this request."""
-    peer = _parse_ip_address(request.remote or "")
+    """Return whether a trusted proxy sent this request. A relaying member is none, whatever its address."""
+    peer = None if identify_peer(request) else _parse_ip_address(request.remote or "")
     return peer is not None and _is_in_networks(peer, request.app[NODE_APP_KEY].config.trusted_proxies)
 
 

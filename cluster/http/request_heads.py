@@ -15,6 +15,7 @@ from aiohttp.base_protocol import BaseProtocol
 from aiohttp.http import HttpProcessingError, HttpRequestParser, HttpVersion11, RawRequestMessage
 
 from cluster.http.access import REQUEST_ID_CHARS_MAX, REQUEST_ID_HEADER
+from cluster.network.node_list import TARGET_NODE_HEADER
 from swoosh import limits
 
 FAST_READ_PATHS = frozenset({"/state", "/board", "/board/excerpt"})
@@ -33,7 +34,7 @@ _PROPOSAL_PREFIXES = (b"POST /transition ", b"POST /transition?dry_run=true ")
 _OTHER_PREFIXES = TASK_REQUEST_PREFIXES + tuple(f"GET {path}{end}".encode() for path in FAST_READ_PATHS for end in " ?")
 _REQUEST_ID_PATTERN = re.compile(rb"\r\n[Xx]-[Rr]equest-[Ii][Dd]: ([!-~]{1,%d}+)(?=\r\n)" % REQUEST_ID_CHARS_MAX)
 _LENGTH_PATTERN = re.compile(rb"\r\n[Cc]ontent-[Ll]ength: ([0-9]{1,9}+)(?=\r\n)")
-_SLOW_PATH_HEADERS = ("Transfer-Encoding", "Expect", "Upgrade", "Cache-Control", REQUEST_ID_HEADER)
+_SLOW_PATH_HEADERS = ("Transfer-Encoding", "Expect", "Upgrade", "Cache-Control", REQUEST_ID_HEADER, TARGET_NODE_HEADER)
 """Lists the headers that make a request go through aiohttp instead of the fast path.
 
 The middleware of shared_answers.py must read `Cache-Control`. A request id is only left in a head if it is repeated

@@ -29,6 +29,7 @@ from cluster.http.request import (
     wait_for_requested_consistency,
 )
 from cluster.http.shared_state import is_cluster_record_visible
+from cluster.node.health import ServingAbility
 from cluster.node.node import Node
 from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from cluster.security.callers import Caller, KeyCaller
@@ -51,7 +52,7 @@ HEARTBEAT_SECONDS = 5.0
 10 s or more.
 """
 CUT_OFF_SECONDS = 10.0
-"""A node ends its event streams when it is cut off, or has not been up to date for this many seconds."""
+"""A node ends its event streams when it cannot serve, or has not been up to date for this many seconds."""
 
 
 class TransitionEvent(msgspec.Struct, frozen=True):
@@ -391,10 +392,11 @@ def _is_visible(event: TransitionEvent, node: Node, scope: ProjectScope) -> bool
 
 
 def is_cut_off_from_leader(node: Node) -> bool:
-    """Return whether the node has had no contact with a leader for so long that its readers should switch to
-    another node.
+    """Return whether the node cannot serve, or has had no contact with a leader for so long that its readers should
+    switch to another node.
     """
-    return node.contact.isolation is not None or node.health.compute_staleness_seconds() > CUT_OFF_SECONDS
+    is_able = node.health.serving_ability is ServingAbility.ABLE
+    return not is_able or node.health.compute_staleness_seconds() > CUT_OFF_SECONDS
 
 
 def _encode_missed_events_notice(reason: str, **more: int) -> bytes:

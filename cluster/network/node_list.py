@@ -10,6 +10,8 @@ import msgspec
 from cluster.runtime.children import PACKAGE_ROOT, build_swoosh_command
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 
+TARGET_NODE_HEADER = "X-Swoosh-To-Node"
+"""A request names a node's id in this header to reach it through any other node's address."""
 NODE_LIST_FILE_NAME = "cluster.json"
 
 

@@ -24,8 +24,8 @@ import socket
 import ssl
 import struct
 from collections import Counter
-from collections.abc import AsyncIterable, Awaitable, Callable, Collection, Iterable, Mapping
-from contextlib import suppress
+from collections.abc import AsyncIterable, Awaitable, Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from fnmatch import fnmatchcase
 from ipaddress import ip_address
 from types import MappingProxyType
@@ -41,7 +41,14 @@ from cluster.network.idle_timeout import report_received_data
 from cluster.network.peer_routes import NEXT_ADDRESS_SECONDS, PeerRoute, PeerRouteResolver
 from cluster.network.seen_addresses import PEER_PORT_HEADER, SeenAddresses
 from cluster.runtime.clock import Clock
-from cluster.security.tls import HTTP_ALPN_PROTOCOL, NodeTlsCredentials, PeerName, create_client_context
+from cluster.security.tls import (
+    HTTP_ALPN_PROTOCOL,
+    RELAY_ALPN_PROTOCOL,
+    MemberTlsContext,
+    NodeTlsCredentials,
+    PeerName,
+    create_client_context,
+)
 from swoosh.client import dns, transport
 from swoosh.client.proxies import is_proxy_exception
 from swoosh.client.retry import parse_retry_after
@@ -56,6 +63,8 @@ CONNECTIONS_PER_PEER = 128
 
 Forwarded proposals cannot use all of these connections, so other messages always get a connection.
 """
+RELAY_CONNECTIONS_PER_PEER, RELAY_CONNECT_SECONDS = 16, 5.0
+"""Operators' requests have connections of their own, so that no caller can use up those between the members."""
 CONNECTIONS_PER_SYSTEM = 32
 """Limits the connections to one outside address.
 
@@ -111,7 +120,12 @@ class PeerHttpClient:
             {PEER_PORT_HEADER: str(own_port)} if own_port else {}
         )
         self._sockets: WeakSet[socket.socket] = WeakSet()
-        context = create_client_context(credentials, HTTP_ALPN_PROTOCOL)
+        self._session = self._open_session(create_client_context(credentials, HTTP_ALPN_PROTOCOL), CONNECTIONS_PER_PEER)
+        # An older release chooses the second protocol, and answers 404, where it would otherwise log a refusal.
+        relaying = create_client_context(credentials, RELAY_ALPN_PROTOCOL, HTTP_ALPN_PROTOCOL)
+        self._relay_session = self._open_session(relaying, RELAY_CONNECTIONS_PER_PEER)
+
+    def _open_session(self, context: MemberTlsContext, connections_per_peer: int) -> aiohttp.ClientSession:
         context.on_withdrawal.append(self._shut_down_peer_sockets)
         connector = aiohttp.TCPConnector(
             ssl=context,
@@ -120,11 +134,12 @@ class PeerHttpClient:
             happy_eyeballs_delay=NEXT_ADDRESS_SECONDS,
             ttl_dns_cache=dns.CACHE_SECONDS,
             limit=0,
-            limit_per_host=CONNECTIONS_PER_PEER,
+            limit_per_host=connections_per_peer,
             keepalive_timeout=PEER_KEEPALIVE_SECONDS,
         )
-        self._session = aiohttp.ClientSession(
+        return aiohttp.ClientSession(
             connector=connector,
+            skip_auto_headers=("User-Agent", "Accept", "Accept-Encoding", "Content-Type"),
             cookie_jar=aiohttp.DummyCookieJar(),
             timeout=aiohttp.ClientTimeout(total=None),  # the caller's deadline is the only limit
             auto_decompress=False,
@@ -152,21 +167,46 @@ class PeerHttpClient:
         Raises:
             UnreachableError: No complete reply came.
         """
-        if self._session.closed:
-            raise UnreachableError("this node is shutting down")
-        if peer not in self._addresses:
-            raise UnreachableError(f"{peer} is not a member with a known address")
-        host, port = self._addresses[peer]
-        try:
+        with self._reach_peer(peer) as base:
             async with self._session.request(
                 "GET" if body is None else "POST",
-                f"https://{self._routes.name_route(PeerRoute(host, port, self._seen.get(peer)))}{path}",
+                base + path,
                 data=None if body is None else _SingleWritePayload(body),
                 headers=self._headers,
                 server_hostname=str(PeerName(peer, self._cluster_id)),
                 allow_redirects=False,
             ) as reply:
                 return reply.status, await _read_limited_reply(reply.content, PEER_REPLY_BYTES_MAX)
+
+    async def open_relayed(
+        self, peer: str, method: str, path: str, headers: list[tuple[str, str]], body: bytes
+    ) -> aiohttp.ClientResponse:
+        """Pass a caller's request on to a member's public application. The response is unread, and must be closed.
+
+        Raises:
+            UnreachableError: No response came.
+        """
+        with self._reach_peer(peer) as base:
+            return await self._relay_session.request(
+                method,
+                base + path,
+                data=body or None,
+                headers=headers,
+                timeout=aiohttp.ClientTimeout(total=None, connect=RELAY_CONNECT_SECONDS),
+                server_hostname=str(PeerName(peer, self._cluster_id)),
+                allow_redirects=False,
+            )
+
+    @contextmanager
+    def _reach_peer(self, peer: str) -> Iterator[str]:
+        """Yield a member's base URL, and convert the block's errors to ``UnreachableError``."""
+        if self._session.closed:
+            raise UnreachableError("this node is shutting down")
+        if peer not in self._addresses:
+            raise UnreachableError(f"{peer} is not a member with a known address")
+        host, port = self._addresses[peer]
+        try:
+            yield f"https://{self._routes.name_route(PeerRoute(host, port, self._seen.get(peer)))}"
         except (aiohttp.ClientError, OSError) as error:
             raise UnreachableError(
                 f"{peer} at {_format_host_and_port(host, port)}: {_describe_connection_error(host, error)}"[:300]
@@ -175,6 +215,7 @@ class PeerHttpClient:
     async def close(self) -> None:
         """End every connection. Requests in flight raise UnreachableError."""
         await self._session.close()
+        await self._relay_session.close()
 
 
 def _describe_connection_error(host: str, error: Exception) -> str:
@@ -188,6 +229,8 @@ def _describe_connection_error(host: str, error: Exception) -> str:
         return dns.add_lookup_problem(os.strerror(error.os_error.errno).lower(), host)
     if isinstance(error, aiohttp.ClientConnectorError):  # its own text has the made-up name of the route
         return dns.add_lookup_problem(str(error.os_error) or "the connection was closed during the handshake", host)
+    if isinstance(error, aiohttp.ConnectionTimeoutError):
+        return dns.add_lookup_problem("no connection in time", host)
     return f"{type(error).__name__} {describe_request_error(error)}"
 
 

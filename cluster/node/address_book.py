@@ -20,6 +20,8 @@ class PeerAddressBook(Mapping[str, Address]):
     def __init__(self, config: NodeConfig) -> None:
         self._me, self._configured = config.node_id, config.members
         self.seen = SeenAddresses()
+        self._addresses: dict[str, Address] = {}
+        """A leaving node keeps its address here, so that operators can still reach it."""
         self.names: set[str] = set()
         """Every node that may connect. That includes removed nodes, so that they can learn of their removal."""
         self.update_from_members(MembersRegion())
@@ -32,7 +34,9 @@ class PeerAddressBook(Mapping[str, Address]):
         self.names.update(self._configured, members.nodes, adding, retired)
         self.others = tuple(sorted(self.names - {self._me, *retired}))
         """The nodes from which this node may accept log entries and snapshots."""
-        self._addresses = {name: address for name, address in {**known, **self._configured}.items() if name != self._me}
+        self._addresses |= {
+            name: address for name, address in {**known, **self._configured}.items() if name != self._me
+        }
 
     def __getitem__(self, name: str) -> Address:
         return self._addresses[name]

@@ -5,7 +5,9 @@ The probes, `/health` and `swoosh status` all report what this module says.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
+from enum import Enum, auto
 
 import structlog
 
@@ -23,9 +25,21 @@ HEALTH_CHECK_INTERVAL_SECONDS = 0.5
 CATCH_UP_TIMEOUT_SECONDS = 5.0
 VOTER_POLL_SECONDS = 0.1
 """A node that is not a voter checks at this interval whether it has become a voter."""
+LAG_TOLERANCE_SECONDS = 3.0
+"""A node keeps its callers while it lags for less than this, as it may after an election or under a burst of load."""
 CATCHING_UP_REASON = "catching up with the leader's commit index"
 
 _log = structlog.get_logger(__name__)
+
+
+class ServingAbility(Enum):
+    """Says whether a node's callers would be better off at another node."""
+
+    ABLE = auto()
+    LAGGING = auto()
+    """The node has been behind the leader, or its disk has been stalled, for some time."""
+    UNABLE = auto()
+    """The node is cut off, cannot forward, is no member, or has no current state."""
 
 
 class NodeHealthTracker:
@@ -60,6 +74,9 @@ class NodeHealthTracker:
         self.warnings: list[Callable[[], str | None]] = []
         """Each returns a problem that does not keep the node from serving, such as an expiring certificate, or None."""
         self.keys_needing_restart: list[str] = []
+        self._ability, self._unready_since = ServingAbility.UNABLE, math.inf
+        self.on_cannot_serve: list[Callable[[], None]] = []
+        """These are called when the node's `serving_ability` ends."""
 
     def set_keys_needing_restart(self, keys: list[str]) -> None:
         """Record the keys that have changed in the configuration file, and that only a restart applies."""
@@ -88,6 +105,31 @@ class NodeHealthTracker:
         """Remember when the node was last up to date and in contact with a majority, and log problems that last."""
         self.compute_staleness_seconds()
         self._health_log.record_health(self.reason)
+        self.update_serving_ability()
+
+    @property
+    def serving_ability(self) -> ServingAbility:
+        """Return whether this node can serve. Every response asks this, so it computes nothing while all is well."""
+        if self._ability is not ServingAbility.ABLE:
+            self.update_serving_ability()
+        return self._ability
+
+    def update_serving_ability(self) -> None:
+        """Judge again whether this node can serve, and tell the listeners if that has ended."""
+        previous, self._ability = self._ability, self._judge_serving_ability()
+        if previous is ServingAbility.ABLE and self._ability is not ServingAbility.ABLE:
+            for listener in self.on_cannot_serve:
+                listener()
+
+    def _judge_serving_ability(self) -> ServingAbility:
+        if not self.unready_reasons:
+            self._unready_since = math.inf
+            return ServingAbility.ABLE
+        now = self._clock.monotonic()
+        self._unready_since = min(self._unready_since, now)
+        if not (self.has_caught_up and self._raft.is_voter) or self.find_forwarding_refusal() is not None:
+            return ServingAbility.UNABLE
+        return ServingAbility.LAGGING if now - self._unready_since >= LAG_TOLERANCE_SECONDS else ServingAbility.ABLE
 
     @property
     def unready_reasons(self) -> list[str]:

@@ -324,6 +324,7 @@ class Node:
         )
         self._automatic_votes = AutomaticCouncilVoter(self.signer, self.submitter.send_vote_and_get_tally)
         self.contact.on_unavailable += [
+            self.health.update_serving_ability,
             self.reader.answer_waiting_reads,
             self.submitter.answer_waiting_requests_if_cut_off,
         ]

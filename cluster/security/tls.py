@@ -21,6 +21,8 @@ RAFT_ALPN_PROTOCOL = "swoosh-raft/1"
 """Names the ALPN protocol (RFC 7301) of the connections that carry Raft messages between members."""
 HTTP_ALPN_PROTOCOL = "http/1.1"
 """Names the ALPN protocol of the connections that carry forwarded requests and snapshots between members."""
+RELAY_ALPN_PROTOCOL = "swoosh-relay/1"
+"""Names the ALPN protocol of the connections on which a member passes on operators' HTTP requests."""
 
 _DNS_LABEL_PATTERN = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?", re.ASCII)
 
@@ -162,19 +164,19 @@ def create_server_context(credentials: NodeTlsCredentials) -> PeerPortTlsContext
     Raise OSError if the certificate or key cannot be loaded.
     """
     context = PeerPortTlsContext.from_credentials(
-        ssl.PROTOCOL_TLS_SERVER, credentials, [RAFT_ALPN_PROTOCOL, HTTP_ALPN_PROTOCOL]
+        ssl.PROTOCOL_TLS_SERVER, credentials, [RAFT_ALPN_PROTOCOL, RELAY_ALPN_PROTOCOL, HTTP_ALPN_PROTOCOL]
     )
     credentials.contexts.append(context)
     return context
 
 
-def create_client_context(credentials: NodeTlsCredentials, protocol: str) -> MemberTlsContext:
-    """Create the TLS context for connecting to another member with the ALPN protocol `protocol`.
+def create_client_context(credentials: NodeTlsCredentials, *protocols: str) -> MemberTlsContext:
+    """Create the TLS context for connecting to another member with one of the ALPN `protocols`.
 
     The caller must pass `server_hostname=str(PeerName(...))` with each connection. Raise OSError if the certificate or
     key cannot be loaded.
     """
-    context = MemberTlsContext.from_credentials(ssl.PROTOCOL_TLS_CLIENT, credentials, [protocol])
+    context = MemberTlsContext.from_credentials(ssl.PROTOCOL_TLS_CLIENT, credentials, protocols)
     credentials.contexts.append(context)
     return context
 

@@ -5,7 +5,12 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from cluster.cli.inspect import HealthReport, fetch_health_of_endpoints, fetch_member_reports, merge_member_reports
+from cluster.cli.health_survey import (
+    HealthReport,
+    fetch_health_of_endpoints,
+    fetch_member_reports,
+    merge_member_reports,
+)
 from tests.helpers.desk import Desk
 from tests.helpers.terminal import listening, typed
 

@@ -10,7 +10,7 @@ from click.testing import Result
 
 from chaos.workload.solo import next_build, next_chart, the_chart
 from cluster.cli import propose, upgrade
-from cluster.cli.inspect import ClusterHealthSurvey
+from cluster.cli.health_survey import ClusterHealthSurvey
 from cluster.http.health import VERSION
 from swoosh.client import Key
 from tests.helpers.terminal import swoosh
@@ -40,7 +40,7 @@ def told(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
     """What the nodes report, to the command of a version that has the new chart."""
     reports: list[dict[str, Any]] = []
 
-    async def survey(connection: Any) -> ClusterHealthSurvey:
+    async def survey(connection: Any, **_options) -> ClusterHealthSurvey:
         return ClusterHealthSurvey({each["node"]: each for each in reports}, {})
 
     monkeypatch.setattr(upgrade, "fetch_health_of_members", survey)

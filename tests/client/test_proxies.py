@@ -7,7 +7,7 @@ from contextlib import aclosing, asynccontextmanager, closing, suppress
 import pytest
 from aiohttp import web
 
-from cluster.cli.inspect import fetch_health_of_endpoints
+from cluster.cli.health_survey import fetch_health_of_endpoints
 from cluster.network.outbound import OutboundCall, OutboundHttpTransport
 from swoosh.client import Client, Policy, Unavailable, pins
 from swoosh.client.proxies import find_cluster_proxy, is_proxy_exception

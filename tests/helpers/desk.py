@@ -22,6 +22,7 @@ from cluster.network.seen_addresses import SeenAddresses
 from cluster.node.cleanup import CleanupProgress
 from cluster.node.disk_space import DiskSpaceForecaster
 from cluster.node.election_log import ElectionLog
+from cluster.node.health import ServingAbility
 from cluster.node.refusal_log import RefusalLog
 from cluster.proposals.admission import AdmissionChecker
 from cluster.proposals.batch_limit import ConcurrentBatchLimiter
@@ -104,6 +105,7 @@ class Desk:
     instead: Callable[[Sequence[Item]], list[Answer]] | None = None
     recovery_s: float | None = 0.25
     stopping: bool = False
+    serving_ability: ServingAbility = ServingAbility.ABLE
     first_index: int = 1
     started_ms: int = 0
     policy: SecretPolicy = BUILT_IN
@@ -144,7 +146,7 @@ class Desk:
         self.secret_check = RequestSecretChecker(Scanner(self.policy), self.signer, self.read, self.submit)
         self.on_applied: list[Callable[[Applied], None]] = []
         self.on_leader: list[Callable[[], None]] = []
-        self.contact = SimpleNamespace(isolation=None, on_unavailable=[])
+        self.on_cannot_serve = []
         self.snapshots = FakeSnapshots()
         self.checkpoints = SimpleNamespace(halted=None, build_status=lambda: {"checkpoint": None, "halted": None})
         self.scrubber = SimpleNamespace(

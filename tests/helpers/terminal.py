@@ -14,6 +14,7 @@ from cluster.cli import main
 from cluster.http.app import build_public_app
 from cluster.http.listener import HttpListener
 from cluster.http.request import ListenerLimits
+from cluster.network.outbound import PeerHttpClient
 from cluster.security.caller_certificate import CallerCertificateReloader
 from cluster.telemetry.metrics import Metrics
 from cluster.telemetry.traces import TransitionTracer
@@ -37,10 +38,11 @@ async def port_of(
     routes: Iterable[web.RouteDef] = (),
     traces: TransitionTracer | None = None,
     certificate: CallerCertificateReloader | None = None,
+    peers: PeerHttpClient | None = None,
 ) -> AsyncIterator[HttpListener]:
     """The public port of a node that is only a desk, with extra routes if a test needs them."""
     limits = limits or ListenerLimits()
-    app = build_public_app(desk, Metrics(CHART), limits, traces=traces)  # type: ignore[arg-type]
+    app = build_public_app(desk, Metrics(CHART), limits, traces=traces, peers=peers)  # type: ignore[arg-type]
     app.router.add_routes(routes)
     listener = HttpListener(app, desk.clock, limits)
     await listener.start("127.0.0.1", 0, certificate)

@@ -4,7 +4,8 @@ import json
 
 import pytest
 
-from cluster.cli.inspect import ClusterHealthSurvey, print_cluster_status
+from cluster.cli.health_survey import ClusterHealthSurvey
+from cluster.cli.inspect import print_cluster_status
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import BearerAccessConfig, BearerCaller
 from tests.helpers.desk import Desk

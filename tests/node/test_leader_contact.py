@@ -2,6 +2,8 @@
 
 import pytest
 
+from cluster.node.health import ServingAbility
+from cluster.node.leader_contact import FollowerProgress, LeaderContactMonitor
 from cluster.raft.driver import Raft
 from swoosh.outcome import Code
 from tests.helpers.group import Group, Neighbours, accepted
@@ -173,3 +175,27 @@ def test_a_busy_follower_that_is_always_a_little_behind_stays_ready(seconds_per_
         group.run_until(lambda: leader.raft.applied_index - busy.raft.applied_index < 3)
         assert is_ready(busy)
     assert busy.node.health.compute_staleness_seconds() > 5
+
+
+def test_a_node_lets_its_callers_go_while_it_is_cut_off_but_not_for_an_election(group):
+    leader, let_go = group.leading(), []
+    for host in group.live():
+        host.node.health.on_cannot_serve.append(lambda host=host: let_go.append(host))
+    for other in group.others(leader):
+        group.cut(leader.name, other.name)
+    group.run_until(lambda: not is_ready(leader), 3)
+    assert leader.node.health.serving_ability is ServingAbility.UNABLE
+    group.run(6)
+    for other in group.others(leader):
+        group.mend(leader.name, other.name)
+    group.run_until(lambda: is_ready(leader), 6)
+    assert leader.node.health.serving_ability is ServingAbility.ABLE and let_go == [leader]
+
+
+def test_a_node_that_lags_keeps_its_callers_for_a_while(group, monkeypatch):
+    monkeypatch.setattr(LeaderContactMonitor, "progress", FollowerProgress.BEHIND)
+    health = group.node(group.names[0]).health
+    group.run(2)
+    assert health.unready_reasons and health.serving_ability is ServingAbility.ABLE
+    group.run(2)
+    assert health.serving_ability is ServingAbility.LAGGING

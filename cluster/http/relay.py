@@ -1,0 +1,109 @@
+"""Passes an operator's request on to the member that it names, so that one address reaches every node.
+
+The member is named in a header and not in the path, so a proxy's rules for paths such as /admin/ still apply. The
+request takes one hop over the peer port, and needs no leader. It arrives at the member's public application, which
+checks its credential as for any caller. The sender's certificate gives it no right, and it is never a trusted proxy's.
+
+Only the routes that operators need are passed on. Proposals have their own way to the leader, with its limits.
+"""
+
+from __future__ import annotations
+
+import aiohttp
+from aiohttp import web
+
+from cluster.http import responses
+from cluster.http.hop_headers import remove_hop_by_hop_headers
+from cluster.http.rate import charge_address_rate_limit
+from cluster.http.request import (
+    IS_PROXIED_REQUEST_KEY,
+    LIMITS_APP_KEY,
+    NODE_APP_KEY,
+    get_request_context,
+    read_limited_body,
+)
+from cluster.network.node_list import TARGET_NODE_HEADER
+from cluster.network.outbound import PeerHttpClient, UnreachableError
+from cluster.network.peer_port import identify_peer
+from cluster.runtime.clock import run_with_timeout
+from swoosh import limits
+from swoosh.errors import Malformed
+from swoosh.outcome import Code
+
+RELAY_PEERS: web.AppKey[PeerHttpClient | None] = web.AppKey("relay_peers")
+RELAYED_PATHS = (
+    *("/admin", "/health", "/members", "/metrics", "/outboxes"),
+    *("/projects", "/rejections", "/snapshots", "/state", "/wal"),
+)
+"""These paths, and those below them, are passed on."""
+RESPONSE_MARGIN_SECONDS = 0.4
+"""The member gets this much longer than `Prefer: wait`, since its own refusal says more than a timeout."""
+BACKUP_START_SECONDS = 600.0
+"""A node reads all new files of its snapshot before it sends the first byte of a backup."""
+BODY_SILENCE_SECONDS = 60.0
+
+
+def find_relay_target(request: web.Request) -> str | None:
+    """Return the node to which a request must be passed on, or None if it is for this one.
+
+    Raises:
+        Malformed: The request may not be passed on, or should not have been.
+    """
+    target, sender = request.headers.get(TARGET_NODE_HEADER), identify_peer(request)
+    if target is None and sender is None:
+        return None
+    node = request.app[NODE_APP_KEY]
+    if not any(f"{request.path}/".startswith(f"{path}/") for path in RELAYED_PATHS):
+        raise Malformed(f"{TARGET_NODE_HEADER} works only for {', '.join(RELAYED_PATHS)}; send this request without it")
+    if sender is not None and sender in (node.machine.registry.cluster.members.retired or {}):
+        raise Malformed(f"{sender} has left the cluster; take it out of the load balancer", Code.NOT_AUTHORISED)
+    if target == node.config.node_id:
+        return None
+    if sender is not None:
+        raise Malformed("a request is passed on only once, to the node that it names")
+    return target
+
+
+async def relay_request(request: web.Request, target: str) -> web.StreamResponse:
+    """Send ``request`` to the node ``target``, and stream its response to the caller."""
+    node, peers = request.app[NODE_APP_KEY], request.app[RELAY_PEERS]
+    me, is_read = node.config.node_id, request.method in responses.READ_METHODS
+    if peers is None:
+        return responses.build_refusal_response(Code.NOT_IMPLEMENTED, f"{me} has no way to other nodes")
+    if target not in node.addresses:
+        reason = f"{me} knows no node {target[:80]!r}"
+        return responses.build_refusal_response(Code.NOT_FOUND, reason, help="`swoosh status` lists the nodes.")
+    if not is_read:
+        charge_address_rate_limit(request, 1)
+    body = await read_limited_body(request, limits.BODY_BYTES_MAX, node.clock, request.app[LIMITS_APP_KEY].body)
+    headers = list(remove_hop_by_hop_headers(request.headers.items()))
+    seconds = BACKUP_START_SECONDS if request.path == "/admin/backup" else get_request_context(request).wait
+    try:
+        opening = peers.open_relayed(target, request.method, request.rel_url.raw_path_qs, headers, body)
+        answer = await run_with_timeout(node.clock, seconds + RESPONSE_MARGIN_SECONDS, opening)
+    except (UnreachableError, TimeoutError) as error:
+        return responses.build_refusal_response(
+            Code.NO_LEADER if is_read else Code.OUTCOME_UNKNOWN,
+            f"{me} cannot reach {target}: {error}",
+            admitted=not is_read,
+            help=f"Check that {target} runs, and that the other nodes can reach its peer port.",
+        )
+    async with answer:
+        if answer.status == responses.STATUS[Code.NOT_FOUND] and responses.CLUSTER_HEADER not in answer.headers:
+            reason = f"{target} runs an older release, which is reached only at its own address"
+            return responses.build_refusal_response(Code.NOT_IMPLEMENTED, reason, help="Use that, or upgrade the node.")
+        return await _stream_response(request, answer)
+
+
+async def _stream_response(request: web.Request, answer: aiohttp.ClientResponse) -> web.StreamResponse:
+    node = request.app[NODE_APP_KEY]
+    request[IS_PROXIED_REQUEST_KEY] = True
+    response = web.StreamResponse(status=answer.status, headers=list(remove_hop_by_hop_headers(answer.headers.items())))
+    try:
+        await response.prepare(request)
+        while chunk := await run_with_timeout(node.clock, BODY_SILENCE_SECONDS, answer.content.readany()):
+            await response.write(chunk)
+    except (aiohttp.ClientError, OSError):
+        if request.transport is not None:
+            request.transport.abort()  # so that a part does not pass for the whole
+    return response

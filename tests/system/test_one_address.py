@@ -1,0 +1,119 @@
+"""Operators reach every node through one address, behind a balancer that changes the node with each connection."""
+
+import asyncio
+import json
+import tarfile
+from contextlib import asynccontextmanager
+
+import aiohttp
+import pytest
+
+from chaos.live.connection_balancer import ConnectionBalancer
+from chaos.live.outside import Haproxy
+from chaos.live.tools import unpacked
+from cluster.chaos.programs import UnsupportedOnMachine, find_free_base_port, find_free_port
+from tests.helpers.needs import needs
+
+pytestmark = pytest.mark.timeout(400)
+WITHOUT_RELAY = "bd511b5f"
+
+
+def commands_at(cluster, url):
+    async def run(*words, signed=False, code=0):
+        key = ["--key", cluster.keys / "admin.pem"] if signed else []
+        done = await asyncio.to_thread(cluster.swoosh, *words, *key, "--endpoint", url, "--output", "json")
+        assert done.returncode == code, done.stdout + done.stderr
+        return json.loads(done.stdout or "null")
+
+    return run
+
+
+@asynccontextmanager
+async def behind_service(cluster):
+    async with ConnectionBalancer(cluster.nodes).run() as service:
+        yield service, commands_at(cluster, service.url)
+
+
+async def test_commands_reach_each_node_and_name_one_that_is_down(cluster, tmp_path):
+    nodes = sorted(cluster.nodes)
+    async with behind_service(cluster) as (service, run):
+        assert (await run("upgrade", "check"))["supported_by"] == nodes
+        await run("snapshot", "save", tmp_path / "backup.snap", signed=True)
+        assert cluster.swoosh("snapshot", "inspect", tmp_path / "backup.snap").returncode == 0
+        assert [each["node"] for each in await run("snapshot", "list")] == nodes
+        await run("debug", "bundle", "--out", tmp_path / "bundle")
+        with tarfile.open(tmp_path / "bundle") as bundle:
+            reports = [json.load(bundle.extractfile(name)) for name in bundle.getnames() if name.endswith("/health")]
+        assert sorted(each["node"] for each in reports) == nodes
+
+        service.withheld = {leader := await cluster.wait_until_ready()}
+        assert (await run("leader", "transfer", signed=True))["from"] == leader
+        await asyncio.to_thread(cluster.stop, leader)
+        await cluster.wait_until_ready()
+        status = await run("status")
+        assert (status["verdict"], len(status["nodes"]), status["agree"]["nodes"]) == ("degraded", 2, 3)
+        assert f"cannot reach {leader}" in status["silent"][leader]
+
+    cluster.kill(cluster.running[0])
+    async with aiohttp.ClientSession(cluster.nodes[cluster.running[0]]) as session:
+
+        async def is_let_go():
+            async with session.get("/state") as response:
+                return (response.status, response.headers.get("Connection")) == (503, "close")
+
+        await cluster.wait_for("the last node to let its callers go", is_let_go)
+
+
+@pytest.mark.extended
+async def test_members_change_although_no_node_is_reached_at_its_own_address(found):
+    cluster, new = found(), f"node-4=127.0.0.1:{find_free_base_port(1) + 1}"
+
+    def start_hidden(node):
+        cluster.register_node(node, f"http://{(address := f'127.0.0.1:{find_free_port()}')}")
+        cluster.start(node, environment={"SWOOSH_HTTP_LISTEN": address})
+
+    for node in list(cluster.nodes):
+        start_hidden(node)
+    await cluster.wait_until_ready()
+    async with behind_service(cluster) as (_, run):
+        change = ("member", "change", cluster.directory, "node-1", "node-2", new)
+        await run(*change, "--wait", 0, code=75)
+        assert "node-4 did not answer" in (await run("upgrade", "check", code=1))["obstacles"][0]
+        start_hidden("node-4")
+        assert list((await run(*change, "--wait", 120))["members"]) == ["node-1", "node-2", "node-4"]
+    async with aiohttp.request(
+        "GET", f"{cluster.nodes['node-4']}/health", headers={"X-Swoosh-To-Node": "node-3"}
+    ) as left:
+        assert (await left.json())["node"] == "node-3"
+
+
+@pytest.mark.extended
+async def test_nodes_are_reached_without_a_leader(found):
+    cluster = found(nodes=5)
+    cluster.start("node-1", "node-2")
+    for node in cluster.running:
+        await cluster.wait_for(node, lambda node=node: '"serving"' in cluster.get_log_path(node).read_text())
+    health = await commands_at(cluster, cluster.nodes["node-1"])("health", code=2)
+    assert (sorted(health["nodes"]), sorted(health["silent"])) == (["node-1", "node-2"], ["node-3", "node-4", "node-5"])
+
+
+@pytest.mark.extended
+@needs("haproxy")
+@pytest.mark.parametrize("old", [("node-1", "node-3"), ("node-2",)])
+async def test_an_upgrade_from_a_release_that_passes_nothing_on(old, found, start, tmp_path):
+    try:
+        release = unpacked(WITHOUT_RELAY, tmp_path / "old")
+    except UnsupportedOnMachine as reason:
+        pytest.skip(str(reason))
+    cluster = found(version=release)
+    cluster.versions |= dict.fromkeys(old, release)
+    cluster.start()
+
+    async def is_healthy():
+        return (await cluster.fetch_all_status_reports()).overall_health.name == "HEALTHY"
+
+    await cluster.wait_for("all links", is_healthy)
+    for url in cluster.endpoints:
+        assert (await commands_at(cluster, url)("health"))["verdict"] == "healthy"
+    haproxy = start(Haproxy.of_nodes(tmp_path, cluster.endpoints))
+    assert not (await commands_at(cluster, haproxy.url)("upgrade", "check"))["obstacles"]
