@@ -60,6 +60,7 @@ def furnish(home: Path, name: str, model: Model) -> dict[str, str]:
         **dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY"), model.proxy),
         "NO_PROXY": "127.0.0.1,localhost",
         "npm_config_offline": "true",
+        "npm_config_update_notifier": "false",
         "HOME": str(home),
         "LANG": "C.UTF-8",
         "TZ": "UTC",

@@ -1,13 +1,16 @@
 """What each real agent may run for the user's task and for a stranger's, and that the project's settings apply."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
 
 from cluster.agents.adapters.registry import create_adapter
 from cluster.agents.runner.launcher import AgentProcessLauncher
+from cluster.network.ports import is_port_in_use
 from cluster.runtime.clock import SystemClock
+from swoosh.state import AttemptRole
 from tests.helpers.launching import job
 from tests.helpers.model import Call, Script
 from tests.helpers.workspaces import ADA, COMMIT, RULES, User
@@ -83,3 +86,48 @@ async def test_permissions_come_from_the_checkout_and_not_from_a_submission(name
     for is_untrusted, made in ((False, ["other"]), (True, [])):
         assert (await launch(name, user, is_untrusted=is_untrusted))[1] == made
         assert "hello" not in model.answers[1]
+
+
+def add_server(user):
+    write(user.top / "package.json", {"scripts": {"start": "node server.js"}})
+    answer = "(request, response) => response.end(`${request.method} three orders`)"
+    write(user.top / "server.js", f"require('http').createServer({answer}).listen(process.env.PORT, '127.0.0.1')")
+    user.sh(f"{COMMIT} Server")
+
+
+@pytest.mark.parametrize("role", [AttemptRole.WORK, AttemptRole.REVIEW])
+@pytest.mark.parametrize("name", ["claude"], indirect=True)
+async def test_the_agent_calls_a_server_on_the_port_in_its_prompt_and_ends_with_it(
+    name, model, user, role, monkeypatch
+):
+    monkeypatch.setattr("cluster.agents.adapters.structured.EXIT_WAIT_MS_MAX", 2_000)
+    ports = []
+
+    def decide(request):
+        ports.append(port := int(re.search(r"use port (\d+)", request)[1]))
+        url = f"http://127.0.0.1:{port}/orders"
+        return Script(
+            [
+                Call("Bash", {"command": f"PORT={port} npm start", "run_in_background": True}),
+                runs(name, f"sleep 1; curl -si --retry 20 --retry-connrefused {url} | head -20"),
+                runs(name, f"""curl -s -H 'Content-Type: application/json' -d '{{"a": 1, "b": 2}}' '{url}?a=1&b=2'"""),
+            ]
+        )
+
+    add_server(user)
+    model.decide = decide
+    assert await launch(name, user, role=role) == ((), []), model.answers
+    assert "GET three orders" in model.answers[1] and "POST three orders" in model.answers[2]
+    assert not is_port_in_use(("127.0.0.1", ports[0]))
+
+
+@pytest.mark.parametrize("name", ["codex"], indirect=True)
+async def test_codex_opens_a_port_only_with_the_option_that_is_named(name, model, user):
+    commands = (
+        """python3 -c "import socket; socket.create_server(('127.0.0.1', 0))" """.strip(),
+        """node -e "require('net').createServer().listen(0, '127.0.0.1').unref()" """.strip(),
+    )
+    model.decide = lambda _: Script([runs(name, each) for each in commands])
+    assert len((await launch(name, user))[0]) == 2, model.answers
+    await launch(name, user, allows_commands=True)
+    assert "not permitted" not in str(model.answers)

@@ -32,6 +32,7 @@ class AgentAccessGrant:
         tools: the command prefixes that ``ShellAccess.TOOLS`` permits besides the check.
         caches: the folders outside the workspace that the project's tools write to.
         offline: the variables that make those tools work without a network.
+        port: the workspace's first port.
     """
 
     shell: ShellAccess
@@ -40,6 +41,12 @@ class AgentAccessGrant:
     tools: tuple[str, ...] = ()
     caches: tuple[Path, ...] = ()
     offline: Mapping[str, str] = field(default_factory=dict)
+    port: int | None = None
+
+    @property
+    def command_prefixes(self) -> tuple[str, ...]:
+        """Return the ``tools``, also with PORT set before them, since many servers take their port in no other way."""
+        return (*self.tools, *(f"PORT={self.port} {each}" for each in self.tools if self.port))
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +108,7 @@ class AgentInvocation:
         reads_stdin: the prompt is its standard input. A reader that is a ``Conversation`` sends the prompt itself.
         insertions: text that the agent's program adds to the project's files, by file name. It is removed again, so
             that it is not submitted.
+        closed_network_advice: set if the agent's own sandbox has no network. It tells the user how to open that.
     """
 
     words: tuple[str, ...]
@@ -109,6 +117,7 @@ class AgentInvocation:
     note: str | None = None
     reads_stdin: bool = True
     insertions: Mapping[str, str] = field(default_factory=dict)
+    closed_network_advice: str | None = None
 
 
 class AgentOutputReader(Protocol):

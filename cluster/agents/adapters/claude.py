@@ -36,6 +36,7 @@ from cluster.agents.adapters.events import (
     ToolResult,
     UsageEvent,
 )
+from cluster.agents.adapters.settings import SettingsValue
 from cluster.agents.adapters.structured import (
     AgentEventReader,
     CodingAgent,
@@ -217,7 +218,7 @@ class ClaudeConversation(AgentEventReader, Conversation):
         self.pipes = CommandPipes()
         self._started_ms, self._sent, self._takes_messages = 0, 0, False
         self._unread: dict[str, str] = {}
-        self._has_background_tasks = False
+        self._has_delegated_tasks = False
         self._cost: int | None = None
         """The cost of this run so far, rounded. The result has the exact one."""
 
@@ -248,7 +249,7 @@ class ClaudeConversation(AgentEventReader, Conversation):
 
     @property
     def _has_pending_work(self) -> bool:
-        return self._has_background_tasks or bool(self._unread)
+        return self._has_delegated_tasks or bool(self._unread)
 
     def parse_line(self, line: str, now_ms: int) -> list[AgentEvent]:
         """Return the events in the next line of output."""
@@ -274,7 +275,10 @@ class ClaudeConversation(AgentEventReader, Conversation):
                     earlier = self._agent.resumed.usage.cost_micros if self._agent.resumed else None
                     self._cost = max((dollars_to_micros(float(cost_match[1])) or 0) - (earlier or 0), 0)
             case {"type": "system", "subtype": "background_tasks_changed", "tasks": list(tasks)}:
-                self._has_background_tasks = bool(tasks)
+                # A delegated agent ends by itself, whereas a shell command may be a server.
+                self._has_delegated_tasks = any(
+                    SettingsValue(each)["task_type"].value != "local_bash" for each in tasks
+                )
             case {"type": "result"}:
                 self._cost = None
                 self.pipes.close()

@@ -47,7 +47,7 @@ from cluster.agents.adapters.structured import (
 )
 from cluster.agents.adapters.tools import build_tool_call, extract_content_text
 from cluster.agents.interfaces import AgentJob, ShellAccess
-from cluster.agents.policy.attempts.permissions import CloudProvider
+from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG, CloudProvider
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
 _SANDBOX_BYPASS_FLAGS = ("--dangerously-bypass-approvals-and-sandbox", "--yolo")
@@ -64,6 +64,11 @@ _NO_DOWNLOADS_NOTE = (
     "Packages cannot be downloaded. To add or change a dependency, edit the manifest, and leave the lock file alone: "
     "SWOOSH updates it and installs the packages before it checks the work."
 )
+_CLOSED_NETWORK_ADVICE = (
+    f"Codex's sandbox has no network, not even local ports; open it with {ALLOW_COMMANDS_FLAG}, or with "
+    f"--agent 'codex -c {_NETWORK_ACCESS_SETTING}=true'"
+)
+_CLOSED_NETWORK_ADVICE_FOR_OUTSIDERS = "Codex's sandbox has no network, and SWOOSH opens it for no outsider's task"
 _OFFLINE_WORKERS_NOTE = "They have no network. They can still add a dependency, by editing the manifest."
 
 
@@ -111,6 +116,7 @@ class CodexAdapter(CodingAgent):
     ) -> AgentInvocation:
         """Build the `codex exec` command line, with the sandbox options for this job."""
         mode, options, notes = self._sandbox_mode, list[str](), list[str]()
+        advice = None
         if not job.is_untrusted and self._is_checkout_trusted(access.checkout):
             # Otherwise Codex would ignore the workspace's .codex.
             options += ["-c", f'projects={{{_quote_toml_string(str(access.folder))}={{trust_level="trusted"}}}}']
@@ -126,6 +132,7 @@ class CodexAdapter(CodingAgent):
                 for name, value in access.offline.items():
                     options += ["-c", f"shell_environment_policy.set.{name}={_quote_toml_string(value)}"]
                 notes = list(_list_no_network_prompt_notes(job))
+                advice = _CLOSED_NETWORK_ADVICE_FOR_OUTSIDERS if job.is_untrusted else _CLOSED_NETWORK_ADVICE
         words = (
             *(self.program, "exec", *options, *self.flags),
             *(
@@ -136,7 +143,9 @@ class CodexAdapter(CodingAgent):
             *(() if self.has_flag("--json") else ("--json",)),
             *(*self.resume_arguments, "-"),
         )
-        return AgentInvocation(words, writable=self.list_state_paths(), note=" ".join(notes) or None)
+        return AgentInvocation(
+            words, writable=self.list_state_paths(), note=" ".join(notes) or None, closed_network_advice=advice
+        )
 
     def detect_account(self, checkout: Path | None) -> BillingAccount:
         """Return the account that pays for the model, according to Codex's model provider and login."""
@@ -251,7 +260,9 @@ def _list_no_network_prompt_notes(job: AgentJob) -> Iterator[str]:
     if job.plan_file:
         yield _OFFLINE_WORKERS_NOTE
         return
-    if job.check:
+    if job.verification_file:
+        yield "Your sandbox may forbid even local ports. That alone makes no criterion unmet: try it in another way."
+    elif job.check:
         yield _NO_NETWORK_NOTE
     if job.role is AttemptRole.WORK and not job.verification_file:
         yield _NO_DOWNLOADS_NOTE

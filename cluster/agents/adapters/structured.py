@@ -51,8 +51,8 @@ LIMIT_WAIT_MS_MAX = 120_000
 
 An agent that would wait longer is stopped, so that other agents can take its task.
 """
-EXIT_WAIT_MS_MAX = 60_000
-"""Limits how long an agent that has reported success may take to exit. A hook or an MCP server can keep it alive."""
+EXIT_WAIT_MS_MAX = 30_000
+"""Limits how long an agent that has reported success may take to exit. A hook or a server can keep it alive."""
 REPLY_CHARS_MAX = 256 << 10
 _ERROR_CHARS, _PRINTED_LINES = 400, 12
 _REPORTED_NUMBER_MAX = 1 << 40
@@ -184,7 +184,7 @@ class CodingAgent(ABC):
         if job.acceptance and access.shell is ShellAccess.TOOLS:
             more, how = prepare_allowed_check_commands(job.acceptance, scratch, "acceptance")
             commands, note = [*commands, *more], " ".join(filter(None, (note, how))) or None
-        return list(dict.fromkeys([*commands, *access.tools])), note
+        return list(dict.fromkeys([*commands, *access.command_prefixes])), note
 
     def parse_logged_denial(self, line: str) -> CommandDenied | None:
         """Return the denied command that a non-JSON line reports, if any."""
@@ -250,7 +250,7 @@ class AgentEventReader:
         self._session_usage: Usage | None = None
         """What the agent has last reported for its whole run or session."""
         self._idle_since_ms: int | None = None
-        """When the agent printed its last record, if it has reported success and has done nothing since."""
+        """Since when the agent has had nothing left to do, if it has reported success."""
 
     def parse_line(self, line: str, now_ms: int) -> list[AgentEvent]:
         """Return the events in the next line of output."""
@@ -262,10 +262,15 @@ class AgentEventReader:
             events: list[AgentEvent] = [self._agent.parse_logged_error(line, now_ms) or PrintedLine(line)]
             events += filter(None, [self._agent.parse_logged_denial(line)])
         else:
+            had_pending_work = self._has_pending_work
             self._track_session_state(record, now_ms)
             events = list(self._agent.parse_events(record, now_ms))
-            is_idle = self._agent.reports_success(record) or (self._idle_since_ms is not None and not events)
-            self._idle_since_ms = now_ms if is_idle else None
+            if self._agent.reports_success(record):
+                self._idle_since_ms = now_ms
+            elif events:
+                self._idle_since_ms = None
+            elif had_pending_work and self._idle_since_ms is not None:
+                self._idle_since_ms = now_ms
         for event in events:
             if isinstance(event, PrintedLine):
                 self._printed.append(event.text[:_ERROR_CHARS])
@@ -298,6 +303,8 @@ class AgentEventReader:
                 if request != self._latest.request:
                     self._earlier = add_usages(self._earlier, self._latest.usage)
                 self._latest = event
+            case ErrorEvent(cause=None) if before and before.cause and before.message == event.message:
+                self._error = replace(before, retrying=event.retrying)  # a result repeats the text without its kind
             case ErrorEvent() if before and before.cause is event.cause:
                 # A reset time that an earlier event gave is exact; the final message rounds it or leaves it out.
                 is_known = (before.until_ms or 0) > now_ms and not (before.retrying and event.until_ms)

@@ -11,14 +11,23 @@ from __future__ import annotations
 
 import functools
 import os
+import shlex
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Concatenate, ParamSpec
 
+from cluster.agents.adapters.structured import replace_with_new_file
 from cluster.agents.checks.output_location import describe_output_location
 from cluster.agents.evidence.examiner import FailureCausedByWork
 from cluster.agents.home import RepositoryHome
-from cluster.agents.interfaces import NO_CHANGE_SUBMISSION, GateRefusal, RepositoryError, SavedWork, Submission
+from cluster.agents.interfaces import (
+    NO_CHANGE_SUBMISSION,
+    GateRefusal,
+    RepositoryError,
+    SavedWork,
+    Submission,
+    Workspace,
+)
 from cluster.agents.mcp.session import McpAgentSession
 from cluster.agents.policy import text
 from cluster.agents.policy.attempts import outcomes, supervision
@@ -35,7 +44,7 @@ from cluster.agents.policy.status.queue_status import format_task_check_history,
 from cluster.agents.policy.submissions import findings
 from cluster.agents.policy.tasks.revert import describe_revert_status
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
-from cluster.agents.runner import prompts
+from cluster.agents.runner import application_prompt, prompts
 from cluster.agents.runner.attempt import ClaimLost, StepNotAccepted, TaskAttempt
 from swoosh.client import Accepted, ClientError, Outcome
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
@@ -123,6 +132,7 @@ class McpTools:
             )
         workspace = await session.open_workspace(attempt)
         prompt = prompts.build_mcp_prompt(attempt.name, attempt.board, workspace.resumed, workspace.folder)
+        prompt += "".join(f"\n{each}\n" for each in _prepare_application(workspace))
         attempt.messages = max(attempt.messages, attempt.task.messages_sent)
         return f"{attempt.name} is yours.\n\n{prompt}"
 
@@ -449,3 +459,16 @@ def _describe_task(
     )
     yield from (f"Look at this with care: {point}" for point in points)
     yield f"\n{prompts.describe_task_with_history(task)}"
+
+
+def _prepare_application(workspace: Workspace) -> Iterator[str]:
+    """Write the workspace's variables to a file, since the session lacks them, and yield the prompt's paragraphs."""
+    application = workspace.application
+    if ports := application.ports:
+        yield f"If you start a server, use a port from {ports[0]} to {ports[-1]}, and stop it before you finish."
+    yield from application_prompt.format_database_paragraphs(application)
+    if application.variables:
+        script = workspace.scratch_folder / "variables.sh"
+        replace_with_new_file(script, application_prompt.format_variables_script(application))
+        start = f". {shlex.quote(str(script))} &&"
+        yield f"Your shell lacks those variables. Begin each command that runs the project with `{start}`."

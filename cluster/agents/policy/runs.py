@@ -65,6 +65,14 @@ class AgentUnavailability:
 
 
 @dataclass(frozen=True, slots=True)
+class ClosedNetwork:
+    """Says how the user can open an agent's network, and whether one of its commands has failed without it."""
+
+    advice: str
+    was_in_the_way: bool
+
+
+@dataclass(frozen=True, slots=True)
 class FinishedAgentRun:
     """Describes one finished run of an agent's command.
 
@@ -78,6 +86,7 @@ class FinishedAgentRun:
         structured: ``error`` and ``unavailable`` come from the agent's events, and are not guessed from its text.
         unanswered: The program was still waiting for an answer to this request when its time was up.
         denied: It lists each command that the agent was not permitted to run, on one line and once per try.
+        closed_network: It is set if the agent's own sandbox had no network.
     """
 
     exit: CommandExit
@@ -88,6 +97,7 @@ class FinishedAgentRun:
     structured: bool = False
     unanswered: AgentInputRequest | None = None
     denied: tuple[str, ...] = ()
+    closed_network: ClosedNetwork | None = None
 
     @property
     def succeeded(self) -> bool:

@@ -12,6 +12,7 @@ from cluster.agents.adapters.base import AgentAccessGrant
 from cluster.agents.git.command import Git
 from cluster.agents.interfaces import AgentJob, ShellAccess, Workspace
 from cluster.agents.policy.attempts.permissions import LOCAL_GIT_COMMANDS
+from cluster.agents.policy.ecosystems.applications import list_application_command_prefixes
 from cluster.agents.policy.ecosystems.files import list_usual_command_prefixes
 from cluster.agents.policy.text import format_name_list
 from swoosh.state import AttemptRole
@@ -38,9 +39,12 @@ async def build_agent_access(
     tools: tuple[str, ...] = ()
     if shell is ShellAccess.TOOLS:
         files = await _list_tracked_files(Git(checkout)) if checkout else []
-        tools = (*list_usual_command_prefixes(files, job.planned_files, job.check), *LOCAL_GIT_COMMANDS)
+        usual = list_usual_command_prefixes(files, job.planned_files, job.check)
+        for_application = list_application_command_prefixes([*files, *job.planned_files])
+        tools = tuple(dict.fromkeys((*usual, *for_application, *LOCAL_GIT_COMMANDS)))
+    port = next(iter(workspace.application.ports), None)
     return AgentAccessGrant(
-        shell, workspace.folder, checkout, tools, tuple(workspace.caches), workspace.offline_variables
+        shell, workspace.folder, checkout, tools, tuple(workspace.caches), workspace.offline_variables, port
     )
 
 
@@ -82,7 +86,7 @@ def _describe_shell_access(shell: ShellAccess, tools: Sequence[str], check: str)
         case ShellAccess.TOOLS:
             allowed = "the project's check, and commands" if check else "commands"
             return (
-                f"may run {allowed} that begin as follows, with no variable set before them. "
+                f"may run {allowed} that begin as follows, with no variable but PORT set before them. "
                 f"Others are refused, unless the user's settings allow them.\n{_format_grouped_commands(tools)}"
             )
         case ShellAccess.CHECK:

@@ -22,14 +22,14 @@ from cluster.agents.adapters.events import AgentEvent, AnswerEvent, NoteEvent, P
 from cluster.agents.adapters.plain import PlainCommandAdapter
 from cluster.agents.adapters.structured import AgentEventReader, add_usages, replace_with_new_file
 from cluster.agents.interfaces import AgentJob, PreparedCommand, ShellAccess, Workspace
-from cluster.agents.policy.runs import CommandEndCause, FinishedAgentRun
+from cluster.agents.policy.runs import ClosedNetwork, CommandEndCause, FinishedAgentRun
 from cluster.agents.policy.text import sanitize_text, to_one_line, to_short_line
 from cluster.agents.runner.access import (
     build_agent_access,
     choose_granted_shell_access,
     format_access_prompt_paragraphs,
 )
-from cluster.agents.runner.application_prompt import format_database_paragraphs
+from cluster.agents.runner.application_prompt import format_database_paragraphs, format_port_paragraph
 from cluster.agents.runner.run_budget import RunBudget
 from cluster.agents.runner.supervisor import WorkStopped, await_unless_stopped
 from cluster.agents.transcripts import files
@@ -126,6 +126,7 @@ class AgentProcessExecution:
         """The accepted messages without which the program has ended by itself."""
         self._denials: list[DeniedCommandCollector] = []
         """Those of each start of the program."""
+        self._closed_network_advice: str | None = None
 
     @property
     def activity(self) -> str:
@@ -214,6 +215,9 @@ class AgentProcessExecution:
                 run = await self._start_or_resume_session(prompt, is_follow_up=True)
             if not (run.exit.succeeded or run.unanswered):
                 self._record_event(NoteEvent(f"The program {run.exit}."))
+            if advice := self._closed_network_advice:
+                was_in_the_way = any(each.has_hit_closed_network for each in self._denials)
+                run = replace(run, closed_network=ClosedNetwork(advice, was_in_the_way))
             return self._redact_run_secrets(run)
         finally:
             writer.close()
@@ -246,18 +250,22 @@ class AgentProcessExecution:
         reader, file = adapter.create_output_reader(), workspace.scratch_folder / "task.md"
         self._used, self._reader, self._requests_before = self.usage, reader, self._last_number
         output = process.CommandOutputFile(self.transcript, self._handle_output_line, append=append)
-        argument = _make_safe_for_command_argument(prompt, file)
-        self._denials.append(DeniedCommandCollector())
         offered = choose_granted_shell_access(
             job.check, is_untrusted=job.is_untrusted, allows_commands=launcher.allows_commands
         )
+        shell, application = adapter.resolve_shell_access(offered), workspace.application
+        about = (
+            *(() if job.plan_file else format_port_paragraph(application, shell)),
+            *format_database_paragraphs(application),
+        )
+        prompt += "".join(f"\n{each}\n" for each in about)
+        argument = _make_safe_for_command_argument(prompt, file)
         access = await build_agent_access(offered, launcher.checkout, workspace, job)
         invocation = adapter.build_invocation(job, workspace.scratch_folder, argument, access)
+        self._closed_network_advice = invocation.closed_network_advice
+        self._denials.append(DeniedCommandCollector(has_closed_network=bool(self._closed_network_advice)))
         additions = (
-            *format_access_prompt_paragraphs(
-                job, adapter.resolve_shell_access(offered), access.tools, workspace.replaced_settings
-            ),
-            *format_database_paragraphs(workspace.application),
+            *format_access_prompt_paragraphs(job, shell, access.tools, workspace.replaced_settings),
             invocation.note,
         )
         prompt += "".join(f"\n{each}\n" for each in additions if each)

@@ -426,6 +426,8 @@ class Worker(PoolAgent):
         if not (only_resolved and follow_up):
             attempt.subject = parse_commit_subject(run.reply) or attempt.subject
         attempt.denied += run.denied
+        if run.closed_network and run.closed_network.was_in_the_way:
+            self.say(f"could not use a port for {name}: {run.closed_network.advice}")
         return run
 
     # --- following the board ------------------------------------------------------------------------------------------

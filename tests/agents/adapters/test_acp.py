@@ -378,3 +378,18 @@ def test_usage_is_counted_once_and_a_partial_report_stays_unknown():
     assert usage(whole, reports_each_request=True) == usage(whole, reports_each_request=False) == Usage(200, 20, 80)
     assert usage(None, reports_each_request=True).tokens == 220
     assert usage(last, reports_each_request=False) == usage({"totalTokens": "x"}, reports_each_request=False) == Usage()
+
+
+@pytest.mark.parametrize(
+    ("command", "is_allowed"),
+    [
+        ("""curl -d '{"a": 1}' "http://127.0.0.1:28001/?a&b" | head""", True),
+        ("curl localhost:28001 https://example.org", False),
+        ("curl http://localhost:1@example.org", False),
+        ("""curl localhost:28001 "'$(./other)'" """, False),
+        (r"curl localhost:28001 \'$(./other)\'", False),
+    ],
+)
+def test_only_a_call_to_this_machine_needs_no_permission(tmp_path, command, is_allowed):
+    policy = ToolPermissionPolicy(AttemptRole.WORK, "", (tmp_path,), False, ("curl",))
+    assert policy.is_tool_call_allowed(AcpToolCall("1", "execute"), command) == is_allowed

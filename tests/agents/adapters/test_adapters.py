@@ -396,3 +396,10 @@ def test_an_agent_is_not_finished_while_it_has_tasks_in_the_background():
     lines = [change | {"tasks": [{"task_id": "a"}]}, *recorded("claude", "work")]
     assert not fed("claude", lines).should_stop(NOW + EXIT_WAIT_MS_MAX)
     assert fed("claude", [*lines, change | {"tasks": []}]).should_stop(NOW + EXIT_WAIT_MS_MAX)
+
+
+def test_a_server_in_the_background_does_not_keep_a_finished_agent_running():
+    server = {"type": "system", "subtype": "background_tasks_changed", "tasks": [{"task_type": "local_bash"}]}
+    reader, later = fed("claude", [server, *recorded("claude", "work")]), NOW + EXIT_WAIT_MS_MAX
+    reader.parse_line('{"type": "keep_alive"}', later - 1)
+    assert reader.should_stop(later) and reader.build_result(BAD, "", later).succeeded

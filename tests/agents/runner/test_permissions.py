@@ -8,8 +8,9 @@ import pytest
 
 from cluster.agents.adapters.plain import PlainCommandAdapter
 from cluster.agents.adapters.registry import KNOWN_AGENT_NAMES, create_adapter
-from cluster.agents.interfaces import RepositoryError, SandboxMode
+from cluster.agents.interfaces import ApplicationEnvironment, RepositoryError, SandboxMode
 from cluster.agents.local.readiness import check_agent_readiness
+from cluster.agents.policy.applications.databases import SharedDatabase
 from cluster.agents.policy.attempts.permissions import format_denied_command_warnings, is_untrusted_task
 from cluster.agents.runner.launcher import AgentProcessLauncher
 from cluster.agents.runner.run_budget import RunBudget
@@ -222,3 +223,25 @@ async def test_an_agent_whose_own_sandbox_does_not_start_is_refused_with_ways_th
     assert len(await check("codex --sandbox danger-full-access", SandboxMode.STRICT)) == 1
     script(programs / "codex", "echo unexpected argument; exit 2")
     assert "not known whether" in (await check("codex", SandboxMode.PROTECT))[1]
+
+
+async def test_an_agent_may_start_and_call_the_application_unless_a_stranger_wrote_its_task(user, workspace):
+    user.sh(f"touch package.json manage.py; {COMMIT} Application")
+    shared = SharedDatabase(".env", "DB_NAME", "the database shop")
+    workspace.application = ApplicationEnvironment(range(28001, 28020), {"URL": "private"}, (), (shared,))
+    words, prompt = await given(launcher(user), workspace)
+    assert {f"Bash({each}:*)" for each in ("curl", "PORT=28001 npm start", "python manage.py")} <= set(words)
+    assert "port 28001" in prompt and "> DB_NAME in .env" in prompt and "URL" in prompt and "private" not in prompt
+    words, prompt = await given(launcher(user), workspace, is_untrusted=True)
+    assert [each for each in words if each.startswith("Bash")] == ["Bash(make test:*)"] and "28001" not in prompt
+
+
+async def test_a_command_that_meets_the_closed_network_of_codex_counts_as_denied(user, workspace, programs):
+    item = {"id": "1", "type": "command_execution", "command": "npm start"}
+    failed = item | {"exit_code": 1, "aggregated_output": "Error: listen EPERM: operation not permitted"}
+    script(
+        programs / "codex", printing({"type": "item.started", "item": item}, {"type": "item.completed", "item": failed})
+    )
+    run = await launcher(user, "codex").prepare_agent_run(job(), workspace).run()
+    assert run.denied == ("npm start",) and "--allow-commands" in run.closed_network.advice
+    assert not (await launcher(user, "codex", allows_commands=True).prepare_agent_run(job(), workspace).run()).denied

@@ -71,9 +71,9 @@ class AcpClient:
             UsageMeter(reports_each_request=is_gemini),
         )
         self._emit, self._is_gemini, self._can_ask = context.emit, is_gemini, job.role is AttemptRole.WORK
-        tools = (
-            (*access.tools, job.acceptance) if access.shell is ShellAccess.TOOLS and job.acceptance else access.tools
-        )
+        tools = access.command_prefixes
+        if access.shell is ShellAccess.TOOLS and job.acceptance:
+            tools += (job.acceptance,)
         allows_commands = allows_commands or access.shell is ShellAccess.ANY
         self._permissions = ToolPermissionPolicy(
             job.role, job.check, (access.folder, context.scratch), allows_commands, tools

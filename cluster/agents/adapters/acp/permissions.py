@@ -25,6 +25,8 @@ _COMMAND_CHARS_MAX = 10_000
 _COMMAND_SEPARATOR_PATTERN = re.compile(r"&&|\|\||[;|]")
 _SHELL_SYNTAX_PATTERN = re.compile(r"[$`\\<>&(){}#\n\r]|(?<![\w^])~")
 """Matches the characters that make a shell do more than pass arguments to a program."""
+_QUOTED_TEXT_PATTERN = re.compile(r"""'[^'$`\\]*'|"[^"$`\\]*["]""")
+_LOCAL_URL_PATTERN = re.compile(r"(?:https?://)?(?:127\.0\.0\.1|localhost):\d+(?:[/?].*)?")
 _SENSITIVE_NAME_PATTERN = re.compile(r"\.git|\.env(?:\..*)?")
 """Matches the names of sensitive files (``.git`` and ``.env`` files), for which agents deliberately ask permission."""
 
@@ -62,14 +64,15 @@ class ToolPermissionPolicy:
         """Return whether the agent may run the shell command without asking a person.
 
         The project's check is allowed. So is any combination of parts of the check, the project's tools and read-only
-        commands.
+        commands. Of `curl`, only calls to this machine are.
         """
         if command and command in (self.check.strip(), *self.tools):
             return True
         parts = _split_simple_commands(command)
         permitted = [each for line in (self.check, *self.tools) for each in _split_simple_commands(line)]
         return bool(parts) and all(
-            any(_starts_with_words(words, each) for each in permitted) or self._is_read_only_command(words)
+            (any(_starts_with_words(words, each) for each in permitted) and not _is_remote_call(words))
+            or self._is_read_only_command(words)
             for words in parts
         )
 
@@ -94,6 +97,11 @@ class ToolPermissionPolicy:
         return any(not any(map(_SENSITIVE_NAME_PATTERN.fullmatch, each.parts)) for each in inside)
 
 
+def _is_remote_call(words: tuple[str, ...]) -> bool:
+    urls = [each for each in words if re.match(r"\w+://", each) or _LOCAL_URL_PATTERN.fullmatch(each)]
+    return "curl" in words[:2] and not (urls and all(map(_LOCAL_URL_PATTERN.fullmatch, urls)))
+
+
 def _split_simple_commands(line: str) -> list[tuple[str, ...]]:
     """Split a line into the words of each command.
 
@@ -106,7 +114,9 @@ def _split_simple_commands(line: str) -> list[tuple[str, ...]]:
         commands = [tuple(shlex.split(part)) for part in parts]
     except ValueError:  # the line was split inside quotation marks
         return []
-    return commands if all(commands) and not any(map(_SHELL_SYNTAX_PATTERN.search, parts)) else []
+    # The data of a request has braces, which mean nothing to a shell inside quotation marks.
+    bare = (_QUOTED_TEXT_PATTERN.sub("", part) if part.lstrip().startswith("curl ") else part for part in parts)
+    return commands if all(commands) and not any(map(_SHELL_SYNTAX_PATTERN.search, bare)) else []
 
 
 def _starts_with_words(words: tuple[str, ...], first: tuple[str, ...]) -> bool:
