@@ -152,3 +152,22 @@ async def test_a_package_that_the_check_may_leave_out_is_a_warning(tmp_path):
     found = await doctor._check_test_command(await find_repository_home(atlas.path), commit)
     assert found.level is doctor.DoctorSeverity.WARNING
     assert "`make test` may leave out the tests in client. " in found.text
+
+
+@pytest.mark.parametrize(
+    ("name", "file", "text", "level"),
+    [
+        ("claude", ".claude/settings.json", '{"env": {"CLAUDE_CODE_USE_VERTEX": "1"}}', "ok"),
+        ("claude", ".claude/settings.json", '{"apiKeyHelper": "print-token"}', "ok"),
+        ("codex", ".codex/config.toml", 'model_provider = "a"\nmodel_providers.a.env_key = "GATEWAY_KEY"', "ok"),
+        ("codex", ".codex/config.toml", 'model_provider = "a"\nmodel_providers.a.env_key = "UNSET_KEY"', "warning"),
+        ("gemini", ".gemini/settings.json", '{"security": {"auth": {"selectedType": "vertex-ai"}}}', "ok"),
+        ("opencode", ".config/opencode/opencode.json", '{"model": "amazon-bedrock/large"}', "ok"),
+    ],
+)
+def test_a_login_through_a_cloud_or_a_gateway_counts(machine, monkeypatch, name, file, text, level):
+    monkeypatch.setenv("GATEWAY_KEY", SECRET)
+    machine.agent(name, "Not logged in")
+    (machine.home_folder / file).parent.mkdir(parents=True, exist_ok=True)
+    (machine.home_folder / file).write_text(text)
+    assert machine.examined()[name].startswith(level)

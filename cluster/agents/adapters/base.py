@@ -57,16 +57,18 @@ class BillingAccount:
         text: follows the words "paid for by". It never contains a secret.
         clouds: the clouds whose credentials the agent needs to reach its model.
         declined: variables with a key that the user has told the agent not to use. The agent does not get them.
+        is_external: a cloud or a gateway checks the login, so the agent's own login status says nothing.
     """
 
     text: str = "whichever account it is logged in to"
     clouds: tuple[CloudProvider, ...] = ()
     declined: tuple[str, ...] = ()
+    is_external: bool = False
 
     @classmethod
     def for_cloud(cls, cloud: CloudProvider) -> BillingAccount:
         """Describe the user's account at a cloud provider."""
-        return cls(f"your {cloud} account", (cloud,))
+        return cls(f"your {cloud} account", (cloud,), is_external=True)
 
 
 @dataclass(frozen=True, slots=True)

@@ -57,6 +57,7 @@ from swoosh.state import AttemptCause, AttemptRole, Usage
 _CAUSES_BY_ERROR_KIND = {
     "authentication_failed": AttemptCause.LOGIN,
     "oauth_org_not_allowed": AttemptCause.LOGIN,
+    "cloud_credential_error": AttemptCause.LOGIN,
     "billing_error": AttemptCause.LIMIT,
     "rate_limit": AttemptCause.LIMIT,
     "overloaded": AttemptCause.OUTAGE,
@@ -76,6 +77,7 @@ class ClaudeAdapter(CodingAgent):
     reserved = ("--output-format", "--input-format", "--worktree", "-w", "--bg", "--background")
     messages: ClassVar[ErrorPatternsByCause] = {
         AttemptCause.LOGIN: r"(?:Invalid API key|Not logged in)(?: ·|\.?$)|Failed to authenticate\. API Error"
+        r"|Could not load (?:AWS|Google Cloud|Azure|the default) credentials"
         r"|OAuth token (?:has expired|revoked)|[\w :.]{0,80} · Please run /login|401 \{\"type\":\"error\"",
         AttemptCause.LIMIT: r"You['’]ve (?:hit|reached) your [\w -]{0,30}limit|Credit balance is too low"
         r"|(?:Claude (?:AI )?usage|5-hour|Session|(?:Opus )?weekly) limit reached|You['’]re out of extra usage"
@@ -146,7 +148,7 @@ class ClaudeAdapter(CodingAgent):
 
     def detect_account(self, checkout: Path | None) -> BillingAccount:
         """Return the account that pays for the model, according to Claude Code's settings."""
-        return ClaudeSettings(checkout).detect_account()
+        return ClaudeSettings(checkout, self.get_flag_values("--settings")).detect_account()
 
     def detect_built_in_sandbox(self, checkout: Path | None) -> BuiltInSandbox | None:
         """Describe Claude Code's built-in sandbox, or return None unless its settings enable the sandbox on Linux.
@@ -154,7 +156,7 @@ class ClaudeAdapter(CodingAgent):
         The command that tests the sandbox runs bubblewrap directly, because only a model can make Claude Code run a
         command.
         """
-        if not (system.IS_LINUX and ClaudeSettings(checkout).has_sandbox):
+        if not (system.IS_LINUX and ClaudeSettings(checkout, self.get_flag_values("--settings")).has_sandbox):
             return None
         trial = ("bwrap", "--ro-bind", "/", "/", "--unshare-net", "--unshare-pid", "true")
         return BuiltInSandbox(trial, "set sandbox.enabled to false in .claude/settings.local.json")

@@ -11,12 +11,13 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from cluster.agents.adapters.base import BillingAccount
-from cluster.agents.adapters.settings import SettingsValue, list_checkout_trust_paths
-from cluster.agents.policy.attempts.permissions import CloudProvider
+from cluster.agents.adapters.settings import SettingsValue, add_script_to_command, list_checkout_trust_paths
+from cluster.agents.policy.attempts.permissions import CloudProvider, list_mentioned_clouds
 from cluster.runtime.paths import is_dir
 from cluster.runtime.user import get_user_home_folder
 
@@ -27,25 +28,32 @@ declined.
 """
 _CLOUDS_BY_VARIABLE = {
     "CLAUDE_CODE_USE_BEDROCK": CloudProvider.AWS,
+    "CLAUDE_CODE_USE_MANTLE": CloudProvider.AWS,
+    "CLAUDE_CODE_USE_ANTHROPIC_AWS": CloudProvider.AWS,
+    "CLAUDE_CODE_USE_ANTHROPIC_GOOGLE_CLOUD": CloudProvider.GOOGLE,
     "CLAUDE_CODE_USE_VERTEX": CloudProvider.GOOGLE,
     "CLAUDE_CODE_USE_FOUNDRY": CloudProvider.AZURE,
 }
+_MANAGED_SETTINGS_FOLDERS = (Path("/etc/claude-code"), Path("/Library/Application Support/ClaudeCode"))
 
 
 class ClaudeSettings:
     """Holds the settings with which Claude Code would run in ``checkout``.
 
-    If ``checkout`` is None, it holds only the user's personal settings, and no project settings.
+    If ``checkout`` is None, it holds only the user's personal settings, and no project settings. ``given`` are the
+    values of its flag ``--settings``.
     """
 
-    def __init__(self, checkout: Path | None) -> None:
+    def __init__(self, checkout: Path | None, given: Sequence[str] = ()) -> None:
         named, self._checkout = os.environ.get("CLAUDE_CONFIG_DIR"), checkout
         self._folder = Path(named or get_user_home_folder() / ".claude")
         self._state = SettingsValue.read(Path(named or get_user_home_folder()) / ".claude.json")
         self._user = SettingsValue.read(self._folder / "settings.json")
         self._shared = SettingsValue.read(checkout / ".claude" / "settings.json") if checkout else SettingsValue()
         self._local = SettingsValue.read(checkout / ".claude" / "settings.local.json") if checkout else SettingsValue()
-        self._all = (self._user, self._shared, self._local)
+        flagged = (SettingsValue.parse_or_read(each, checkout or Path()) for each in given)
+        managed = (SettingsValue.read(folder / "managed-settings.json") for folder in _MANAGED_SETTINGS_FOLDERS)
+        self._all = (self._user, self._shared, self._local, *flagged, *managed)
 
     def list_allow_rules(self, workspace: Path) -> list[str]:
         """Return the project's allow rules, rewritten to apply in the workspace."""
@@ -99,13 +107,20 @@ class ClaudeSettings:
         If the user has declined an API key, the result lists its environment variable, so that the agent does not get
         it. Otherwise `claude -p` would prefer that key to the login.
         """
+        account = self._detect_payer()
+        if helper := next(filter(None, (file["apiKeyHelper"].as_string for file in reversed(self._all))), None):
+            clouds = list_mentioned_clouds(add_script_to_command(helper, self._checkout or Path()))
+            return replace(account, clouds=(*account.clouds, *clouds), is_external=True)
+        return account
+
+    def _detect_payer(self) -> BillingAccount:
         configured = {name: str(value) for file in self._all for name, value in file["env"].as_mapping.items()}
         variables = {**os.environ, **configured}
         for name, cloud in _CLOUDS_BY_VARIABLE.items():
             if variables.get(name, "").lower() in ("1", "true", "yes", "on"):
                 return BillingAccount.for_cloud(cloud)
         if variables.get("ANTHROPIC_AUTH_TOKEN"):
-            return BillingAccount("the token in ANTHROPIC_AUTH_TOKEN")
+            return BillingAccount("the token in ANTHROPIC_AUTH_TOKEN", is_external=True)
         login = (
             "the subscription in CLAUDE_CODE_OAUTH_TOKEN"
             if variables.get("CLAUDE_CODE_OAUTH_TOKEN")
@@ -123,7 +138,10 @@ class ClaudeSettings:
             return BillingAccount(
                 f"{login}, and not {_API_KEY_VARIABLE}, which you have declined", declined=(_API_KEY_VARIABLE,)
             )
-        return BillingAccount(f"the API key in {_API_KEY_VARIABLE}" + (f"; unset it to use {login}" if login else ""))
+        return BillingAccount(
+            f"the API key in {_API_KEY_VARIABLE}" + (f"; unset it to use {login}" if login else ""),
+            is_external=bool(variables.get("ANTHROPIC_BASE_URL")),
+        )
 
     def _describe_login(self) -> str | None:
         plan = SettingsValue.read(self._folder / ".credentials.json")["claudeAiOauth"]

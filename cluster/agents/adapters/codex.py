@@ -47,7 +47,7 @@ from cluster.agents.adapters.structured import (
 )
 from cluster.agents.adapters.tools import build_tool_call, extract_content_text
 from cluster.agents.interfaces import AgentJob, ShellAccess
-from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG, CloudProvider
+from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG, CloudProvider, list_mentioned_clouds
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
 _SANDBOX_BYPASS_FLAGS = ("--dangerously-bypass-approvals-and-sandbox", "--yolo")
@@ -153,8 +153,14 @@ class CodexAdapter(CodingAgent):
         if "bedrock" in provider:
             return BillingAccount.for_cloud(CloudProvider.AWS)
         if provider != "openai" and not self._read_setting(f"model_providers.{provider}.requires_openai_auth", None):
+            key, *about = (
+                self._read_setting(f"model_providers.{provider}.{each}", None)
+                for each in ("env_key", "base_url", "auth")
+            )
             return BillingAccount(
-                f"your account at its model provider {provider}", (CloudProvider.AZURE,) * ("azure" in provider)
+                f"your account at its model provider {provider}",
+                list_mentioned_clouds(f"{provider} {key} {about}"),
+                is_external=key is None or bool(os.environ.get(str(key))),
             )
         if os.environ.get("CODEX_API_KEY"):
             return BillingAccount("the API key in CODEX_API_KEY")

@@ -21,10 +21,19 @@ SEARCHED_TAIL_LINES = 5
 _LINE_CHARS, _QUOTED_CHARS = 2_000, 400
 _ERROR_PREFIX_PATTERN = r"[\[■✕✖⎿ ]*(?:(?:api )?error: )*"
 _HTTP_STATUS_PATTERN = re.compile(r"(?:status|code|HTTP|error)\W{1,3}([45]\d\d)\b", re.IGNORECASE)
+_CLOUD_LOGIN_PATTERN = (
+    r"\b(?:AWS|Azure|Google Cloud|default) ?credential|load credentials|CredentialUnavailable|\bSSO (?:session|token)"
+    r"|ExpiredToken|security token .{0,40}(?:expired|invalid)|invalid_rapt|AADSTS\d"
+    r"|\b(?:az|sso|gcloud auth.{0,25}) login"
+)
+_CLOUD_LOGIN_ADVICE = (
+    "Renew your cloud's login, as with `aws sso login`, `gcloud auth application-default login` or `az login`."
+)
 _KEYWORD_PATTERNS_BY_CAUSE = {
     AttemptCause.LIMIT: r"(?:rate|usage|session|weekly|spend(?:ing)?)[ _-]limit|quota|too many requests|credit balance"
     r"|resource.exhausted|out of credits|insufficient (?:balance|credits)",
-    AttemptCause.LOGIN: r"api[ _-]key|unauthori[sz]ed|authenticat|not logged in|(?:log|sign) ?in again|invalid_grant",
+    AttemptCause.LOGIN: r"api[ _-]key|unauthori[sz]ed|authenticat|not logged in|(?:log|sign) ?in again|invalid_grant"
+    rf"|token (?:has |is )?expired|apiKeyHelper|{_CLOUD_LOGIN_PATTERN}",
     AttemptCause.OUTAGE: r"overloaded|high demand|at capacity|service unavailable|internal server error|bad gateway"
     r"|fetch failed|(?:unable to|cannot) connect|connection (?:error|refused|failed|reset)|error sending request"
     r"|stream disconnected|request timed out|ECONN|ENOTFOUND|ETIMEDOUT|EAI_AGAIN",
@@ -55,6 +64,8 @@ def explain_unavailability(error: ErrorEvent, agent: str, login: str) -> AgentUn
     """
     if error.cause is None:
         return None
+    if re.search(_CLOUD_LOGIN_PATTERN, error.message[:_LINE_CHARS], re.IGNORECASE):
+        login = _CLOUD_LOGIN_ADVICE
     problem = {
         AttemptCause.LOGIN: f"cannot log in. {login}",
         AttemptCause.LIMIT: "has reached a rate or usage limit.",

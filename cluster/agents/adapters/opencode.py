@@ -149,13 +149,11 @@ class OpenCodeAdapter(CodingAgent):
         used model.
         """
         _, state, _, config = self.list_state_paths()
-        models = [
-            *self.get_flag_values("--model", "-m")[-1:],
-            *_MODEL_PROVIDER_PATTERN.findall(os.environ.get(_CONFIG_VARIABLE, "")),
-        ]
+        settings = os.environ.get(_CONFIG_VARIABLE, "")
         for file in (folder / name for folder in (checkout, config) if folder for name in _PROJECT_CONFIG_FILES):
             with suppress(OSError):
-                models += _MODEL_PROVIDER_PATTERN.findall(file.read_text(errors="replace"))
+                settings += f"\n{file.read_text(errors='replace')}"
+        models = [*self.get_flag_values("--model", "-m")[-1:], *_MODEL_PROVIDER_PATTERN.findall(settings)]
         match SettingsValue.read(state / "model.json").value:
             case {"recent": [{"providerID": str(last)}, *_]}:
                 models.append(last)
@@ -165,7 +163,10 @@ class OpenCodeAdapter(CodingAgent):
             return BillingAccount()
         provider = models[0].partition("/")[0]
         clouds = tuple(cloud for name, cloud in _CLOUDS_BY_PROVIDER.items() if provider.startswith(name))
-        return BillingAccount(f"your account at its model provider {provider}", clouds)
+        has_gateway = all(f'"{each}"' in settings for each in (provider, "baseURL", "apiKey"))
+        return BillingAccount(
+            f"your account at its model provider {provider}", clouds, is_external=bool(clouds) or has_gateway
+        )
 
     def reports_success(self, record: Mapping[str, object]) -> bool:
         """Return whether the record ends a step in which the model has called no tool."""

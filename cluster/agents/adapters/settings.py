@@ -5,12 +5,16 @@ A missing or malformed file counts as empty, because the agent itself reports su
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.runtime.paths import is_file
 from swoosh.text import parse_json, parse_toml
+
+_SCRIPT_BYTES_MAX = 64 << 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +30,14 @@ class SettingsValue:
             return cls((parse_toml if file.suffix == ".toml" else parse_json)(file.read_text(encoding="utf-8-sig")))
         except (OSError, ValueError):
             return cls()
+
+    @classmethod
+    def parse_or_read(cls, argument: str, folder: Path) -> SettingsValue:
+        """Parse the value of a flag that is either JSON, or the name of a file relative to ``folder``."""
+        try:
+            return cls(parse_json(argument))
+        except ValueError:
+            return cls.read(folder / os.path.expanduser(argument))
 
     def __getitem__(self, key: str) -> SettingsValue:
         return SettingsValue(self.as_mapping.get(key))
@@ -58,3 +70,14 @@ def list_checkout_trust_paths(checkout: Path) -> list[str]:
     git_folder = link.read_text(errors="replace").strip().removeprefix("gitdir: ") if is_file(link) else ""
     main, is_worktree, _ = git_folder.partition("/.git/worktrees/")
     return [str(checkout), *([str((checkout / main).resolve())] if is_worktree else [])]
+
+
+def add_script_to_command(command: str, folder: Path) -> str:
+    """Return a command followed by the text of each small file that it names, to show which programs it runs."""
+    texts = [command]
+    for word in command.split():
+        with suppress(OSError, ValueError):
+            file = folder / os.path.expandvars(os.path.expanduser(word.strip("'\"")))
+            if is_file(file) and file.stat().st_size <= _SCRIPT_BYTES_MAX:
+                texts.append(file.read_text())
+    return "\n".join(texts)

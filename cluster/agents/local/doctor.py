@@ -221,8 +221,9 @@ async def _check_agent_usability(
         sandbox_warning = await probe_built_in_sandbox(agent, checkout, mode, clock)
     except RepositoryError as error:
         return DoctorFinding(agent.name, DoctorSeverity.WARNING, str(error))
-    if await _is_agent_logged_in(agent, clock):
-        text = to_one_line(f"{title} has a login or a key, and is paid for by {agent.detect_account(checkout).text}")
+    account = agent.detect_account(checkout)
+    if account.is_external or await _is_agent_logged_in(agent, clock):
+        text = to_one_line(f"{title} has a login or a key, and is paid for by {account.text}")
         return DoctorFinding(agent.name, DoctorSeverity.OK, f"{text}. {sandbox_warning}" if sandbox_warning else text)
     return DoctorFinding(agent.name, DoctorSeverity.WARNING, f"{title} shows no login. {agent.login}")
 

@@ -314,7 +314,8 @@ class AgentProcessExecution:
         if launcher.allows_commands:
             hidden += cloud_credentials.list_credential_paths_to_hide(account.clouds)
             removed.update(cloud_credentials.list_credential_variables_to_hide(account.clouds))
-        command = self._workspace.command(invocation.words, writable=invocation.writable, hidden=hidden)
+        writable = (*invocation.writable, *cloud_credentials.list_token_cache_paths(account.clouds))
+        command = self._workspace.command(invocation.words, writable=writable, hidden=hidden)
         inherited = {name: value for name, value in command.environment.items() if name not in removed}
         # Events must be parsed as they are. The scrubber knows the secrets.
         return replace(command, environment={**inherited, **invocation.variables, **variables}, secrets=())

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.agents.home import get_user_config_folder
 from cluster.agents.policy.attempts.permissions import CloudProvider
+from cluster.runtime.paths import is_dir
 from cluster.runtime.user import get_user_home_folder
 
 
@@ -88,6 +90,20 @@ def list_credential_paths_to_hide(kept: Collection[CloudProvider]) -> Iterator[P
         for value in (os.environ.get(name, "").removeprefix("unix://") for name in each.pointers):
             named = [] if "://" in value else [Path(part).absolute() for part in value.split(os.pathsep) if part]
             yield from (path for path in named if not get_user_home_folder().is_relative_to(path))
+
+
+def list_token_cache_paths(clouds: Collection[CloudProvider]) -> Iterator[Path]:
+    """Yield the folders to which the programs of these clouds write when they renew a token."""
+    home = get_user_home_folder()
+    if CloudProvider.AWS in clouds and is_dir(home / ".aws"):
+        for folder in (home / ".aws" / name / "cache" for name in ("sso", "cli", "login")):
+            with suppress(OSError):  # a sandbox can allow only what exists
+                folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            yield folder
+    if CloudProvider.GOOGLE in clouds:
+        yield Path(os.environ.get("CLOUDSDK_CONFIG") or home / ".config" / "gcloud")
+    if CloudProvider.AZURE in clouds:
+        yield from (Path(os.environ.get("AZURE_CONFIG_DIR") or home / ".azure"), home / ".azd")
 
 
 def _select_hidden_credentials(kept: Collection[CloudProvider]) -> list[_CredentialLocations]:

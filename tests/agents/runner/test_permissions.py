@@ -17,7 +17,7 @@ from cluster.agents.runner.run_budget import RunBudget
 from cluster.agents.runner.supervisor import WorkStopped
 from cluster.agents.workspace.sandbox import choose_sandbox_mode, get_default_sandbox_mode
 from cluster.runtime.clock import SystemClock
-from swoosh.state import Attempt, BoardTask, Budget, Finding, FindingKind
+from swoosh.state import Attempt, AttemptCause, BoardTask, Budget, Finding, FindingKind
 from tests.helpers.launching import Folder, job
 from tests.helpers.needs import needs
 from tests.helpers.scripted_claude import script
@@ -245,3 +245,25 @@ async def test_a_command_that_meets_the_closed_network_of_codex_counts_as_denied
     run = await launcher(user, "codex").prepare_agent_run(job(), workspace).run()
     assert run.denied == ("npm start",) and "--allow-commands" in run.closed_network.advice
     assert not (await launcher(user, "codex", allows_commands=True).prepare_agent_run(job(), workspace).run()).denied
+
+
+@needs("bwrap")
+async def test_the_agents_own_cloud_login_can_be_renewed_in_a_strict_sandbox(user, programs):
+    write(user.home_folder, {".aws/config": "", ".azure/config": "", "token.sh": "az account get-access-token"})
+    write(user.home_folder, {"work.json": {"env": {"CLAUDE_CODE_USE_MANTLE": "1"}}})
+    script(programs / "claude", "cd; for x in .aws/config .aws/sso/cache/new .azure/new; do echo x >> $x; done")
+    workspace = await user.open(SandboxMode.STRICT)
+    for settings in ("~/work.json", """'{"apiKeyHelper": "~/token.sh"}'"""):
+        launching = launcher(user, f"claude --settings {settings}", allows_commands=True)
+        await launching.prepare_agent_run(job(), workspace).run()
+    assert user.sh("cd; grep -r x .aws .azure").split() == [".aws/sso/cache/new:x", ".azure/new:x"]
+
+
+@pytest.mark.parametrize(
+    ("text", "advice"), [("The SSO session has expired", "aws sso login"), ("Odd", "cannot log in")]
+)
+async def test_an_expired_cloud_login_is_no_failed_attempt(user, workspace, programs, text, advice):
+    error = {"type": "assistant", "error": "cloud_credential_error", "message": {"content": [{"text": text}]}}
+    script(programs / "claude", printing(error, {"type": "result", "is_error": True, "result": text}) + "exit 1")
+    why = (await launcher(user).prepare_agent_run(job(), workspace).run()).unavailable
+    assert why.cause is AttemptCause.LOGIN and advice in why.message

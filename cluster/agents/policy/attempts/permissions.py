@@ -6,6 +6,7 @@ because an agent that may edit the tests and run the check can run any code. Onl
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from enum import StrEnum
 
@@ -33,6 +34,18 @@ class CloudProvider(StrEnum):
     AWS = "AWS"
     GOOGLE = "Google Cloud"
     AZURE = "Azure"
+
+
+_MENTION_PATTERNS_BY_CLOUD = {
+    CloudProvider.AWS: r"\baws(?![a-z])|amazonaws|bedrock",
+    CloudProvider.GOOGLE: r"\bgcloud\b|vertex|aiplatform",
+    CloudProvider.AZURE: r"\bazd?\b|azure",
+}
+
+
+def list_mentioned_clouds(settings: str) -> tuple[CloudProvider, ...]:
+    """List the clouds whose service or program is named in the settings of a login, such as a command for a token."""
+    return tuple(cloud for cloud, pattern in _MENTION_PATTERNS_BY_CLOUD.items() if re.search(pattern, settings.lower()))
 
 
 def is_untrusted_task(task: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:

@@ -32,9 +32,11 @@ def _find_cmake_file_enabling_tests(files: ProjectFiles) -> str | None:
 
 
 def _find_cargo_workspace(files: ProjectFiles) -> LayoutMatch | None:
-    """Find a workspace with a package at its top, where a plain `cargo test` would test only that package."""
-    has_both = all(files.read_config_value("Cargo.toml", each) for each in ("package", "workspace.members"))
-    return LayoutMatch("Cargo.toml") if has_both else None
+    """Find a workspace in which a plain `cargo test` would test only the package at its top, or its default members."""
+    has_default = any(files.read_config_value("Cargo.toml", each) for each in ("package", "workspace.default-members"))
+    # Even an empty table makes members of the packages on which the top one depends by path.
+    is_workspace = files.read_config_value("Cargo.toml", "workspace") is not None
+    return LayoutMatch("Cargo.toml") if is_workspace and has_default else None
 
 
 def _find_phpunit_settings(files: ProjectFiles) -> LayoutMatch | None:
