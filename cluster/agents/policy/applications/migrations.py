@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
-from pathlib import PurePosixPath
+from posixpath import basename, splitext
 
 from cluster.agents.policy.text import format_path_list
 
@@ -61,7 +61,7 @@ def list_unresolved_migration_holds(own: Mapping[str, str], others: Mapping[str,
     """
     places, unresolved = {_find_place(path, text) for path, text in own.items()} - {None}, []
     for path, text in others.items():
-        name = dict(_ALEMBIC_FIELD_PATTERN.findall(text)).get("revision", PurePosixPath(path).stem)
+        name = dict(_ALEMBIC_FIELD_PATTERN.findall(text)).get("revision", splitext(basename(path))[0])
         is_named = any(re.search(rf"""["']{re.escape(name)}["']""", each) for each in own.values())
         if _find_place(path, text) in places and not is_named:
             unresolved.append(path)
