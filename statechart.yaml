@@ -216,7 +216,7 @@ project:
       to: READY
       guards: [content_hash_matches]
       inputs: Content
-      effect: pin_version
+      effect: pin_version_v2
       aliases: [CORPUS_BUILT]
       why: The fetched content has been indexed, and becomes the pinned version, which the project works on.
     INGESTION_FAILED:
@@ -232,7 +232,7 @@ project:
       to: FETCH
       asks: {execution: [IDLE, PLAN]}
       inputs: Reindex
-      effect: request_reindex
+      effect: request_reindex_v2
       why: Starts to build a new version of the content, while the pinned one stays readable. Not allowed while a plan is running.
     INGESTION_INDEX_ROLLED_BACK:
       region: ingestion
@@ -241,7 +241,7 @@ project:
       asks: {execution: [IDLE, PLAN]}
       guards: [previous_version_exists]
       inputs: Reason
-      effect: roll_back_index
+      effect: roll_back_index_v2
       aliases: [ROLLBACK_INDEX]
       why: Returns to the previous version of the content. If a new version is being built, cancels that and keeps the pinned one.
 

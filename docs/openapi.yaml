@@ -2148,6 +2148,7 @@ components:
         subject: {type: string}
         digest: {$ref: "#/components/schemas/Hash"}
         index: {type: integer}
+        warning: {type: string, description: "Why the fact can have no effect, such as a wrong subject"}
       additionalProperties: false
 
     Refused:
@@ -2162,6 +2163,7 @@ components:
         reasons: {type: array, items: {type: string}}
         state_hash: {type: string, description: "The project's current state hash. It is empty if the request was refused before the state was read"}
         hlc_last: {type: string}
+        window_id: {type: string, description: "If the window has caused the refusal, the `window_id` that the proposal must have now"}
         opens_in_ms: {type: integer, description: "If the transition's window is closed, the time until it opens. `Retry-After` has it in whole seconds. It is exact for tides, and an estimate for beats"}
         quarantined: {type: boolean}
         retryable: {type: boolean, description: The same proposal may succeed later}

@@ -182,6 +182,7 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
     next_window: Opening = Opening("", None)
     revoked: tuple[str, ...] = ()
     removed: tuple[tuple[str, str], ...] = ()
+    rolled_back_sources: tuple[str, ...] = ()
     may_end_phases_early: bool = False
 
     # --- members ------------------------------------------------------------------------------------------------------
@@ -213,6 +214,10 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         """
         others = (seat for seat in self.members if not task.is_written_by(seat.principal))
         return [seat for seat in others if seat.principal not in task.verdicts]
+
+    def has_ingested(self, source: str) -> bool:
+        """Return whether ``source`` needs no ingestion, because it is the project's source or was rolled back."""
+        return tuple(self.sources) == (source,) or source in self.rolled_back_sources
 
     def has_passed_trial_run(self, rules: TaskRules) -> bool:
         """Return whether the last trial run of the project's environment has passed.

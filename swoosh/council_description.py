@@ -47,6 +47,7 @@ def build_board_council(regions: ProjectRegions, registry: SharedRegistry, now_m
         are_tools_ready=(council.phase, council.basis) == ("READY", ingestion.content_hash),
         is_environment_ready=(environment.phase, environment.basis) == ("READY", ingestion.content_hash),
         sources=ingestion.source_set,
+        rolled_back_sources=ingestion.rolled_back_sources or (),
         content_hash=ingestion.content_hash,
         member_set_hash=council.member_set_hash,
         environment_hash=environment.environment_hash,

@@ -1,4 +1,4 @@
-"""Starts the command ``swoosh``, whose code is in the package ``cluster``.
+"""Loads the command ``swoosh``, whose code is in the package ``cluster``.
 
 That name is common, so somebody else's module may come first on Python's path. Only code outside it can say so.
 """
@@ -11,8 +11,10 @@ from importlib.util import find_spec
 _INTERRUPTED_EXIT_CODE = 130
 
 
-def main() -> None:
-    """Run the command, unless another module hides its code."""
+def __getattr__(name: str) -> object:
+    """Load the command as ``main``, unless another module hides its code."""
+    if name != "main":
+        raise AttributeError(name)
     found, expected = find_spec("cluster"), __file__.replace("swoosh/entry_point.py", "cluster/__init__.py")
     if found and found.origin and found.origin != expected:
         raise SystemExit(
@@ -21,6 +23,6 @@ def main() -> None:
             "`uv tool install` and pipx do."
         )
     try:
-        import_module("cluster.cli").main()
+        return import_module("cluster.cli").main
     except KeyboardInterrupt:  # while modules are loaded; a command handles it itself
         raise SystemExit(_INTERRUPTED_EXIT_CODE) from None

@@ -32,7 +32,20 @@ this tuple.
 """
 
 
-class SwooshError(Exception):
+class PicklableError(Exception):
+    """Lets an exception reach another process, whatever arguments its constructor takes."""
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return _restore_error, (type(self), self.args), vars(self)
+
+
+def _restore_error(kind: type[Exception], arguments: tuple[object, ...]) -> Exception:
+    error = kind.__new__(kind)
+    error.args = arguments
+    return error
+
+
+class SwooshError(PicklableError):
     """Serves as the base class of every error that the core raises."""
 
 

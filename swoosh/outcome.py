@@ -128,7 +128,7 @@ ADVICE: dict[Code, RefusalAdvice] = {
         True, "Resume it with CONTROL_RESUMED. If its license has ended, GET /health says why (outbound, providers)."
     ),
     Code.RECOVERING: RefusalAdvice(
-        True, "Let the council's members report that they are present, with `Client.announce`, until a majority has."
+        True, "Let a majority of the council report the fact `agent`, or replace the absent members."
     ),
     Code.NOT_LICENSED: RefusalAdvice(
         True, "Wait for the license. The leader's GET /health says in providers what is missing."
@@ -263,7 +263,8 @@ class Refused(msgspec.Struct, frozen=True, tag=True):
     ``findings`` are the policy's findings in the request, each with its rule, severity, location and the hash of the
     value.
 
-    ``opens_in_ms`` says when the transition's window opens, if it is closed. The responding node adds it.
+    ``opens_in_ms`` says when the transition's window opens, if it is closed. ``window_id`` is the window that the
+    proposal must name, and ``advice`` replaces the code's usual advice. The responding node adds these three.
     """
 
     code: Code
@@ -280,6 +281,8 @@ class Refused(msgspec.Struct, frozen=True, tag=True):
     findings: tuple[dict[str, str], ...] = ()
     part_hash: str = ""
     opens_in_ms: int | msgspec.UnsetType = msgspec.UNSET
+    window_id: str | msgspec.UnsetType = msgspec.UNSET
+    advice: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class FactAccepted(msgspec.Struct, frozen=True, tag=True):
@@ -289,6 +292,8 @@ class FactAccepted(msgspec.Struct, frozen=True, tag=True):
     subject: str
     digest: str
     index: int
+    warning: str | msgspec.UnsetType = msgspec.UNSET
+    """Says why the fact can have no effect. The responding node adds it."""
 
 
 Outcome = Accepted | Refused

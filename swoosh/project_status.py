@@ -14,13 +14,14 @@ from typing import Any
 import msgspec
 
 import swoosh.all_rules  # noqa: F401  (registers every guard, effect and input the chart names)
-from swoosh import canonical, retry_hints
+from swoosh import retry_hints
 from swoosh.board_council import BoardCouncil
 from swoosh.catalog import INPUTS, Context, SharedRegistry, run_guard
 from swoosh.chart import Chart
 from swoosh.council_description import build_board_council
 from swoosh.council_review import CouncilReview
 from swoosh.council_waits import CouncilWaitReasonFinder
+from swoosh.outside_waits import build_asset_wait_reason, find_absent_majority, find_missing_health, is_key_revoked
 from swoosh.proposal import CLUSTER
 from swoosh.regions.license import is_license_active
 from swoosh.settings import PLAN_FROM_BRIEF, REVIEW_OPTIONAL, tidal_schedule
@@ -32,6 +33,7 @@ from swoosh.wait_reasons import (
     ResponsibleParty,
     SuggestedCommand,
     WaitReason,
+    format_propose_command,
     format_shortened_name_list,
     format_task_count,
 )
@@ -89,8 +91,6 @@ class _ProjectWaitReasonFinder:
         regions = self._regions
         if holds := list(self._iter_hold_wait_reasons()):
             yield from holds
-            if regions.council.phase == "ELECT" and regions.recovery.phase == "RECOVERY":
-                yield from self._iter_council_wait_reasons()
             return
         if regions.license.phase == "GRACE":
             yield self._build_license_wait_reason("a new license, before the grace period ends", "LICENSE_RENEWED")
@@ -154,9 +154,16 @@ class _ProjectWaitReasonFinder:
         if regions.lifecycle.phase == "BOOT":
             yield self._build_boot_wait_reason()
         if regions.recovery.phase == "RECOVERY":
-            yield WaitReason(
-                "a majority of its council to be present again", ResponsibleParty.MEMBERS, "CONTROL_RECOVERED"
+            yield (
+                self._build_election_wait_reason()
+                if regions.council.phase == "ELECT"
+                else self._build_recovery_wait_reason()
             )
+
+    def _build_recovery_wait_reason(self) -> WaitReason:
+        step = "CONTROL_RECOVERED"
+        absence = find_absent_majority(self._id, self._regions.council, self._registry, self._now_ms, step)
+        return absence or WaitReason("the end of its recovery", ResponsibleParty.LEADER, step)
 
     def _build_boot_wait_reason(self) -> WaitReason:
         step = "BOOT_CONFIGURED" if self._regions.boot.phase == "UNINITIALIZED" else "BOOT_LICENSE_GRANTED"
@@ -186,6 +193,8 @@ class _ProjectWaitReasonFinder:
         if preparations or regions.environment.phase == "DEGRADED":
             return
         if regions.lifecycle.phase == "PROJECT_LIFECYCLE":
+            if absence := find_absent_majority(self._id, regions.council, self._registry, self._now_ms, None):
+                yield absence
             yield self._describe_wait_for_helper("the start of its first cycle", "EXECUTION_BEGUN")
         else:
             what = "a new plan" if regions.cycle > 1 else "a plan"
@@ -219,6 +228,13 @@ class _ProjectWaitReasonFinder:
             )
             yield WaitReason("a repository to ingest", ResponsibleParty.OPERATOR, step, (name,))
             return
+        if ingestion.phase == "VALIDATE" and (
+            reasons := self._predict_guard_refusals(steps["VALIDATE"], {"outcomes": {"scan": "ok"}})
+        ):
+            fail = self._format_propose_command("INGESTION_FAILED", reason="the scanner has a finding")
+            remedy = SuggestedCommand("To discard this content", fail)
+            yield WaitReason(f"other content ({reasons[0]})", ResponsibleParty.OPERATOR, "INGESTION_FAILED", (remedy,))
+            return
         failure = f" (the last attempt failed: {ingestion.last_error})" if ingestion.last_error else ""
         yield self._describe_wait_for_helper(f"its content to be ingested{failure}", steps[ingestion.phase])
 
@@ -251,7 +267,15 @@ class _ProjectWaitReasonFinder:
 
     def _build_election_wait_reason(self) -> WaitReason:
         council = self._regions.council
-        if open_roles := [role for role in council.planned_roles if role not in council.claims]:
+        claimed = {
+            role for role, claim in council.claims.items() if not is_key_revoked(self._registry, claim.principal)
+        }
+        electors = sum(not is_key_revoked(self._registry, each) for each in council.electorate)
+        if electors < council.threshold and not council.formation:
+            step = "COUNCIL_PROFILES_LOADED"
+            inputs = SuggestedCommand("To see the inputs", f"swoosh transitions {step}")
+            return WaitReason("other electors, since too many were revoked", ResponsibleParty.OPERATOR, step, (inputs,))
+        if open_roles := [role for role in council.planned_roles if role not in claimed]:
             return WaitReason(
                 f"claims to its open roles: {format_shortened_name_list(open_roles)}",
                 ResponsibleParty.AGENTS,
@@ -265,35 +289,49 @@ class _ProjectWaitReasonFinder:
         environment, ingestion = self._regions.environment, self._regions.ingestion
         is_current = environment.phase == "READY" and environment.basis == ingestion.content_hash
         if environment.phase == "PROVISION":
-            yield WaitReason(
-                "its assets to be created or removed", ResponsibleParty.PROVISIONER, "ENVIRONMENT_PROVISIONED"
-            )
+            yield build_asset_wait_reason(self._id, environment)
         elif is_current or environment.phase == "DEGRADED" or ingestion.phase != "READY":
             return
+        elif health := find_missing_health(self._id, environment, self._registry, self._now_ms):
+            yield health
         elif environment.assets:
-            yield WaitReason(
-                "a report that its environment is healthy", ResponsibleParty.PROVISIONER, "ENVIRONMENT_HEALTHY"
-            )
+            yield WaitReason("its environment to be put into service", ResponsibleParty.LEADER, "ENVIRONMENT_HEALTHY")
         elif self._predict_guard_refusals("ENVIRONMENT_HEALTHY", {"content_hash": ingestion.content_hash}):
             none = SuggestedCommand(
                 "To say that it needs none", self._format_command("worker", "provision", "--no-assets")
             )
-            what = "its assets to be allocated, since the cluster has a provisioner"
-            yield WaitReason(what, ResponsibleParty.OPERATOR, "ENVIRONMENT_CAPACITY_ALLOCATED", (none,))
+            cause = (
+                f"they were removed ({environment.health})"
+                if environment.allocation
+                else "the cluster has a provisioner"
+            )
+            what = f"its assets to be allocated, since {cause}"
+            some = SuggestedCommand(
+                "To create them", self._format_command("worker", "provision", "--asset", "NAME:KIND:UNITS")
+            )
+            yield WaitReason(what, ResponsibleParty.OPERATOR, "ENVIRONMENT_CAPACITY_ALLOCATED", (none, some))
         else:
-            yield self._describe_wait_for_helper("its environment to be prepared", "ENVIRONMENT_HEALTHY")
+            what = "its environment to be prepared" + " without the assets that it had" * bool(environment.allocation)
+            yield self._describe_wait_for_helper(what, "ENVIRONMENT_HEALTHY")
 
     def _iter_degraded_environment_wait_reasons(self) -> Iterator[WaitReason]:
         environment, step = self._regions.environment, "ENVIRONMENT_HEALTHY"
         if environment.phase != "DEGRADED":
             return
-        if environment.withdrawn_by:
+        if any(asset.state != "CONFIRMED" for asset in environment.assets.values()):
+            yield build_asset_wait_reason(
+                self._id, environment, is_plan_running=self._regions.execution.plan is not None
+            )
+        elif health := find_missing_health(self._id, environment, self._registry, self._now_ms):
+            yield health
+        elif not self._regions.ingestion.content_hash:
+            return  # an environment is healthy for some content, so the ingestion comes first
+        elif environment.withdrawn_by:
             command = self._format_propose_command(step, content_hash=self._regions.ingestion.content_hash)
             what = "its environment to be put back into service"
             yield WaitReason(what, ResponsibleParty.OPERATOR, step, (SuggestedCommand("To put it back", command),))
         else:
-            who = ResponsibleParty.PROVISIONER if environment.assets else ResponsibleParty.HELPER
-            yield WaitReason("its degraded environment to be healthy again", who, step)
+            yield WaitReason("its environment to be put back into service", ResponsibleParty.LEADER, step)
 
     def _list_board_council_wait_reasons(self, council: BoardCouncil) -> list[WaitReason]:
         """Return what a council that works on the task board is waiting for.
@@ -327,7 +365,9 @@ class _ProjectWaitReasonFinder:
             drop = SuggestedCommand(
                 "To drop it", self._format_propose_command("EXECUTION_PLAN_CHANGED", reason="its basis has changed")
             )
-            what = "its plan to be dropped, since the council, content or environment has changed"
+            parts = zip(("content", "council", "environment"), pinned, present, strict=True)
+            changed = " and ".join(name for name, before, now in parts if before != now)
+            what = f"its plan to be dropped, after a change of its {changed}"
             yield WaitReason(what, ResponsibleParty.OPERATOR, "EXECUTION_PLAN_CHANGED", (drop,))
         elif regions.execution.phase == "WORK":
             yield from self._iter_work_phase_wait_reasons()
@@ -460,9 +500,7 @@ class _ProjectWaitReasonFinder:
         return shlex.join(("swoosh", *words, "--project", self._id))
 
     def _format_propose_command(self, step: str, project: str | None = None, /, **inputs: Any) -> str:
-        return shlex.join(
-            ("swoosh", "propose", step, "--project", project or self._id, "--inputs", canonical.encode(inputs).decode())
-        )
+        return format_propose_command(step, project or self._id, inputs)
 
 
 def _is_open(task: Task | BoardTask) -> bool:

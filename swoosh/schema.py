@@ -9,7 +9,7 @@ from __future__ import annotations
 import types
 import typing
 from collections.abc import Iterator
-from functools import partial
+from functools import cache, partial
 from typing import Any
 
 import msgspec
@@ -54,6 +54,25 @@ def describe_type_shape(kind: Any, *, with_added_fields: bool = False) -> Any:
 
 
 SCHEMA_HASH = digest("schema", describe_type_shape(ProjectRegions))
+
+
+@cache
+def format_type_shape(kind: Any) -> str:
+    """Describe a type on one line, as in ``{reason: text, sources?: [text]}``. A question mark means optional."""
+    origin, arguments = typing.get_origin(kind), typing.get_args(kind)
+    if kind in _SCALAR_TYPE_NAMES:
+        return _SCALAR_TYPE_NAMES[kind]
+    if origin is tuple:
+        return f"[{format_type_shape(arguments[0])}]"
+    if origin is dict:
+        return f"{{NAME: {format_type_shape(arguments[1])}}}"
+    if origin is not None:
+        return " or ".join(format_type_shape(each) for each in arguments if each is not msgspec.UnsetType)
+    hints, fields = typing.get_type_hints(kind), msgspec.structs.fields(kind)
+    parts = (
+        f"{each.encode_name}{'' if each.required else '?'}: {format_type_shape(hints[each.name])}" for each in fields
+    )
+    return f"{{{', '.join(parts)}}}"
 
 
 def iter_field_paths(kind: Any) -> Iterator[str]:

@@ -1,6 +1,6 @@
 """Defines the manifest of a snapshot, which has the log position of a stored state and the hashes to verify it with.
 
-A snapshot is a complete store, and the manifest describes it (Brief §8: full state, ``lastAppliedIndex``,
+A snapshot is a complete store, and the manifest describes it (Brief §7: full state, ``lastAppliedIndex``,
 ``lastAppliedHLC``). Always call ``check`` before you use a snapshot: if the state's hash differs from the manifest, the
 snapshot is invalid.
 """

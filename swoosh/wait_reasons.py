@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import shlex
+from collections.abc import Mapping, Sequence
 from enum import StrEnum
 
 import msgspec
+
+from swoosh import canonical
 
 _LISTED_NAMES_MAX = 4
 
@@ -81,6 +84,11 @@ class ProjectStatus(msgspec.Struct, frozen=True):
     def needs_person(self) -> bool:
         """Return whether the project waits for a person to act."""
         return any(each.needs_person for each in self.waiting_for)
+
+
+def format_propose_command(step: str, project: str, inputs: Mapping[str, object]) -> str:
+    """Return the command line that proposes the transition ``step``."""
+    return shlex.join(("swoosh", "propose", step, "--project", project, "--inputs", canonical.encode(inputs).decode()))
 
 
 def format_task_count(count: int, adjective: str = "") -> str:

@@ -58,8 +58,12 @@ def drive(solo: Solo, until: Callable[[ProjectRegions], bool], *, seats: int = 3
 
 
 def step(solo: Solo, *, seats: int = 3) -> Accepted | Refused:
-    """Make the next move: wait for its window, report its facts, propose it."""
-    move = next_move(solo, seats)
+    """Make the next move."""
+    return make_move(solo, next_move(solo, seats))
+
+
+def make_move(solo: Solo, move: Move) -> Accepted | Refused:
+    """Wait for the move's window, report its facts, and propose it."""
     row = solo.chart.project.find_transition(move.transition)
     assert row is not None, f"the chart has no {move.transition}"
     window = None
@@ -87,6 +91,13 @@ def next_move(solo: Solo, seats: int = 3) -> Move:
             return _council(solo, r, seats) or _recall_council(solo)
         return _EXECUTE[r.execution.phase](solo, r)
     return _ingestion(solo, r) or _council(solo, r, seats) or _environment(solo, r) or _plan(solo, r, seats)
+
+
+def list_moves(solo: Solo, seats: int = 3) -> list[Move]:
+    """List the next move, and that of each region which can advance beside it."""
+    r = solo.regions()
+    moves = (next_move(solo, seats), _ingestion(solo, r), _council(solo, r, seats), _environment(solo, r))
+    return [move for move in moves if move]
 
 
 # --- holds ------------------------------------------------------------------------------------------------------------
@@ -296,7 +307,7 @@ def _reverb(solo: Solo, r: ProjectRegions) -> Move:
     assert plan is not None, "a plan is in force in REVERB"
     if list_planned_submissions(held):
         return Move("EXECUTION_SUBMISSION_FORWARDED", signer="pam")
-    if any(submitted.plan_hash == plan.plan_hash for submitted in held.submissions):
+    if any((each.plan_hash, each.window_id) == (plan.plan_hash, held.active_window_id) for each in held.submissions):
         return Move("EXECUTION_NEXT_WINDOW")
     made = {"plan_hash": plan.plan_hash, "artifacts": [solo.named(f"artifact-{len(held.history) + 1}")]}
     return Move("EXECUTION_SUBMITTED", made, signer="pam")

@@ -39,7 +39,7 @@ def _add_proposal_content_options(command: Any) -> Any:
             "--window",
             "window_id",
             default="",
-            help="The id of the current time window, for a transition that is allowed only in certain windows.",
+            help="The id of the time window, for a transition that needs one. Default: the one that the cluster names.",
         ),
         click.option(
             "--inputs",

@@ -54,7 +54,8 @@ def verify(path: Path, replay: bool, base: Path | None, archive: Path | None, ou
 
     A backup is unpacked into the temporary directory (TMPDIR) first.
 
-    Exit 0 when everything verifies, 1 when something does not, 71 when the store cannot be read.
+    Exit 0 when everything verifies, 1 when something does not or --replay lacks the log's statechart, 71 when the
+    store cannot be read.
     """
     with ExitStack() as stack:
         kv = open_store_at(stack, path)

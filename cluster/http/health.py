@@ -211,7 +211,7 @@ def describe_snapshot_transfers(node: Node) -> dict[str, Any]:
 def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
     """Return the current values of the node's gauges."""
     raft, quorum = node.raft, compute_quorum_status(node)
-    peers, usage = raft.list_peer_statuses(), node.disk_space.usage
+    peers, usage, automatic = raft.list_peer_statuses(), node.disk_space.usage, node.leader_work.automatic
     return Gauges(
         role=raft.role.name.lower(),
         term=raft.term,
@@ -231,6 +231,8 @@ def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
         project_cache_bytes=node.machine.cache.measure_bytes(),
         project_loads=node.machine.cache.loads,
         is_project_cache_too_small=node.machine.cache.is_too_small,
+        recovering_projects=len(automatic.recovering_projects) if automatic else 0,
+        degraded_projects=len(automatic.degraded_projects) if automatic else 0,
         is_restart_due=bool(node.health.keys_needing_restart),
         broken_links=dict.fromkeys(list_broken_links(node), True),
         scrub_passes=node.scrubber.passes,

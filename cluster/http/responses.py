@@ -155,7 +155,8 @@ def build_status_and_body(answer: Answer) -> tuple[int, dict[str, Any]]:
         case Accepted():
             return HTTPStatus.OK, _build_accepted_body(answer)
         case FactAccepted():
-            return HTTPStatus.OK, {"success": True, **msgspec.structs.asdict(answer)}
+            fields = msgspec.structs.asdict(answer).items()
+            return HTTPStatus.OK, {"success": True} | {name: each for name, each in fields if each is not msgspec.UNSET}
         case Refused(code=code):
             return STATUS[code], _build_refusal_body(answer)
         case Unavailable(code=code, admitted=admitted, reason=reason):
@@ -196,7 +197,7 @@ def _build_refusal_body(answer: Refused) -> dict[str, Any]:
         "hlc_last": answer.hlc_last,
         "quarantined": answer.quarantined,
         "retryable": advice.retryable,
-        "help": advice.do,
+        "help": answer.advice or advice.do,
         "guard_outcomes": answer.guard_outcomes,
         "guards_v1": compute_legacy_guard_flags(answer.guard_outcomes, answer.code),
     }
@@ -206,8 +207,8 @@ def _build_refusal_body(answer: Refused) -> dict[str, Any]:
         body["part_hash"] = answer.part_hash
     if answer.opens_in_ms is not msgspec.UNSET:
         body["opens_in_ms"] = answer.opens_in_ms
-        if answer.failing_guard in _V1_GUARD_FAMILIES["BackbeatOK"]:
-            body["help"] = "Wait until the window opens, as Retry-After says, and then try again."
+    if answer.window_id:
+        body["window_id"] = answer.window_id
     return body if answer.record is None else {**body, "record": answer.record}
 
 

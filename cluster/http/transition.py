@@ -15,6 +15,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import checks, responses
+from cluster.http.advice import add_advice
 from cluster.http.authorisation import requires
 from cluster.http.rate import charge_address_rate_limit, delay_overload_refusals, get_client_address
 from cluster.http.request import (
@@ -32,7 +33,6 @@ from cluster.http.request import (
 )
 from cluster.http.request_admission import extract_claimed_caller
 from cluster.http.responses import EarlyResponse
-from cluster.http.windows import add_window_wait_to_refusal
 from cluster.node.node import Node
 from cluster.security.permissions import Permission
 from swoosh import canonical, idempotency, limits, wal
@@ -79,7 +79,7 @@ async def decide_proposal(
             traces.remember_trace_contexts([item], headers)
         in_turn = "turn" in context.preferences and not dry_run
         [answer] = await node.submitter.submit([item], context.due, dry_run=dry_run, in_turn=in_turn)
-        answer = add_window_wait_to_refusal(node, answer)
+        answer = add_advice(node, answer)
     else:
         answer = _redact_and_complete_refusal(node, context, item)
     if not dry_run:
@@ -156,9 +156,7 @@ async def _submit_without_refusal_delay(
         if isinstance(item, Refused | Unavailable):
             answers.append(_redact_and_complete_refusal(node, get_request_context(request), item))
         else:
-            answers.extend(
-                add_window_wait_to_refusal(node, answer) for answer in islice(judged, count_proposals_and_facts(item))
-            )
+            answers.extend(add_advice(node, answer) for answer in islice(judged, count_proposals_and_facts(item)))
     for answer in answers if not dry_run else ():
         record_outcome_telemetry(request.app, answer, received)
         if len(answers) > 1 and isinstance(answer, Refused | Unavailable):  # a single one is counted as a response

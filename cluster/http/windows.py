@@ -10,16 +10,13 @@ from __future__ import annotations
 from typing import Any
 
 from aiohttp import web
-from msgspec.structs import replace
 
 from cluster.http import responses
 from cluster.http.authorisation import requires
 from cluster.http.request import NODE_APP_KEY, build_read_origin_fields, read_requested_project
-from cluster.node.node import Node
 from cluster.security.permissions import Permission
 from swoosh import retry_hints, state, windows
 from swoosh.errors import Malformed
-from swoosh.outcome import Answer, Code, Refused
 from swoosh.settings import WINDOW_CLASSES
 
 routes = web.RouteTableDef()
@@ -75,33 +72,3 @@ def _describe_window_class(
         "reason": verdict.reason,
         "opens_in_ms": 0 if verdict.ok else opens_in,
     }
-
-
-def add_window_wait_to_refusal(node: Node, answer: Answer) -> Answer:
-    """Tell the caller of a refused transition how long it must wait until the transition's window opens.
-
-    Add that time to the refusal if the window is closed now or has caused the refusal. Return any other outcome
-    unchanged.
-
-    A refusal due to the wrong phase also gets the time, since a project often enters a phase only when the window
-    opens.
-    """
-    if not isinstance(answer, Refused) or answer.code not in (Code.GUARD_REJECTED, Code.WRONG_PHASE):
-        return answer
-    transition = node.chart.get_statechart(answer.project).transitions.get(answer.transition)
-    board, now_ms = node.machine.registry, node.clock.wall_us() // 1000
-    if transition is None or board.setting("window_source") == "always_open":
-        return answer
-    if answer.failing_guard == "new_window":
-        wait_ms = retry_hints.compute_ms_until_next_window(board, now_ms)
-    elif (
-        transition.window
-        and answer.failing_guard != "authorised"
-        and (project := node.machine.read_outline(answer.project))
-    ):
-        active = state.as_project(project.regions).execution.active_window_id
-        wait_ms = retry_hints.compute_ms_until_window_opens(transition.window, active, board, now_ms)
-    else:
-        return answer
-    has_just_opened = wait_ms == 0 and answer.failing_guard == "window_open"
-    return replace(answer, opens_in_ms=wait_ms) if wait_ms is not None and (wait_ms or has_just_opened) else answer

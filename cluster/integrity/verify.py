@@ -69,7 +69,7 @@ def verify_by_replay(
 
     With ``audited``, also check that every signer was a registered identity at that point in the log. A running node
     skips this audit, because items that the reducer refuses change no state, and one bad leader must not be able to
-    stop every node with a single entry.
+    stop every node with a single entry. An audit also fails if this build lacks a statechart that the log needs.
     """
     try:
         subject, earlier = open_store_for_check(kv, chart), Store(base) if base is not None else None
@@ -77,13 +77,17 @@ def verify_by_replay(
             subject.store.position().index,
             INITIAL_POSITION.index if earlier is None else earlier.position().index,
         )
-        obstacle = _explain_why_replay_cannot_start(subject, earlier, after)
+        obstacle = _explain_why_replay_cannot_start(subject, after)
         if obstacle is not None:
             return IntegrityReport(upto, (), (f"replay: {obstacle}",))
         try:
+            if earlier is None and chart.find_by_hash(subject.genesis.chart_hash) is None:
+                raise ChartError(f"the genesis names chart {subject.genesis.chart_hash}, which this build lacks")
             findings = [*verify_project_states(subject), *find_replay_differences(subject, earlier, audited=audited)]
         except ChartError as error:
-            return IntegrityReport(upto, (), (f"replay: {error}",))
+            if not audited:
+                return IntegrityReport(upto, (), (f"replay: {error}",))
+            findings = [IntegrityFinding("replay", "statechart", f"{error}; verify it with the release that wrote it")]
     except (CorruptDataError, Malformed) as error:
         return IntegrityReport(0, (IntegrityFinding("state", "store", str(error)),))
     return IntegrityReport(upto, tuple(findings[:FINDINGS_MAX]), replay_start=after)
@@ -118,15 +122,10 @@ def verify_checkpoint_against_manifest(kv: KeyValue, chart: Chart, manifest: Sna
     return IntegrityReport(index, ())
 
 
-def _explain_why_replay_cannot_start(subject: StoreUnderCheck, earlier: Store | None, after: int) -> str | None:
-    """Return why a replay of the log cannot start after the index ``after``, or None if it can.
-
-    The log may lack entries, or this build may lack the genesis's statechart.
-    """
+def _explain_why_replay_cannot_start(subject: StoreUnderCheck, after: int) -> str | None:
+    """Return why a replay of the log cannot start after the index ``after``, or None if it can."""
     first = read_first_log_index(subject.store.kv)
     if first > after + 1:
         cause = f"; an erasure at index {first - 1} has deleted the rest" * (first - 1 == subject.store.erased_at)
         return f"the log begins at index {first}, the base is at {after}{cause}"
-    if earlier is None and subject.chart.find_by_hash(subject.genesis.chart_hash) is None:
-        return f"the genesis names chart {subject.genesis.chart_hash}, which this build lacks"
     return None

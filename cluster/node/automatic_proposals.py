@@ -198,6 +198,8 @@ class AutomaticProposer:
         self._unswept: list[str] = []
         self._claims = TaskSelector(self._machine, self._clock, lambda _, task: _is_claimed(task))
         self._idle_projects: set[str] = set()
+        self.recovering_projects: set[str] = set()
+        self.degraded_projects: set[str] = set()
         self._was_licensed = False
         self._began_ms = leadership.now_ms
         self._hold_ended_ms: dict[str, float] = {}
@@ -268,6 +270,7 @@ class AutomaticProposer:
         if project is None:
             return None
         self._track_whether_project_on_hold(project)
+        self._track_recovery_and_degradation(project)
         if self._is_idle(project, licensed):
             self._idle_projects.add(project_id)
             return None
@@ -280,6 +283,15 @@ class AutomaticProposer:
             assert whole is not None, "no project is ever deleted"
         signed = (self._sign_proposal_if_acceptable(whole, step) for step in self._iter_candidates(whole, licensed))
         return next((item for item in signed if item is not None), None)
+
+    def _track_recovery_and_degradation(self, project: ProjectOutline) -> None:
+        self.recovering_projects.discard(project.id)
+        self.degraded_projects.discard(project.id)
+        if isinstance(regions := project.regions, ProjectRegions) and regions.lifecycle.phase != "TERMINATED":
+            if regions.recovery.phase == "RECOVERY":
+                self.recovering_projects.add(project.id)
+            if regions.environment.phase == "DEGRADED":
+                self.degraded_projects.add(project.id)
 
     def _is_idle(self, project: ProjectOutline, licensed: bool) -> bool:
         """Return whether ``_iter_candidates`` yields nothing until the project, its health or the license changes."""

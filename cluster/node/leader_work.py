@@ -41,6 +41,7 @@ class LeaderBackgroundWork:
         self._clock, self._spawn, self._rejoining_stores = clock, spawn, rejoining_stores
         self._boots_default = boots_default
         self._leadership: LeaderTermContext | None = None
+        self.automatic: AutomaticProposer | None = None
         self._tasks: list[asyncio.Task[None]] = []
         self._ending: list[asyncio.Task[None]] = []
         """Cancelled tasks that may not have ended yet."""
@@ -52,7 +53,7 @@ class LeaderBackgroundWork:
         """
         self.stop()
         self._leadership = leadership
-        automatic = AutomaticProposer(
+        automatic = self.automatic = AutomaticProposer(
             leadership, boots_default=self._boots_default, rejoining_stores=self._rejoining_stores
         )
         leadership.on_applied.append(automatic.on_applied)
@@ -64,7 +65,7 @@ class LeaderBackgroundWork:
         self._ending = [task for task in (*self._ending, *self._tasks) if not task.done()]
         for task in self._tasks:
             task.cancel()
-        self._tasks, self._leadership = [], None
+        self._tasks, self._leadership, self.automatic = [], None, None
 
     @property
     def is_running(self) -> bool:

@@ -319,7 +319,7 @@ class Node:
         self._unfit = LeaderFitnessMonitor(
             config.node_id, self.disk, gate, lambda: self.providers, self.peer_checks, clock
         )
-        self._work = LeaderBackgroundWork(
+        self.leader_work = LeaderBackgroundWork(
             clock, self.spawn, raft.get_rejoining_store_ids, boots_default=not self.insecure
         )
         self._automatic_votes = AutomaticCouncilVoter(self.signer, self.submitter.send_vote_and_get_tally)
@@ -518,10 +518,10 @@ class Node:
         self.projects.release_entry()
         self.checkpoints.on_applied(applied)
         self._suspend_if_chart_unsupported()
-        for listener in (*self.on_applied, *self._work.iter_applied_entry_callbacks()):
+        for listener in (*self.on_applied, *self.leader_work.iter_applied_entry_callbacks()):
             listener(applied)
         self._handle_member_changes()
-        if payload is None and not self._work.is_running:
+        if payload is None and not self.leader_work.is_running:
             self._start_leader_work()
         return applied
 
@@ -558,7 +558,7 @@ class Node:
         """React to a new role, term or leader: drop uncommitted state, and wake the callers that wait for a leader."""
         self.elections.record_leader(term, leader)
         self.machine.pending.clear()
-        self._work.stop()
+        self.leader_work.stop()
         if role is Role.LEADER:
             self._unfit.on_elected()
             self._start_leader_work()
@@ -583,7 +583,7 @@ class Node:
             time_observer=self.time_observer,
             projects=self.projects,
         )
-        self._work.start(leadership, self.providers)
+        self.leader_work.start(leadership, self.providers)
 
     def _suspend_if_chart_unsupported(self) -> None:
         reason = chart_support.describe_missing_chart(self.machine)

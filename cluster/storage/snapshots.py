@@ -1,6 +1,6 @@
 """Takes and keeps snapshots, which are checkpoints of the whole store with a manifest that describes its state.
 
-A snapshot is taken after a number of entries (snapshot_turns.py) and when a project enters REVERB (Brief §8), but never
+A snapshot is taken after a number of entries (snapshot_turns.py) and when a project enters REVERB (Brief §16), never
 before the minimum interval has passed. The newest two are kept. A snapshot costs hard links, not copies: RocksDB never
 changes a table file after writing it, so the files of a checkpoint stay the same while the store goes on.
 

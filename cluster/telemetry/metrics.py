@@ -103,6 +103,8 @@ class Gauges(NamedTuple):
     is_cleanup_pending: bool = False
     is_project_cache_too_small: bool = False
     is_restart_due: bool = False
+    recovering_projects: int = 0
+    degraded_projects: int = 0
     broken_links: Mapping[tuple[str, str], bool] = {}
 
 
@@ -329,6 +331,10 @@ def _build_node_metrics(now: Gauges) -> Iterator[Metric]:
     too_small = "1 while projects in use keep displacing each other from memory"
     yield gauge("swoosh_project_cache_too_small", too_small, now.is_project_cache_too_small)
     yield gauge("swoosh_restart_due", "1 while a change of the configuration waits for a restart", now.is_restart_due)
+    yield gauge("swoosh_projects_recovering", "On the leader: projects in RECOVERY", now.recovering_projects)
+    yield gauge(
+        "swoosh_projects_degraded", "On the leader: projects with a DEGRADED environment", now.degraded_projects
+    )
     yield gauge("swoosh_scrub_passes", "Complete checks of all stored data since the start", now.scrub_passes)
     yield gauge("swoosh_scrub_steps", "Rows and records read in the current check of stored data", now.scrub_steps)
     yield gauge("swoosh_disk_stalled_seconds", "How long the current disk sync has taken, or 0", now.disk_stalled_s)

@@ -169,7 +169,8 @@ class IngestionWorker:
         if not self._follow:
             return WorkerDone(f"{pinned}{await self._describe_unindexed_commit(ingestion, repository)}")
         newest = self._newest = await self._git.resolve_ref(repository, self._ref)
-        was_rolled_back = repository in ingestion["SourceSet"] and ingestion["LastError"]
+        rolled_back = ingestion.get("RolledBackSources", ingestion["SourceSet"] if ingestion["LastError"] else ())
+        was_rolled_back = str(newest) in rolled_back or repository in rolled_back
         if self._followed is None and await self._is_already_indexed(newest, ingestion):
             self._followed = newest
         if newest == self._followed or ingestion["SourceSet"] == [str(newest)] or was_rolled_back:
@@ -234,7 +235,7 @@ class IngestionWorker:
                 await self._load_or_fetch_tree(content, sources[0])
                 self._corpus.store_index(content)
             except UnacceptableContent:
-                return  # after a rollback, the version has another source
+                return  # a rollback under statechart 8 or earlier has left the wrong source
 
     def _scan_documents_for_secrets(self, entries: list[ContentTreeEntry]) -> Iterator[SecretFinding]:
         """Yield the policy's findings in the documents, each with its location as ``path:line``."""

@@ -135,6 +135,20 @@ groups:
         annotations:
           summary: A project is quarantined and waits for a person.
           runbook: docs/troubleshooting.md#a-project-is-quarantined
+      - alert: SwooshProjectRecovering
+        expr: max by (job) (max_over_time(swoosh_projects_recovering[2m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A project stays in RECOVERY, because most of its council is absent.
+          runbook: docs/councils.md#when-a-project-waits
+      - alert: SwooshProjectDegraded
+        expr: max by (job) (max_over_time(swoosh_projects_degraded[2m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A project's environment stays DEGRADED.
+          runbook: docs/councils.md#when-a-project-waits
       - alert: SwooshPolicyDiffers
         expr: swoosh_policy_agrees == 0
         for: 5m

@@ -13,7 +13,7 @@ from urllib.parse import quote, urlencode
 import msgspec
 
 from swoosh.client.transport import HttpReply
-from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed, PicklableError
 from swoosh.hashing import HASH_PREFIX, hash_collection_entries
 from swoosh.outcome import FieldChange, GuardOutcome
 
@@ -22,7 +22,7 @@ _FIRST_REDIRECT_STATUS = 300
 _UNAVAILABLE_STATUS = 503
 
 
-class ClientError(Exception):
+class ClientError(PicklableError):
     """Serves as the base class of the SDK's exceptions."""
 
 
@@ -108,6 +108,8 @@ class Refused(msgspec.Struct, frozen=True):
 
     The value is exact if windows follow the clock (tides), and an estimate if they follow BACKBEAT's beats.
     """
+    window_id: str | None = None
+    """Gives the time window that the proposal must name now, if its window has caused the refusal."""
 
     def __str__(self) -> str:
         by = f" by {self.failing_guard}" if self.failing_guard else ""
@@ -131,6 +133,8 @@ class FactAccepted(msgspec.Struct, frozen=True):
     subject: str
     digest: str
     index: int
+    warning: str | None = None
+    """Says why the fact can have no effect, such as a wrong subject. The client also logs it."""
 
 
 Outcome = Accepted | Refused | Unknown

@@ -47,7 +47,7 @@ from swoosh.client.transport import (
     SystemClientEntropy,
     translate_aiohttp_errors,
 )
-from swoosh.errors import DECODE_OR_DEPTH_ERRORS
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, PicklableError
 from swoosh.old_names import get_uuid_method
 from swoosh.outcome import CONCLUSIVE_REFUSAL_CODES, Code
 
@@ -68,7 +68,7 @@ A stream can be sent only once, and its content is not known in advance.
 """
 
 
-class OutcomeUnknown(aiohttp.ClientError):
+class OutcomeUnknown(PicklableError, aiohttp.ClientError):
     """Reports that time ran out while an attempt may have been applied, or may still be applied.
 
     It is safe to repeat the same request, with ``idem_key`` if that is not empty.

@@ -24,6 +24,7 @@ from urllib.parse import urlsplit
 from swoosh.client import pins
 from swoosh.client.dns import CACHE_SECONDS, add_lookup_problem, build_dns_resolver, describe_lookup_error, resolve_host
 from swoosh.client.proxies import PROXY_VARIABLE, add_proxy_advice, find_cluster_proxy
+from swoosh.errors import PicklableError
 from swoosh.old_names import restore_old_names
 
 if TYPE_CHECKING:
@@ -74,11 +75,11 @@ class HttpReply(NamedTuple):
     body: bytes
 
 
-class RequestNotSent(Exception):
+class RequestNotSent(PicklableError):
     """Reports that no byte of a request reached a server."""
 
 
-class ResponseLost(Exception):
+class ResponseLost(PicklableError):
     """Reports that a request may have reached a server, but that no response arrived."""
 
 

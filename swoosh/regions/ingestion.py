@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Annotated, Any
 
-from msgspec import Meta
+from msgspec import UNSET, Meta
 from msgspec.structs import replace
 
 from swoosh import facts, limits
@@ -104,18 +104,21 @@ def record_validation(c: Context[Validation]) -> Mapping[str, Any]:
 
 
 @effect
-def pin_version(c: Context[object]) -> Mapping[str, Any]:
+def pin_version_v2(c: Context[object]) -> Mapping[str, Any]:
     """Make the fetched and indexed content the project's pinned version, under a new version number that is never
     used again.
     """
     held = c.regions.ingestion
     number = held.latest_version + 1
+    replaced = (replace(each, source_set=held.pinned_source_set) for each in _get_pinned_version_as_tuple(held))
     return _replace_ingestion_fields(
         c,
         content_hash=held.candidate,
         content_version=number,
         latest_version=number,
-        previous=(*held.previous, *_get_pinned_version_as_tuple(held))[-limits.VERSIONS_KEPT :],
+        previous=(*held.previous, *replaced)[-limits.VERSIONS_KEPT :],
+        pinned_source_set=UNSET,
+        rolled_back_sources=UNSET,
         candidate="",
     )
 
@@ -129,20 +132,28 @@ def record_failure(c: Context[Reason]) -> Mapping[str, Any]:
 
 
 @effect
-def request_reindex(c: Context[Reindex]) -> Mapping[str, Any]:
+def request_reindex_v2(c: Context[Reindex]) -> Mapping[str, Any]:
     """Begin the ingestion of a new content version. Replace the project's sources if the inputs name any."""
-    sources = _sort_distinct(c.inputs.sources) or c.regions.ingestion.source_set
-    return _replace_ingestion_fields(c, source_set=sources, candidate="", validation={}, last_error="")
+    pinned = c.regions.ingestion.source_set
+    sources = _sort_distinct(c.inputs.sources) or pinned
+    return _replace_ingestion_fields(
+        c, source_set=sources, pinned_source_set=pinned, candidate="", validation={}, last_error=""
+    )
 
 
 @effect
-def roll_back_index(c: Context[Reason]) -> Mapping[str, Any]:
-    """Pin the earlier content version again, and discard any fetched content that was not pinned yet."""
+def roll_back_index_v2(c: Context[Reason]) -> Mapping[str, Any]:
+    """Pin the earlier content version again with its sources, and discard content that was not pinned yet."""
     held = c.regions.ingestion
     target = _find_rollback_version(held)
     assert target is not None, "previous_version_exists saw it"
+    sources = target.source_set if held.phase == "READY" else held.pinned_source_set
+    rolled_back = dict.fromkeys((*held.source_set, *(held.rolled_back_sources or ())))
     return _replace_ingestion_fields(
         c,
+        source_set=sources or held.source_set,  # earlier statecharts did not record a version's sources
+        pinned_source_set=UNSET,
+        rolled_back_sources=tuple(rolled_back)[: limits.SOURCES_MAX],
         content_hash=target.content_hash,
         content_version=target.version,
         previous=held.previous[:-1] if held.phase == "READY" else held.previous,

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec import UNSET, UnsetType
+
 from swoosh.state.base import StateRegion, StateValue
 
 
@@ -10,6 +12,8 @@ class ContentVersion(StateValue, frozen=True):
 
     version: int
     content_hash: str
+    source_set: tuple[str, ...] | UnsetType = UNSET
+    """The sources of this version. It is missing if the version was replaced before statechart 9."""
 
 
 class IngestionRegion(StateRegion, frozen=True):
@@ -27,3 +31,7 @@ class IngestionRegion(StateRegion, frozen=True):
     previous: tuple[ContentVersion, ...] = ()
     validation: dict[str, str] = {}
     last_error: str = ""
+    pinned_source_set: tuple[str, ...] | UnsetType = UNSET
+    """The sources of the pinned version, while ``SourceSet`` has those of the next one."""
+    rolled_back_sources: tuple[str, ...] | UnsetType = UNSET
+    """The sources that were rolled back since a version was last indexed. The helper does not ingest them again."""

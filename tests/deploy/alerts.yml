@@ -121,6 +121,8 @@ tests:
       - {series: 'swoosh_quarantine_total{job="swoosh", instance="a"}', values: 0+1x200}
       - {series: 'swoosh_outbox_oldest_seconds{job="swoosh", instance="a", sink="bubble"}', values: 900x200}
       - {series: 'swoosh_backup_age_seconds{job="swoosh", instance="a"}', values: 180000x200}
+      - {series: 'swoosh_projects_recovering{job="swoosh", instance="a"}', values: 1x200}
+      - {series: 'swoosh_projects_degraded{job="swoosh", instance="a"}', values: 1x200}
       - {series: 'swoosh_provider_ok{job="swoosh", instance="a", provider="license"}', values: 0x200}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -132,6 +134,8 @@ tests:
           - {labels: '{alertname="SwooshPolicyDiffers"}', value: 1}
           - {labels: '{alertname="SwooshLinkBroken"}', value: 1}
           - {labels: '{alertname="SwooshRestartDue"}', value: 1}
+          - {labels: '{alertname="SwooshProjectRecovering"}', value: 1}
+          - {labels: '{alertname="SwooshProjectDegraded"}', value: 1}
           - {labels: '{alertname="SwooshProjectCacheTooSmall"}', value: 1}
           - {labels: '{alertname="SwooshNoMajorityToLose"}', value: 1}
           - {labels: '{alertname="SwooshElectionStorm"}', value: 1}

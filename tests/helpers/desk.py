@@ -23,6 +23,7 @@ from cluster.node.cleanup import CleanupProgress
 from cluster.node.disk_space import DiskSpaceForecaster
 from cluster.node.election_log import ElectionLog
 from cluster.node.health import ServingAbility
+from cluster.node.leader_work import LeaderBackgroundWork
 from cluster.node.refusal_log import RefusalLog
 from cluster.proposals.admission import AdmissionChecker
 from cluster.proposals.batch_limit import ConcurrentBatchLimiter
@@ -162,6 +163,7 @@ class Desk:
         self.member_change = SimpleNamespace(build_status=lambda: None)
         self.raft = FakeRaft(self)
         self.disk = SimpleNamespace(problem=None, free_bytes=1 << 40)
+        self.leader_work = LeaderBackgroundWork(self.clock, asyncio.create_task, dict, boots_default=False)
         self.disk_space = DiskSpaceForecaster(self.clock, min_free_bytes=0)
         self.certificate: Any = None
         self.caller_certificate: Any = None

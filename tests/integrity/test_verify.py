@@ -545,3 +545,10 @@ async def test_a_skipped_replay_is_not_reported_as_done(tmp_path: Path, capsys: 
     assert await background.check_snapshot_in_background(base, target, True) is None
     said = capsys.readouterr().out
     assert "the log begins at index 30" in said and "no determinism check" in said and "replayed" not in said
+
+
+def test_an_audit_fails_if_it_lacks_the_statechart_of_the_log() -> None:
+    kv, other = with_checkpoint(history().hashes[-1]), next_chart()._replace(others=())
+    (finding,) = verify.verify_by_replay(kv, other, audited=True).findings
+    assert finding.place == "statechart" and "this build lacks" in finding.reason
+    assert not verify.verify_by_replay(kv, other).findings, "a running node must not take that for damage"

@@ -137,7 +137,7 @@ def test_a_build_without_the_chart_leads_only_to_hand_over(group: Group, leader:
     leader.kill()
     patient.core()._SyncObj__raftElectionDeadline = group.now + 1_000.0
     works: list[tuple[Role, bool]] = []
-    odd.node.on_leader.append(lambda: works.append((odd.raft.role, odd.node._work._leadership is not None)))
+    odd.node.on_leader.append(lambda: works.append((odd.raft.role, odd.node.leader_work.is_running)))
     group.run_until(patient.is_leader)
     assert (Role.LEADER, False) in works and (Role.LEADER, True) not in works
 

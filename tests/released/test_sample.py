@@ -99,7 +99,11 @@ def test_a_stored_cluster_can_be_restored(sample: Sample, tmp_path: Path) -> Non
 
 def test_a_chart_with_other_words_replays_the_log(sample: Sample) -> None:
     """What explains a transition decides nothing, so a reworded chart is still the one that the log names."""
-    text = re.sub(r"why: .*", "why: Said in other words.", Path("swoosh/charts/1.yaml").read_text(encoding="utf-8"))
+    text = re.sub(
+        r"why: .*",
+        "why: Said in other words.",
+        (Path(__file__).parents[2] / "swoosh/charts/1.yaml").read_text(encoding="utf-8"),
+    )
     with opened(sample.home / "node-1") as kv:
         report = verify.verify_by_replay(kv, load_chart(text))
     assert (report.findings, report.unchecked) == ((), ())

@@ -351,3 +351,16 @@ async def test_nothing_is_fetched_while_a_project_is_on_hold(desk: Desk) -> None
     assert desk.names() == [] and desk.world.said[-1].startswith("waiting for an operator")
     with pytest.raises(ContentMissing):
         desk.corpus.read_tree("sha256-" + "0" * 64)
+
+
+async def test_a_new_worker_fetches_the_version_that_a_rollback_has_restored(desk: Desk) -> None:
+    await desk.ingest()
+    desk.upstream.commit({"README.md": "a mistake\n"})
+    await desk.ingest(follow=True)
+    desk.world.solo.propose("INGESTION_INDEX_ROLLED_BACK", {"reason": "bad"}, signer="op")
+    shutil.rmtree(desk.corpus.directory)
+    await desk.ingest(follow=True)
+    assert desk.corpus.read_document_by_name(desk.region.content_hash, "README.md") == b"one\n"
+    desk.upstream.commit({"README.md": "mended\n"})
+    await desk.ingest(follow=True)
+    assert desk.corpus.read_document_by_name(desk.region.content_hash, "README.md") == b"mended\n"

@@ -27,7 +27,7 @@ from swoosh.client import Board
 from swoosh.hashing import digest
 from swoosh.state import TaskRules
 
-SOURCE_PREFIX = "https://git.example/atlas.git@"
+SOURCE_PREFIX = "git+https://git.example/atlas.git@"
 _SCANNER = Scanner(BUILT_IN)
 
 

@@ -197,13 +197,13 @@ class CouncilDriver:
         """
         board, now, newest = snapshot.board, self._clock.monotonic(), self._newest
         context = council.cycle, snapshot.queue.commit, board.totals.finished, board.rules.base, board.rules.delivery
-        if newest and tuple(council.sources) == (newest.source,):  # otherwise another driver may know a newer one
+        if newest and council.has_ingested(newest.source):  # otherwise another driver may know a newer one
             is_fresh = newest.context == context and now < newest.read_at + self._content.poll_seconds
             if is_fresh or self._ingesting_for_cycle == council.cycle:
                 return True
         source = await self._content.find_start_commit_address(board.rules)
         newest = self._newest = _CachedNewestCommit(source, now, context, tuple(board.in_state(TaskState.ACCEPTED)))
-        return tuple(council.sources) == (newest.source,)
+        return council.has_ingested(newest.source)
 
     async def _take_ingestion_step(self, board: BoardSnapshot) -> float:
         state = await self._board.client.state(self._board.project, projection=ingestion.INGESTION_REGIONS)

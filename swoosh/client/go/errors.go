@@ -19,6 +19,8 @@ type RefusedError struct {
 	StateHash    string   `json:"state_hash"` // the project's current state
 	PartHash     string   `json:"part_hash"`  // with STALE_STATE: the part that the step concerns, such as a task
 	HLCLast      string   `json:"hlc_last"`
+	WindowID     string   `json:"window_id"`   // the window that the step must name, if its window has caused the refusal
+	OpensInMs    int64    `json:"opens_in_ms"` // the time until that window opens
 }
 
 func (e *RefusedError) Error() string {

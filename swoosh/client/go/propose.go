@@ -22,7 +22,7 @@ type Proposal struct {
 	// changed when the step is applied, the step is refused with STALE_STATE.
 	DecidedOn string
 	Resubmit  bool     // after STALE_STATE, propose the same step on the new state
-	WindowID  string   // the current window, for a step that is allowed only at certain times
+	WindowID  string   // for a step that is allowed only at certain times; default: the one that the cluster names
 	Evidence  []string // UCXL addresses
 }
 
@@ -60,10 +60,11 @@ func (c *Client) Propose(ctx context.Context, proposal Proposal) (*Accepted, err
 // submission is one call of Propose, with all its attempts.
 type submission struct {
 	Proposal
-	client    *Client
-	inputs    json.RawMessage
-	doubt     bool // an earlier attempt may have been applied, or may still be
-	corrected bool // the clock or the cluster's id was corrected, which is tried only once
+	fillsWindow bool // the caller has named no window
+	client      *Client
+	inputs      json.RawMessage
+	doubt       bool // an earlier attempt may have been applied, or may still be
+	corrected   bool // the clock or the cluster's id was corrected, which is tried only once
 }
 
 func newSubmission(client *Client, proposal Proposal) (*submission, error) {
@@ -84,7 +85,7 @@ func newSubmission(client *Client, proposal Proposal) (*submission, error) {
 		}
 		proposal.IdemKey = fmt.Sprintf("%s:-:%s:%x", proposal.Project, proposal.Transition, random)
 	}
-	return &submission{Proposal: proposal, client: client, inputs: inputs}, nil
+	return &submission{Proposal: proposal, client: client, inputs: inputs, fillsWindow: proposal.WindowID == ""}, nil
 }
 
 func (s *submission) run(ctx context.Context) (*Accepted, error) {
@@ -136,6 +137,9 @@ func (s *submission) adjust(refused *RefusedError, header http.Header) bool {
 			s.DecidedOn = refused.StateHash
 		}
 		return s.DecidedOn != ""
+	case s.fillsWindow && refused.WindowID != "" && refused.WindowID != s.WindowID:
+		s.WindowID = refused.WindowID
+		return true
 	case code == "HLC_SKEW" && !s.corrected:
 		if now, err := http.ParseTime(header.Get("Date")); err == nil {
 			s.client.clock.set(now)

@@ -18,6 +18,7 @@ from swoosh.regions.retired import (  # noqa: F401
     execution_until_6,
     execution_until_7,
     ingestion_until_2,
+    ingestion_until_8,
     lifecycle_until_5,
     policy_until_3,
     policy_until_7,

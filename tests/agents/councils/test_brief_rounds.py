@@ -12,7 +12,9 @@ from cluster.agents.policy.plans.proposals import InvalidAgentFile
 from cluster.agents.policy.plans.verifications import parse_verification_file
 from cluster.agents.policy.scheduling import scheduler
 from cluster.agents.policy.status.briefs import format_proposed_brief_plan, list_brief_statuses
+from cluster.agents.policy.views.board import BoardCardFilter, build_board_view
 from cluster.agents.policy.views.needs import build_all_done_notice
+from cluster.agents.policy.views.slices import run_without_pauses
 from cluster.agents.runner import background, brief_prompts, planning_prompt, prompts
 from swoosh.briefs import VERIFIER_LABEL
 from swoosh.outcome import Accepted
@@ -127,6 +129,8 @@ def test_an_unmet_criterion_is_repaired_without_a_second_acceptance():
     assert [each.tasks for each in story.status.criteria] == [("export",), ("import",)]
     assert build_all_done_notice(story.source).title == f"2 of 2 criteria met at {COMMIT[:7]}"
     assert "has ended" in story.refusal("op", "BRIEF_REVISED", task="brief", title="More")
+    page = run_without_pauses(build_board_view(story.source, BoardCardFilter()))
+    assert (page.progress.total, page.work_progress.total, page.work_progress.finished) == (4, 2, 2)
 
 
 def test_a_person_is_asked_after_three_further_plans():

@@ -75,6 +75,7 @@ def test_one_comment_follows_the_brief_to_its_end_and_later_text_is_a_new_brief(
     site.open()
     site.follow(helpers=2)
     assert not site.goal.outside and "- lead: alice" in site.status() and "being planned" in site.status()
+    assert "no tasks\n\n- It is fast" in site.status()
     site.plan()
     site.wait(20)
     assert "swoosh review --project atlas" in site.status() and "It exports" in site.status()

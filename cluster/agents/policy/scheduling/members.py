@@ -81,6 +81,8 @@ def find_planned_start_commit(board: BoardSnapshot, name: str) -> str | None:
     council, task = board.council, board.tasks[name]
     if council is None or council.plan is None or len(council.sources) != 1 or task.goal or task.claims > 1:
         return None
+    if task.after and council.rolled_back_sources:  # the earlier content may lack what the task builds on
+        return None
     needed = (board.tasks[each] for each in task.after)
     is_contained = all(each.is_finished and each.since_ms <= council.plan.locked_ms for each in needed)
     source = CommitSource.parse(council.sources[0])
