@@ -40,108 +40,234 @@ class Body(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class LicenseFact(Body, frozen=True):
     """Reports the cluster's license, from the license server KACHING or from a file.
 
-    Its subject is the cluster id. ``denied`` means that the server has refused the license, not that it failed to
-    respond.
+    Its subject is the ``cluster_id`` of ``GET /health``. A node may report it, and so may a key with the role
+    ``provider:license`` or ``provider:*`` that is not limited to projects.
+
+    With the status ``active``, the guard ``license_active`` passes until ``valid_until`` or ``expires_at``,
+    whichever is earlier. The leader then proposes BOOT_LICENSE_GRANTED for new projects, and LICENSE_RENEWED for
+    those in GRACE or EXPIRED. After ``denied`` or ``suspended``, it proposes LICENSE_EXPIRED at once, which stops
+    all work. Such a denial holds until a newer fact arrives, even after ``expires_at``. In every other case the
+    leader proposes LICENSE_GRACE, and LICENSE_EXPIRED when the grace period ends.
     """
 
     license_id: Text
-    status: Text  # active | grace | suspended | expired | denied
+    """The license authority's id for the license. It appears in the reasons that guards give."""
+    status: Text
+    """``active``, ``grace``, ``suspended``, ``expired`` or ``denied``. ``denied`` means that the server has refused the
+    license, not that it failed to respond."""
     valid_until: int
+    """When the license ends, in ms since 1970."""
     grace_until: int = 0
+    """The end of a grace period that the authority grants, in ms since 1970, or 0. It can only lengthen the period that
+    the setting ``license_grace_ms`` gives."""
     features: tuple[Name, ...] = ()
+    """The names of the licensed features. No guard reads them."""
     max_nodes: int | None = None
+    """The licensed number of nodes, or null if the license names none. It is not enforced."""
     token_fingerprint: Text = ""
+    """The SHA-256 of KACHING's token as 64 hex digits without a prefix, or empty. No guard reads it."""
 
 
 class BeatFact(Body, frozen=True):
     """Reports one beat of BACKBEAT, whose phase decides which windows are open.
 
-    Its subject is ``backbeat``. ``tempo_mbpm`` is in thousandths of a beat per minute.
+    Its subject is the word ``backbeat``. A node may report it, and so may a key with the role ``provider:beat`` or
+    ``provider:*`` that is not limited to projects.
+
+    The guards ``window_open`` and ``new_window`` read it if the setting ``window_source`` is ``backbeat``. The
+    ``phase`` ``plan`` or ``execute`` opens the time classes plan, work and reverb. ``review`` opens only review,
+    and any other word opens none. The current window is unknown from ``expires_at``, or ``beat_stale_after_beats``
+    beats after ``observed_at`` if that is earlier. Deadlines in beats use the newest fact however old it is, and
+    with any ``window_source``.
     """
 
     cluster_id: Text
+    """BACKBEAT's name for its own cluster, which is not SWOOSH's cluster id. No guard reads it."""
     beat_index: int
+    """The number of the beat. The deadlines in beats of plans and claims are compared with it."""
     downbeat: bool
+    """True for the first beat of a bar. No guard reads it."""
     phase: Text  # plan | execute | review
     deadline_at: int
+    """When ``phase`` ends, in ms since 1970. From then on, every time class is closed until the next fact."""
     tempo_mbpm: int
+    """The tempo in thousandths of a beat per minute: 60000 is one beat a second. With 0 or less, no window opens."""
     window_id: Text
+    """The id of the current window, which proposals then send as their ``window_id``."""
 
 
 class BarReportFact(Body, frozen=True):
     """Holds BACKBEAT's report on the latest bar, which is a group of beats.
 
-    Its subject is ``backbeat``, so that only one report is kept.
+    Its subject is the word ``backbeat``, so that only one report is kept. A node may report it, and so may a key
+    with the role ``provider:bar_report`` or ``provider:*`` that is not limited to projects.
+
+    If the setting ``window_source`` is ``backbeat``, the guard ``window_open`` takes it as proof that the window
+    has ended. Transitions of the time class reverb then need not wait for a beat of the next window. The guard
+    reads only ``window_id``, for as long as the fact is stored, even after ``expires_at``.
     """
 
     window_id: Text
+    """The id of the window that has ended. It is compared with ``Execution.ActiveWindowID``."""
     from_beat: int
+    """The index of the bar's first beat."""
     to_beat: int
+    """The index of the bar's last beat, inclusive."""
     agents_reporting: int = 0
+    """How many agents reported to BACKBEAT during the bar."""
     on_time_reviews: int = 0
+    """BACKBEAT's count of the reviews that were on time."""
     help_promises_fulfilled: int = 0
+    """BACKBEAT's count of the promises of help that were fulfilled."""
     secret_rotations_ok: bool = True
+    """Whether BACKBEAT reports the rotations of secrets as successful."""
     drift_ms: int = 0
+    """BACKBEAT's ``tempo_drift_ms``, rounded to whole milliseconds. It may be negative."""
 
 
 class PolicyVersionFact(Body, frozen=True):
-    """Reports the version and hash of the leader's policy. Its subject is ``policy``."""
+    """Reports the version and hash of the leader's policy for secrets.
+
+    Its subject is the word ``policy``. The leader reports it by itself. A key with the role ``provider:policy`` or
+    ``provider:*`` that is not limited to projects may report it too.
+
+    No guard or automatic transition reads it, and it changes no policy. In ``GET /health``, each node shows whether
+    its own policy agrees with the stored fact, even after ``expires_at``.
+    """
 
     version: Text
+    """The version that the policy states."""
     policy_hash: Text
+    """The hash of the policy: ``sha256-`` and 64 lower-case hex digits."""
 
 
 class Finding(Body, frozen=True):
-    """Reports a scanner's finding in one version of a project's content. Its subject is the content hash."""
+    """Reports a scanner's finding in one version of a project's content.
+
+    Its subject is the content hash, spelled exactly as in ``Ingestion.Candidate``, so it applies to every project
+    with that content. Only one finding is kept for each hash, so report the most severe. A node may report it, and
+    so may a key with the role ``provider:finding`` or ``provider:*`` that is not limited to projects.
+
+    Until ``expires_at``, the guard ``content_clear`` refuses INGESTION_VALIDATED for that content if the severity
+    blocks, unless the finding is in ``Policy.Released`` or ``Policy.Allowed``. The fact does not quarantine a
+    project, which takes INGESTION_REJECTED, and it does not affect content that is already validated.
+    """
 
     rule: Text
-    severity: Text  # low | medium | high | critical | quarantine
+    """The name of the scanner's rule that has matched."""
+    severity: Text
+    """Usually ``low``, ``medium``, ``high``, ``critical`` or ``quarantine``. Every word blocks except ``none``,
+    ``info``, ``informational``, ``note``, ``negligible``, ``low``, ``minor``, ``warning``, ``moderate`` and ``medium``,
+    in upper or lower case."""
     location: Text = ""
+    """Where the value was found, such as ``path:line``, or empty."""
     value_hash: Text = ""
+    """A hash of the value, as ``sha256-`` and 64 lower-case hex digits; never the value itself. A released finding is
+    recognised by ``rule`` and this hash, or by ``rule`` and ``location`` if this is empty."""
     policy_version: Text = ""
+    """The version of the policy that the scanner used, or empty. No guard reads it."""
 
 
 class Tool(Body, frozen=True):
     """Reports the result of probing an MCP server.
 
-    Its subject is the tool's name. ``reachable`` is true once the server's responses have stayed the same for the
-    setting ``tool_dwell_ms``.
+    Its subject is the tool's name, as a key of ``pins`` in COUNCIL_TOOLING_SYNCED. A node may report it, and so may
+    a key with the role ``provider:tool`` or ``provider:*`` that is not limited to projects.
+
+    The guard ``tools_green`` refuses that transition unless each pinned tool is reachable and matches its pin. The
+    fact counts until ``expires_at``, and only while it is younger than the setting ``tool_age_ms``, or
+    ``tool_age_beats`` while beats arrive. A later fact does not change the phase of a council that is READY.
+
+    Until a day after any such fact expires, the guard ``tools_pinned_or_unneeded`` refuses empty ``pins``, unless
+    an operator signs or the council was last ready without tools.
     """
 
     reachable: bool
+    """Whether the server can be used. The leader's probe reports true once the server's responses have stayed the same
+    for the setting ``tool_dwell_ms``."""
     version: Text
+    """The version that the server reports. It is compared with the version or range of the pin."""
     tools_hash: Text = ""
-    name: Text = ""  # the name that the server reports
+    """The hash of the names, descriptions and schemas of the server's tools, as ``sha256-`` and 64 lower-case hex
+    digits, or empty. If the pin has a part after ``#``, it must equal that."""
+    name: Text = ""
+    """The name that the server reports, which may differ from the subject. No guard reads it."""
     protocol_version: Text = ""
-    detail: Text = ""  # why it does not count as reachable
+    """The version of MCP that the server speaks, or empty. No guard reads it."""
+    detail: Text = ""
+    """Why the server does not count as reachable, or empty."""
 
 
 class CapacityFact(Body, frozen=True):
-    """Reports how many units are free for the assets of environments. Its subject is the pool's name (``default``)."""
+    """Reports how many units are free for the assets of environments.
+
+    Its subject is the pool's name. Guards read only the pool ``default``, for every project. A node may report it,
+    and so may a key with the role ``provider:capacity`` or ``provider:*`` that is not limited to projects.
+
+    The guard ``capacity_available`` refuses ENVIRONMENT_CAPACITY_ALLOCATED unless an unexpired fact has enough free
+    units. Until a day after ``expires_at``, the guard ``assets_present_or_unneeded_v2`` lets only an operator skip
+    the allocation, by proposing ENVIRONMENT_HEALTHY in the phase ALLOCATE.
+    """
 
     units_free: int
+    """The free capacity, 0 or more, in the same unit as the ``units`` of assets. An allocation does not reduce it; only
+    a newer fact does."""
 
 
 class Health(Body, frozen=True):
-    """Reports the health of a project's environment. Its subject is the project id."""
+    """Reports the health of a project's environment.
 
-    status: Text  # green | amber | red
+    Its subject is the project id. A node may report it, and so may a key with the role ``provider:health`` or
+    ``provider:*``. A key that is limited to projects may report only on those.
+
+    It counts until ``expires_at``. While it is green, the guard ``no_fault_reported`` allows ENVIRONMENT_HEALTHY,
+    for which a project with assets needs such a fact. Once content is pinned, the leader proposes that transition
+    in HEALTHCHECK and DEGRADED, and in READY if the content has changed, unless an operator has taken the
+    environment out of service.
+
+    While it is amber or red, the guard ``unhealthy_or_operator`` allows ENVIRONMENT_DEGRADED, which the leader
+    proposes in HEALTHCHECK and READY. The expiry of a fact does not degrade an environment.
+    """
+
+    status: Text
+    """``green``, ``amber`` or ``red``. ``amber`` and ``red`` have the same effect."""
     detail: Text = ""
+    """What is wrong, as text for people, or empty."""
 
 
 class AgentPresenceFact(Body, frozen=True):
     """Reports that an agent is present.
 
-    Its subject is the agent's principal, or ``whoosh:<id>`` if a node reports an agent that has no key.
+    Its subject is the agent's principal, or ``whoosh:<id>`` if a node reports an agent that has no key. A node may
+    report it, and so may a key with the role ``provider:agent`` or ``provider:*``; the role ``agent`` is not
+    enough. A key that is limited to projects may report only keys that are limited to some or all of those
+    projects, including itself.
+
+    The agent is present until ``expires_at``, whatever the body says. The guards ``elected_council_below_quorum``
+    and ``quorate_or_formed`` count the present members of a council whose ``Council.Formation`` is null. During
+    execution, the leader proposes EXECUTION_QUORUM_LOST if they are no majority, and CONTROL_RECOVERED once they
+    are. So the members of such a council must keep reporting.
+
+    In a council on the board that the nodes elect, the guard ``seat_vacant`` lets another agent claim the seat of a
+    member whose fact has expired. During an election, the leader releases the claim of an absent agent that has no
+    key. The fact does not extend the claim to a task.
     """
 
     name: Name
+    """The name that the agent gives itself."""
     capabilities: Annotated[tuple[Name, ...], Meta(max_length=limits.AGENT_CAPABILITIES_MAX)] = ()
-    endpoint: Address = ""  # base URL of its HTTP server
-    multiaddrs: Annotated[tuple[Address, ...], Meta(max_length=limits.AGENT_ADDRESSES_MAX)] = ()  # best first
-    transport: Name = ""  # the transport that it prefers
+    """What the agent can do, in its own words. No guard reads them."""
+    endpoint: Address = ""
+    """The base URL of the agent's HTTP server, as ``http(s)://host:port``, or empty. The leader sends offers of open
+    roles there, if its configuration allows the address."""
+    multiaddrs: Annotated[tuple[Address, ...], Meta(max_length=limits.AGENT_ADDRESSES_MAX)] = ()
+    """The agent's libp2p multiaddresses, best first."""
+    transport: Name = ""
+    """The transport that the agent prefers, or empty."""
     certificate_hash: Name = ""
-    status: Name = ""  # the status that it reports, in its own words
+    """The hash of the agent's certificate, in any form, or empty. Nodes pass it on, and do not check it."""
+    status: Name = ""
+    """The status that the agent reports, in its own words. It does not affect whether the agent is present."""
 
 
 KINDS: dict[str, type[Body]] = {
@@ -158,17 +284,34 @@ KINDS: dict[str, type[Body]] = {
 
 
 class SubmittedFact(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """Holds the JSON body of ``POST /admin/facts``. Only the leader sets ``gathered_term``, to its Raft term."""
+    """Holds the JSON body of ``POST /admin/facts``, which is a signed observation of the outside world.
+
+    The cluster keeps only the newest fact for each kind and subject, whoever has reported it. A fact no longer
+    counts once its provider's key is revoked, unless that happened because a node left the cluster.
+    """
 
     kind: str
+    """``license``, ``beat``, ``bar_report``, ``policy``, ``finding``, ``tool``, ``capacity``, ``health`` or
+    ``agent``."""
     subject: str
+    """What the fact is about, as the description of its kind defines it: 1 to 200 characters other than NUL. A wrong
+    subject may be accepted, and the fact then has no effect."""
     observed_at: int
+    """When the observation was made, in ms since 1970. It may be ahead of the cluster's clock by at most the setting
+    ``max_skew_ms``, and behind it by at most the setting ``<kind>_age_ms``."""
     seq: int
+    """A number from 0 that orders facts with the same ``observed_at``. The pair of ``observed_at`` and ``seq`` must be
+    greater than that of the stored fact of this kind and subject."""
     expires_at: int
+    """When the fact expires, in ms since 1970. There is no value for "never": with 0 it has already expired."""
     body: dict[str, Any]
+    """The observation, with the fields of its ``kind``. Unknown fields are refused."""
     provider: str
+    """The principal of the key that signs. It needs the role ``provider:<kind>`` or ``provider:*``."""
     gathered_term: int | None = None
+    """Leave it out. Only the leader sets it, to its Raft term, so that the fact is refused in any other term."""
     signature: str | None = None
+    """The provider's Ed25519 signature, in base64url without padding (docs/reference/signatures.md#what-is-signed)."""
 
 
 class StoredFact(msgspec.Struct, frozen=True):

@@ -109,6 +109,7 @@ class Reason(Inputs, frozen=True):
     """Gives the reason for the transition, as a sentence for later readers."""
 
     reason: Text
+    """Why you propose the transition, as free text."""
 
 
 @inputs
@@ -116,6 +117,9 @@ class Content(Inputs, frozen=True):
     """Names a version of the project's content by its hash."""
 
     content_hash: str
+    """The content's hash: ``sha256-`` and 64 lower-case hex digits. Compute it for ``INGESTION_FETCHED``
+    (docs/reference/hashes.md#content-hash), copy ``Ingestion.Candidate`` for ``INGESTION_INDEXED``, and copy
+    ``Ingestion.ContentHash`` for ``ENVIRONMENT_HEALTHY``."""
 
     def __post_init__(self) -> None:
         check_hashes("content_hash", self.content_hash)
@@ -126,8 +130,12 @@ class Agreement(Inputs, frozen=True):
     """Gives the hashes of the content, the council's members and the environment that a plan is based on."""
 
     content_hash: str
+    """The hash of the project's current content. Copy it from ``Ingestion.ContentHash``, which ``Council.Basis`` and
+    ``Environment.Basis`` must equal."""
     member_set_hash: str
+    """The hash of the council's members. Copy it from ``Council.MemberSetHash``."""
     environment_hash: str
+    """The hash of the environment. Copy it from ``Environment.EnvironmentHash``."""
 
     def __post_init__(self) -> None:
         check_hashes("content_hash", self.content_hash)
@@ -136,14 +144,13 @@ class Agreement(Inputs, frozen=True):
 
 
 class Formation(Inputs, frozen=True):
-    """Tells the cluster to form a project's council.
-
-    ``optional_roles`` are the roles that may stay unclaimed. The cluster asks agents to claim roles until ``until_ms``
-    (milliseconds since 1970), or endlessly if that is 0.
-    """
+    """Tells the cluster to form a project's council."""
 
     optional_roles: Annotated[tuple[str, ...], Meta(max_length=limits.ROLES_MAX)] = ()
+    """Further roles of your choice that may stay unclaimed, each 1 to 128 printable ASCII characters without spaces.
+    Together with the required roles, there may be 64, all distinct."""
     until_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)] = 0
+    """When the cluster should stop asking agents to claim roles, in milliseconds since 1970. 0 means never."""
 
     def check_beside(self, what: str, roles: tuple[str, ...]) -> None:
         """Check the optional roles against the council's required ``roles``: all optional roles are valid names, no
@@ -167,19 +174,22 @@ class RoleDescriptionInput(Inputs, frozen=True):
     """Describes a role to agents: its display name, its purpose, and the skills that it needs."""
 
     role: Word
+    """One of the required or optional roles in the same inputs."""
     display_name: OptionalText = ""
+    """A name of your choice for people to read. Empty means none."""
     description: OptionalText = ""
+    """What the role is for, as free text. Empty means none."""
     skills: Annotated[tuple[Word, ...], Meta(max_length=limits.AGENT_CAPABILITIES_MAX)] = ()
+    """The skills that the role needs, in words of your choice. No guard checks that a claimant has them."""
 
 
 class CouncilFormationWithDescriptions(Formation, frozen=True):
-    """Tells the cluster to form a project's council, as ``Formation`` does.
-
-    It adds the project's name and the descriptions of the roles, which the cluster sends to agents.
-    """
+    """Tells the cluster to form a project's council, and describes the project and its roles to the agents."""
 
     project_name: OptionalText = ""
+    """A display name of your choice for the project, which the cluster sends to agents. Empty means none."""
     descriptions: Annotated[tuple[RoleDescriptionInput, ...], Meta(max_length=limits.ROLES_MAX)] = ()
+    """Your descriptions of required or optional roles, at most one for each. The cluster sends them to agents."""
 
     def check_beside(self, what: str, roles: tuple[str, ...]) -> None:
         """Check the optional roles against the required ``roles``, as the base class does.
@@ -209,6 +219,7 @@ class RoleName(Inputs, frozen=True):
     """Names one role of the council."""
 
     role: str
+    """The claimed role: a key of ``Council.Claims``."""
 
     def __post_init__(self) -> None:
         check_names("role", self.role)
@@ -219,6 +230,7 @@ class TaskName(Inputs, frozen=True):
     """Names one task of the council's plan."""
 
     task: str
+    """The id of a task of the council's plan: a key of ``Execution.Tasks``."""
 
     def __post_init__(self) -> None:
         check_names("task", self.task)

@@ -23,6 +23,7 @@ class Configuration(Inputs, frozen=True):
     """Gives the hash of the statechart that the caller expects."""
 
     chart_hash: str
+    """The hash of the active statechart. Copy it from ``Chart.ChartHash`` in the state of ``@cluster``."""
 
     def __post_init__(self) -> None:
         check_hashes("chart_hash", self.chart_hash)

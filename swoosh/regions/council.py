@@ -64,9 +64,15 @@ class DescribedProfiles(Inputs, frozen=True):
     cluster asks agents to claim the roles."""
 
     roles: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.ROLES_MAX)]
+    """The distinct roles that must be filled, chosen freely or copied from ``Meta.PlannedRoles``. Each has 1 to 128
+    printable ASCII characters without spaces."""
     electorate: Annotated[tuple[Principal, ...], Meta(min_length=1, max_length=limits.ELECTORS_MAX)]
+    """The distinct principals who may vote: keys of ``Identities.Entries`` in ``@cluster`` with the role ``elector`` in
+    this project. Name at least 3, unless the cluster has only one node."""
     threshold: Count
+    """The number of votes that you require: more than half of ``electorate``, and at most all of it."""
     formation: CouncilFormationWithDescriptions | None = None
+    """Send this to have the cluster ask agents to claim the roles, and its nodes vote. With null, it does neither."""
 
     def __post_init__(self) -> None:
         check_names("roles", *self.roles)
@@ -81,7 +87,9 @@ class RoleClaim(Inputs, frozen=True):
     """Names a role, and the agent that claims it."""
 
     role: str
+    """The role to claim, from ``Council.PlannedRoles`` or ``Council.Formation.OptionalRoles``."""
     agent: str
+    """The name that the agent chooses for itself: 1 to 128 printable ASCII characters without spaces."""
 
     def __post_init__(self) -> None:
         check_names("role", self.role)
@@ -89,14 +97,16 @@ class RoleClaim(Inputs, frozen=True):
 
 
 class ElectorVoteInput(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Holds one elector's vote, which is ``approve``, ``eject:<role>`` or ``reelect``.
-
-    The voter signs the bytes that ``signing.build_vote_bytes_to_sign`` returns.
-    """
+    """Holds one elector's signed vote."""
 
     voter: Principal
+    """The elector's principal, from ``Council.Electorate``."""
     vote: quorum.Motion
+    """``approve`` for ``COUNCIL_QUORUM_CERT``, ``eject:ROLE`` for ``COUNCIL_MEMBER_EJECTED``, or ``reelect`` for
+    ``COUNCIL_REELECTION_CALLED``. Any other vote does not count."""
     signature: quorum.Signature
+    """The elector's Ed25519 signature in base64url without padding, computed as in
+    docs/reference/signatures.md#the-format-of-a-vote."""
 
 
 Ballots = Annotated[tuple[ElectorVoteInput, ...], Meta(max_length=limits.ELECTORS_MAX)]
@@ -111,9 +121,14 @@ class QuorumCertificate(Inputs, frozen=True):
     """Holds the electors' votes that certify exactly the current set of role claims as the council."""
 
     election: Count
+    """The number of the election. Copy it from ``Council.Election``."""
     member_set_hash: str
+    """The hash of the claims: ``sha256-`` and 64 lower-case hex digits. Compute it from ``Council.Claims``, as in
+    docs/reference/signatures.md#the-format-of-a-vote."""
     threshold: Count
+    """The number of votes needed. Copy it from ``Council.Threshold``."""
     votes: Ballots
+    """The ``approve`` votes that you have collected from distinct electors. At least ``threshold`` must be valid."""
 
     def __post_init__(self) -> None:
         check_hashes("member_set_hash", self.member_set_hash)
@@ -128,10 +143,15 @@ class Ejection(Inputs, frozen=True):
     """
 
     role: str
+    """The ``Role`` of the member to remove, from ``Council.Members``."""
     reason: Text
+    """Why the member is removed, as free text."""
     election: Count = 0
+    """The number of the election, copied from ``Council.Election``. An operator may leave it out."""
     member_set_hash: str = ""
+    """The hash of the current members, copied from ``Council.MemberSetHash``. An operator may leave it out."""
     votes: Ballots = ()
+    """The ``eject:ROLE`` votes of at least ``Council.Threshold`` distinct electors. An operator needs none."""
 
     def __post_init__(self) -> None:
         check_names("role", self.role)
@@ -142,15 +162,19 @@ class Ejection(Inputs, frozen=True):
 class ReelectionCall(Inputs, frozen=True):
     """Says why all members of the council are removed.
 
-    The removal needs the electors' votes on the current member set, which may be empty, unless an operator signs. With
-    ``end_formation``, the cluster stops offering the roles to agents and voting by itself.
+    The removal needs the electors' votes on the current member set, which may be empty, unless an operator signs.
     """
 
     reason: Text
+    """Why a new election is needed, as free text."""
     election: Count = 0
+    """The number of the current election, copied from ``Council.Election``. An operator may leave it out."""
     member_set_hash: str = ""
+    """A copy of ``Council.MemberSetHash``, which is empty if there are no members. An operator may leave it out."""
     votes: Ballots = ()
+    """The ``reelect`` votes of at least ``Council.Threshold`` distinct electors. An operator needs none."""
     end_formation: bool = False
+    """Whether you want the cluster to stop offering the roles to agents and voting by itself."""
 
     def __post_init__(self) -> None:
         _check_voters_distinct(self.votes)
@@ -162,7 +186,11 @@ class Tools(Inputs, frozen=True):
     content for which the council is then ready."""
 
     content_hash: str
+    """The hash of the content for which the council is ready. Copy it from ``Ingestion.ContentHash``."""
     pins: Annotated[dict[str, Word], Meta(max_length=limits.TOOLS_MAX)] = msgspec.field(default_factory=dict)
+    """Maps each tool's name (the subject of its ``tool`` fact) to the versions that you accept; empty means no tools. A
+    pin is an exact version or a range such as ``>=1.4,<2``, or ``#`` and the fact's ``tools_hash``, or both in that
+    order."""
 
     def __post_init__(self) -> None:
         check_hashes("content_hash", self.content_hash)
@@ -468,13 +496,18 @@ PhaseDurationMs = Annotated[int, Meta(ge=1_000, le=limits.DURATION_MS_MAX)]
 
 @inputs
 class BoardChoice(Inputs, frozen=True):
-    """Says whether the council works on the board, which role owns the brief, and after how many milliseconds WORK and
-    REVIEW may end although tasks are left."""
+    """Says whether and how the council works on the board. A field that is left out is reset to its default."""
 
     on_board: bool = True
+    """Whether the council works on the board, which only an operator may change. If false, its plans have their own
+    tasks, and the other fields are not stored."""
     brief_owner: Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX)] = ""
+    """The role that plans the goals, from ``Council.PlannedRoles``, or from ``Meta.PlannedRoles`` while that is empty.
+    Empty means the council's first role."""
     work_ms: PhaseDurationMs = DEFAULT_PHASE_DURATION_MS
+    """After how many milliseconds you let WORK end although tasks are left."""
     review_ms: PhaseDurationMs = DEFAULT_PHASE_DURATION_MS
+    """After how many milliseconds you let REVIEW, and likewise REVERB, end although tasks are left."""
 
 
 @guard

@@ -52,7 +52,11 @@ class CyclePlan(Agreement, frozen=True):
     """Gives the number of the cycle, the hashes that its plan is based on, and the ids of its tasks on the board."""
 
     cycle: Count
+    """The number of the cycle: 1 plus the larger of ``Results.Cycles`` (0 if missing) and the length of
+    ``Execution.History``."""
     tasks: Annotated[tuple[Word, ...], Meta(max_length=limits.PLANNED_TASKS_MAX)]
+    """Distinct ids from ``Tasks.Entries``: all ``CLAIMED`` and ``DONE`` tasks that fit, and any ``OPEN`` ones that a
+    member can begin, but no goal that is being planned. It may be empty only if earlier work is left to submit."""
 
     def __post_init__(self) -> None:
         Agreement.__post_init__(self)
@@ -146,7 +150,9 @@ class ApprovedWork(Inputs, frozen=True):
     """Names a task and its submitted commit, or its evidence if it has no commit."""
 
     task: Word
+    """The id of the task, from ``Execution.Plan.Board.Tasks``."""
     commit: Address
+    """The approved submission. Copy ``Tasks.Entries[task].Commit``, or the task's ``Evidence`` if that is empty."""
 
 
 @inputs
@@ -154,6 +160,7 @@ class AcceptedWork(Inputs, frozen=True):
     """Lists the approved submissions that the council accepts in this cycle. The list may be empty."""
 
     submissions: Annotated[tuple[ApprovedWork, ...], Meta(max_length=limits.PLANNED_TASKS_MAX)] = ()
+    """The ``DONE`` tasks of the plan that have the approvals that they need, each at most once."""
 
     def __post_init__(self) -> None:
         check_distinct("submissions", tuple(each.task for each in self.submissions))

@@ -60,8 +60,11 @@ class WantedAsset(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Describes one asset to allocate for a project's environment."""
 
     name: str
+    """A name of your choice: 1 to 128 printable ASCII characters without spaces."""
     kind: Word
+    """The type of asset that you want, such as ``vm``. The provisioner decides what it means."""
     units: Count
+    """The size that you want, in the units of the ``capacity`` fact. The provisioner decides what they mean."""
 
     def __post_init__(self) -> None:
         check_names("name", self.name)
@@ -72,6 +75,8 @@ class Allocation(Inputs, frozen=True):
     """Lists all assets of the environment."""
 
     assets: Annotated[tuple[WantedAsset, ...], Meta(min_length=1, max_length=limits.ASSETS_MAX)]
+    """The assets that you want, with distinct names. The sum of their units must be within the free capacity and the
+    setting ``project_quota_units``."""
 
     def __post_init__(self) -> None:
         check_distinct("assets", tuple(asset.name for asset in self.assets))
@@ -79,13 +84,13 @@ class Allocation(Inputs, frozen=True):
 
 @inputs
 class AssetStep(Inputs, frozen=True):
-    """Names an asset, and the ``effect`` that is about to be requested for it.
-
-    A provisioner carries out each named effect only once.
-    """
+    """Names an asset, and the effect that is about to be requested for it."""
 
     asset: str
+    """The name of the asset: a key of ``Environment.Assets``."""
     effect: Word
+    """A new, unique name of your choice for this request, also when you revert an earlier one. A provisioner carries
+    out each named effect only once."""
 
     def __post_init__(self) -> None:
         check_names("asset", self.asset)
@@ -93,11 +98,15 @@ class AssetStep(Inputs, frozen=True):
 
 @inputs
 class AssetReceipt(Inputs, frozen=True):
-    """Gives the hash of the receipt with which the receiver has answered the request ``effect``."""
+    """Gives the receipt with which the provisioner has responded to a request."""
 
     asset: str
+    """The name of the asset: a key of ``Environment.Assets``."""
     effect: Word
+    """The name of the request. Copy it from ``Environment.Assets[asset].Effect``."""
     receipt: str
+    """The ``receipt`` of the provisioner's response (docs/reference/effect-hooks.md): ``sha256-`` and 64 lower-case hex
+    digits. Nodes check only its form."""
 
     def __post_init__(self) -> None:
         check_names("asset", self.asset)
@@ -109,6 +118,8 @@ class EnvironmentBuilt(Inputs, frozen=True):
     """Gives the hash of the environment that was built."""
 
     environment_hash: str
+    """A hash of your choice that identifies the environment: ``sha256-`` and 64 lower-case hex digits. SWOOSH's worker
+    uses ``H("environment", {name: [Kind, Units, Receipt]})`` of ``Environment.Assets`` (docs/reference/hashes.md)."""
 
     def __post_init__(self) -> None:
         check_hashes("environment_hash", self.environment_hash)
@@ -116,13 +127,14 @@ class EnvironmentBuilt(Inputs, frozen=True):
 
 @inputs
 class TrialReport(Inputs, frozen=True):
-    """Reports a trial run of the board's setup command: the command (empty if the board has none), whether it has
-    passed, and its output.
-    """
+    """Reports a trial run of the board's setup command."""
 
     passed: bool
+    """Whether your trial run has passed."""
     setup: OptionalText = ""
+    """The command that you ran. It must equal ``Tasks.Rules.Setup``, or be empty if that is missing."""
     output: OptionalText = ""
+    """The command's output, as text. It may be shortened or empty."""
 
 
 @guard

@@ -47,18 +47,27 @@ DurationMs = Annotated[int, Meta(ge=0, le=limits.DURATION_MS_MAX)]
 
 @inputs
 class PlanLock(Agreement, frozen=True):
-    """Gives the plan's hash, the hashes that the plan is based on, and its tasks as {id: title}.
+    """Gives a plan with its tasks, and the hashes that it is based on.
 
-    The plan and each claim can have a time limit in beats, counted from the newest beat received, and a limit in
-    milliseconds, counted from the entry's time stamp. The limit that ends first counts, and 0 means no limit.
+    The plan and each claim can have a time limit in beats and one in milliseconds. The limit that ends first counts.
     """
 
     plan_hash: str
+    """A hash of your choice that identifies the plan: ``sha256-`` and 64 lower-case hex digits. SWOOSH's worker uses
+    ``H("plan", tasks)`` (docs/reference/hashes.md)."""
     tasks: Annotated[dict[str, Text], Meta(min_length=1, max_length=limits.TASKS_MAX)]
+    """Maps each task's id to its title, both of your choice. An id has 1 to 128 printable ASCII characters without
+    spaces."""
     plan_beats: Count = 0
+    """After how many beats, counted from the newest one received, you let the review begin with unfinished tasks. 0
+    means no limit."""
     plan_ms: DurationMs = 0
+    """After how many milliseconds, counted from this log entry's time stamp, you let the review begin with unfinished
+    tasks. 0 means no limit."""
     claim_beats: Count = 0
+    """How many beats you let each claim last, from the newest beat when it is made. 0 means no limit."""
     claim_ms: DurationMs = 0
+    """How many milliseconds you let each claim last, from its log entry's time stamp. 0 means no limit."""
 
     def __post_init__(self) -> None:
         Agreement.__post_init__(self)
@@ -71,8 +80,11 @@ class DescribedResult(Inputs, frozen=True):
     """Names the task that is done, and gives the address of the evidence and the text of the result."""
 
     task: str
+    """The id of the task that you claimed: a key of ``Execution.Tasks``."""
     evidence: Address
+    """An address of your choice at which reviewers find the result, such as a ``ucxl://`` address."""
     result: OptionalText = ""
+    """The result, as free text. Empty means none."""
 
     def __post_init__(self) -> None:
         check_names("task", self.task)
@@ -80,11 +92,14 @@ class DescribedResult(Inputs, frozen=True):
 
 @inputs
 class Approval(Inputs, frozen=True):
-    """Says ``approve`` or ``reject`` for the named tasks. A rejection says why."""
+    """Gives one verdict on tasks of the council's plan."""
 
     verdict: str
+    """Your verdict on all the named tasks: ``approve`` or ``reject``."""
     tasks: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.TASKS_MAX)]
+    """Distinct keys of ``Execution.Tasks``, none of them your own task. Only ``DONE`` tasks can be approved."""
     reason: OptionalText = ""
+    """The reason for your verdict, as free text. A rejection requires one."""
 
     def __post_init__(self) -> None:
         if self.verdict not in (APPROVE, REJECT):
@@ -100,7 +115,10 @@ class Artifacts(Inputs, frozen=True):
     """Lists the hashes of the artifacts that were made under the plan."""
 
     plan_hash: str
+    """The hash of the locked plan. Copy it from ``Execution.Plan.PlanHash``."""
     artifacts: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.EVIDENCE_MAX)]
+    """Distinct hashes that you compute of the artifacts, in any way: ``sha256-`` and 64 lower-case hex digits. At least
+    one must be new for this plan and window."""
 
     def __post_init__(self) -> None:
         check_hashes("plan_hash", self.plan_hash)

@@ -26,16 +26,19 @@ class Sources(Inputs, frozen=True):
     """Lists the addresses that the content comes from, in any order."""
 
     sources: Annotated[tuple[Address, ...], Meta(min_length=1, max_length=limits.SOURCES_MAX)]
+    """The addresses of the content, in a form of your choice; duplicates are removed. SWOOSH's worker uses
+    ``git+REPOSITORY@COMMIT``."""
 
 
 @inputs
 class Reindex(Inputs, frozen=True):
-    """Says why a new version of the project's content is wanted, and gives the new version's sources if they differ
-    from the current sources.
-    """
+    """Asks for a new version of the project's content."""
 
     reason: Text
+    """Why a new version is wanted, as free text."""
     sources: SourceList = ()
+    """All addresses of the new version, in a form of your choice, such as ``git+REPOSITORY@COMMIT``. Empty keeps
+    ``Ingestion.SourceSet``."""
 
 
 @inputs
@@ -43,6 +46,8 @@ class Validation(Inputs, frozen=True):
     """Gives the result of each check of the fetched content, as {check: outcome}."""
 
     outcomes: Annotated[dict[str, Word], Meta(min_length=1, max_length=limits.VALIDATIONS_MAX)]
+    """Maps each check's name (1 to 128 printable ASCII characters without spaces) to its outcome, such as ``ok``. You
+    choose both, and no guard reads them."""
 
     def __post_init__(self) -> None:
         check_names("outcomes", *self.outcomes)

@@ -29,15 +29,20 @@ _NEW_INVITATION_HINT = "ask for a new one"
 
 @inputs
 class Invitation(Inputs, frozen=True):
-    """Gives an invitation's public key, the name, roles and project of the person or machine that joins, and for
-    how long the invitation can be used.
-    """
+    """Describes an invitation, and the rights of the person or machine that joins with it."""
 
     principal: Principal
+    """The principal of a new key pair that you generate as the invitation: ``hmmm:pubkey:ed25519:`` and 64 hex digits.
+    Its private key later signs ``INVITATION_ACCEPTED``."""
     name: Annotated[str, Meta(max_length=limits.INVITED_NAME_CHARS_MAX)]
+    """A name of your choice for the person or machine that joins: 1 to 40 printable ASCII characters without spaces.
+    Only revoked keys and invitations may have it already."""
     roles: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.IDENTITY_ROLES_MAX)]
+    """The roles that you grant: ``operator``, ``registrar`` (which may register its own agents), or both."""
     project: str
+    """The id of the project in which you grant the roles. It cannot be ``@cluster``."""
     valid_ms: Annotated[int, Meta(ge=1, le=limits.INVITATION_MS_MAX)]
+    """How long you want the invitation to be usable, in milliseconds from now."""
 
     def __post_init__(self) -> None:
         check_names("name", self.name)
@@ -56,14 +61,19 @@ class InvitedKey(Inputs, frozen=True):
     """Gives the public key of the person or machine that joins."""
 
     principal: Principal
+    """The principal of a new key that you generate for yourself: ``hmmm:pubkey:ed25519:`` and 64 hex digits. Sign this
+    proposal with the invitation's key, not with the new one."""
 
 
 @inputs
 class AgentKey(Inputs, frozen=True):
-    """Gives an agent's public key and its name, to which the signer's name is appended."""
+    """Gives an agent's public key and its name."""
 
     principal: Principal
+    """The principal of a new key that you generate for the agent: ``hmmm:pubkey:ed25519:`` and 64 hex digits."""
     name: Word
+    """A name of your choice, in printable ASCII without spaces. A hyphen and the signer's name are appended, and the
+    result may have at most 128 characters."""
 
     def __post_init__(self) -> None:
         check_names("name", self.name)

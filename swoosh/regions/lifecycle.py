@@ -31,9 +31,14 @@ class DescribedProject(Inputs, frozen=True):
     """Says what the project is for, where its code lives, which roles it needs, and whether the cluster fills them."""
 
     brief: Annotated[str, Meta(min_length=1, max_length=limits.BRIEF_CHARS_MAX)]
+    """What the project is for, as free text."""
     repository: Annotated[str, Meta(max_length=limits.ADDRESS_CHARS_MAX)] = ""
+    """The address of your git repository. Empty means none."""
     planned_roles: Annotated[tuple[str, ...], Meta(max_length=limits.ROLES_MAX)] = ()
+    """The distinct roles that the council needs, chosen freely: each 1 to 128 printable ASCII characters without
+    spaces. ``formation`` requires at least one."""
     formation: CouncilFormationWithDescriptions | None = None
+    """Send this to have the cluster form the council by itself. With null, it does not."""
 
     def __post_init__(self) -> None:
         check_names("planned_roles", *self.planned_roles)

@@ -29,8 +29,11 @@ class MemberResult(Inputs, frozen=True):
     """Lists the hashes of a member's artifacts, and gives the address and the text that reviewers see."""
 
     artifacts: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.EVIDENCE_MAX)]
+    """Distinct hashes that you compute of the artifacts, in any way: ``sha256-`` and 64 lower-case hex digits."""
     evidence: Address
+    """An address of your choice at which reviewers find the result, such as a ``ucxl://`` address."""
     result: OptionalText = ""
+    """The result, as free text for reviewers. Empty means none."""
 
     def __post_init__(self) -> None:
         check_hashes("artifacts", *self.artifacts)

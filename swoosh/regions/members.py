@@ -32,19 +32,24 @@ class JoiningNodeInput(Inputs, frozen=True):
     """
 
     host: Annotated[str, Meta(pattern=r"^[A-Za-z0-9_.:%-]{1,253}\Z")]
+    """The host name or IP address at which the other nodes reach the new node, without brackets or port."""
     port: Annotated[int, Meta(ge=1, le=65_535)]
+    """The new node's peer port, not its HTTP port."""
     principal: Principal
+    """The principal of the key that the new node signs with: ``hmmm:pubkey:ed25519:`` and 64 hex digits. It must not be
+    registered yet."""
 
 
 @inputs
 class NextMembers(Inputs, frozen=True):
-    """Lists all nodes that will be members after the change.
-
-    ``adding`` describes the nodes among them that are not members yet.
-    """
+    """Lists all nodes that will be members after the change."""
 
     members: Annotated[tuple[NodeName, ...], Meta(max_length=limits.MEMBERS_MAX)]
+    """1, 3 or 5 distinct node names: the keys of ``Members.Nodes`` that stay, and the names of the new nodes. A name in
+    ``Members.Retired`` is refused."""
     adding: Annotated[dict[NodeName, JoiningNodeInput], Meta(max_length=limits.MEMBERS_MAX)]
+    """Maps exactly the names in ``members`` that are not members yet to their addresses and keys. Send ``{}`` if you
+    only remove nodes."""
 
     def __post_init__(self) -> None:
         check_distinct("members", self.members)
@@ -56,16 +61,16 @@ class ChangeName(Inputs, frozen=True):
     """Names a change of the cluster's members by the log index at which the change began."""
 
     begun_at: Annotated[int, Meta(ge=0, le=limits.INTEGER_MAX)]
+    """The log index at which the change began. Copy it from ``Members.Change.BegunAt``."""
 
 
 class ReadyMemberInput(Inputs, frozen=True):
-    """Describes a node that is ready for a change of the cluster's members.
-
-    ``incarnation`` is the id of the node's store, and ``principal`` is the key that the node signs with.
-    """
+    """Describes a node that is ready for a change of the cluster's members."""
 
     incarnation: Annotated[str, Meta(pattern=r"^[0-9a-f]{1,64}\Z")]
+    """The id of the node's store. Copy it from ``member_change.ready`` in ``GET /members``."""
     principal: Principal
+    """The principal that the node signs with. Copy it from ``member_change.ready`` in ``GET /members``."""
 
 
 @inputs
@@ -76,6 +81,8 @@ class Seal(ChangeName, frozen=True):
     """
 
     ready: Annotated[dict[NodeName, ReadyMemberInput], Meta(max_length=limits.MEMBERS_MAX)]
+    """Maps each name in ``Members.Change.Members`` to that node's store and key. Copy ``member_change.ready`` from the
+    leader's ``GET /members``."""
 
 
 @guard

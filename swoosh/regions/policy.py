@@ -28,14 +28,22 @@ CLEAR, QUARANTINED = "CLEAR", "QUARANTINED"
 
 
 class ReportedFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Gives a finding's rule, severity and place, the hash of the value, and the principal whose request contained
-    it."""
+    """Describes a finding of a secret scanner, without the value that was found."""
 
     rule: str
+    """Your scanner's name for the rule that matched: 1 to 128 printable ASCII characters without spaces."""
     severity: Word
+    """Your scanner's severity, such as ``high``, ``critical`` or ``quarantine``. Ignoring case, every word quarantines
+    except ``none``, ``info``, ``informational``, ``note``, ``negligible``, ``low``, ``minor``, ``warning``,
+    ``moderate`` and ``medium``."""
     location: Annotated[str, Meta(max_length=limits.ADDRESS_CHARS_MAX)] = ""
+    """Where the value was found, in a form of your choice, such as a file's path. Empty means unknown."""
     value_hash: str = ""
+    """A hash of the value, as ``sha256-`` and 64 lower-case hex digits; SWOOSH uses ``H("secret", value)``
+    (docs/reference/hashes.md). If it is empty, ``rule`` and ``location`` identify the finding."""
     principal: Principal | None = None
+    """The principal whose request contained the value, or null for a finding in content. ``POLICY_FINDINGS_ADDED`` and
+    ``POLICY_FINDINGS_APPROVED`` ignore it."""
 
     def __post_init__(self) -> None:
         check_names("rule", self.rule)
@@ -48,27 +56,34 @@ class Breach(Inputs, frozen=True):
     """Lists the secret scanner's findings that breach the policy, and names the version of that policy."""
 
     rationale: Text
+    """Why the project is quarantined, as free text without the secret itself."""
     findings: Annotated[tuple[ReportedFinding, ...], Meta(min_length=1, max_length=limits.FINDINGS_MAX)]
+    """Your scanner's findings. At least one must have a severity that quarantines and, unless it has a ``principal``,
+    be in neither ``Policy.Released`` nor ``Policy.Allowed``."""
     policy_version: Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX)] = ""
+    """The version of the policy that your scanner applied. Empty keeps ``Policy.PolicyVersion``."""
 
 
 class ReviewedFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Names a finding that a person has reviewed, by its rule and place."""
 
     rule: str
+    """The finding's ``Rule``, copied from ``Policy.Findings``."""
     location: Annotated[str, Meta(max_length=limits.ADDRESS_CHARS_MAX)] = ""
+    """The finding's ``Location``, copied from ``Policy.Findings``."""
 
 
 @inputs
 class QuarantineRelease(Inputs, frozen=True):
-    """Says why a project may leave quarantine, and lists every finding that a person has reviewed.
-
-    ``further`` says how many of the quarantine's further findings they have reviewed too, counted from the first.
-    """
+    """Says why a project may leave quarantine, and lists every finding that a person has reviewed."""
 
     reason: Text
+    """Why the project may continue, as free text."""
     findings: Annotated[tuple[ReviewedFinding, ...], Meta(min_length=1, max_length=limits.FINDINGS_MAX)]
+    """Exactly the findings in ``Policy.Findings``, in any order."""
     further: Count = 0
+    """How many of ``Policy.FurtherFindings`` you have reviewed too, counted from the first. The others are not
+    released, and can cause another quarantine."""
 
 
 class _NamedFinding(Protocol):
@@ -91,6 +106,7 @@ class ScanFindings(Inputs, frozen=True):
     """Lists findings of the secret scanner in the project's content."""
 
     findings: Annotated[tuple[ReportedFinding, ...], Meta(min_length=1, max_length=limits.FINDINGS_MAX)]
+    """The findings from your scan of the content. If there are too many, send several proposals."""
 
 
 @inputs
@@ -98,6 +114,8 @@ class ApprovedFindings(ScanFindings, frozen=True):
     """Lists findings that the work on ``task`` has added to the content."""
 
     task: Word
+    """The id of the task that added the findings: a key of ``Tasks.Entries``. It must have ``Holds``, and an approval
+    with ``ByOperator`` from a principal with the role ``policy``."""
 
 
 @inputs
@@ -105,8 +123,12 @@ class PolicyUpdate(Inputs, frozen=True):
     """Gives a new policy's version and address, and the rules whose findings it quarantines."""
 
     policy_version: Word
+    """Your name for the new policy's version."""
     policy: Address
+    """The address of the new policy, in a form of your choice. This transition does not fetch it."""
     quarantines: Annotated[tuple[str, ...], Meta(max_length=limits.POLICY_RULES_MAX)]
+    """The names of all rules whose findings the new policy quarantines, spelled like ``Rule`` in ``Policy.Findings``.
+    Recorded findings of other rules are allowed, so an empty list ends the quarantine."""
 
     def __post_init__(self) -> None:
         check_names("quarantines", *self.quarantines)

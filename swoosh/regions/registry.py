@@ -55,12 +55,21 @@ the clocks.
 
 @inputs
 class NewIdentity(Inputs, frozen=True):
-    """Gives a public key, its name, and its roles. An empty ``projects`` means all projects."""
+    """Gives a public key, its name, and its roles."""
 
     principal: Principal
+    """The principal of the key, from its owner: ``hmmm:pubkey:ed25519:`` and 64 hex digits. ``IDENTITY_ADDED`` replaces
+    an existing identity unless it is revoked, and ``ADMIN_AGENT_REGISTERED`` needs a new key."""
     name: Word
+    """A name of your choice for the key's owner."""
     roles: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.IDENTITY_ROLES_MAX)]
+    """The distinct roles that you grant: ``admin``, ``operator``, ``policy``, ``agent``, ``elector``, ``node``,
+    ``proposer:REGION`` or ``provider:KIND``, but not ``policy`` with ``node`` or a provider role. KIND is ``*`` or a
+    kind of fact (docs/reference/facts.md), and REGION is ``*`` or a project's region in lower case, except ``tasks``,
+    ``results`` and ``retention``. ``ADMIN_AGENT_REGISTERED`` allows only ``agent`` and ``provider:agent``."""
     projects: Annotated[tuple[str, ...], Meta(max_length=limits.IDENTITY_PROJECTS_MAX)] = ()
+    """The distinct ids of the projects in which you grant the roles, which may include ``@cluster``. Empty means all
+    projects."""
 
     def __post_init__(self) -> None:
         check_distinct("roles", self.roles)
@@ -74,7 +83,9 @@ class IdentityName(Inputs, frozen=True):
     """Names an identity by its principal."""
 
     principal: Principal
+    """The principal to revoke: a key of ``Identities.Entries``."""
     reason: OptionalText = ""
+    """Why the key is revoked, as free text. It may be empty."""
 
 
 @guard
@@ -163,14 +174,16 @@ def _is_admin(identity: Identity) -> bool:
 
 @inputs
 class FlagValue(Inputs, frozen=True):
-    """Gives a flag its new value.
-
-    The value expires at ``expires_ms``, in milliseconds since 1970, or never if that is 0.
-    """
+    """Gives a flag its new value."""
 
     name: Word
+    """The flag: ``route.council``, ``route.ingestion``, ``route.execution`` or ``bypass``."""
     value: Word
+    """The value that you choose: ``legacy``, ``shadow`` or ``swoosh`` for a route, and ``on`` or ``off`` for
+    ``bypass``."""
     expires_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)] = 0
+    """When you want the value to expire, in milliseconds since 1970. It must be in the future to turn ``bypass`` on,
+    and otherwise 0, which means never."""
 
 
 @inputs
@@ -178,7 +191,10 @@ class SettingValue(Inputs, frozen=True):
     """Gives a setting its new value (docs/reference/settings.md)."""
 
     name: Word
+    """The name of a setting from docs/reference/settings.md, such as ``max_skew_ms``."""
     value: Any
+    """The value that you choose, with the JSON type and in the range that docs/reference/settings.md gives. To reset a
+    setting, send its default."""
 
 
 @guard
@@ -200,12 +216,11 @@ def flag_sound(c: Context[FlagValue]) -> Verdict:
 
 @inputs
 class ClockAcceptance(Inputs, frozen=True):
-    """Gives the time at which real time will have caught up with the log's time, in milliseconds since 1970.
-
-    Until then, the nodes' clocks are accepted although the log's time is ahead of them.
-    """
+    """Accepts the nodes' clocks for a while, although the log's time is ahead of them."""
 
     until_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
+    """When you want real time to have caught up with the log's time, in milliseconds since 1970. It must be later than
+    the log's current time, and the clocks are accepted until then."""
 
 
 @guard
@@ -270,10 +285,13 @@ def set_setting(c: Context[SettingValue]) -> Mapping[str, Any]:
 
 @inputs
 class Rejoin(Inputs, frozen=True):
-    """Names a node that has lost its store, and the id (``incarnation``) of its new store."""
+    """Names a node that has lost its store, and its new store."""
 
     node: Word
+    """The name of the node: a key of ``Members.Nodes``."""
     incarnation: Word
+    """The id of the new store. Copy ``incarnation`` from the node's item of ``consensus.peers`` in another member's
+    ``GET /health``, where ``rejoining`` is true."""
 
 
 @inputs
@@ -281,8 +299,13 @@ class Activation(Inputs, frozen=True):
     """Names the new statechart, and the nodes that have reported that they have it."""
 
     chart_hash: str
+    """The hash of the statechart to activate, from ``charts`` in ``GET /health``. It must differ from
+    ``Chart.ChartHash``."""
     version: Word
+    """The ``version`` that this statechart declares, as a string, such as ``9``."""
     supported_by: Annotated[tuple[Word, ...], Meta(max_length=limits.MEMBERS_MAX)]
+    """The names of the nodes whose ``GET /health`` lists the hash in ``charts``. It must include every key of
+    ``Members.Nodes``."""
 
     def __post_init__(self) -> None:
         check_hashes("chart_hash", self.chart_hash)
@@ -290,10 +313,13 @@ class Activation(Inputs, frozen=True):
 
 @inputs
 class Pruning(Inputs, frozen=True):
-    """Removes the idempotency keys that a project applied before the log index ``before_index``."""
+    """Makes a project forget its oldest idempotency keys."""
 
     project: str
-    before_index: Annotated[int, Meta(ge=0, le=limits.INTEGER_MAX)]  # each restore skips a billion indexes
+    """The id of the project whose idempotency keys you want forgotten."""
+    before_index: Annotated[int, Meta(ge=0, le=limits.INTEGER_MAX)]
+    """A log index of your choice, above ``Ledgers.Horizons[project]`` (0 if missing) and not past the log's end; keys
+    applied before it are forgotten. It may be large, since each restore skips a billion indexes."""
 
     def __post_init__(self) -> None:
         _check_project_id(self.project)
@@ -306,33 +332,41 @@ class StopSign(Inputs, frozen=True):
     """
 
     sign: Word
+    """The name of the stop condition, usually a key of ``Rollout.Plan.stop``. Any name is accepted."""
     value: Word
+    """The value that you measured, as a string."""
     source: Address
+    """What or where you measured, as free text, such as ``failed_percent``."""
 
 
 class RolloutStopLimit(Inputs, frozen=True):
-    """Defines one measurement that can halt the rollout of SWOOSH.
-
-    ``source`` names what is measured. A value above ``limit`` halts the rollout.
-    """
+    """Defines one measurement that can halt the rollout of SWOOSH."""
 
     source: Word
+    """What is measured: ``differing_parts``, ``failed_percent``, ``p99_ms`` or ``quarantined_projects``. Any other word
+    is accepted, but halts the rollout."""
     limit: Count
+    """The highest value that you allow, as a count, a percentage or milliseconds, depending on ``source``. A value
+    above it halts the rollout."""
 
 
 @inputs
 class RolloutPlan(Inputs, frozen=True):
-    """Says when a part of WHOOSH's routes may be switched to SWOOSH, and which measurements halt that rollout.
-
-    Each plan needs a higher ``number`` than the previous plan. ``stop`` maps the name of each such measurement (a stop
-    sign) to its limit.
-    """
+    """Says when a part of WHOOSH's routes may be switched to SWOOSH, and which measurements halt that rollout."""
 
     number: Count
+    """A number of your choice for the plan. It must be higher than ``Rollout.Plan.number``, if there is one."""
     clean_seconds: Count
+    """How many seconds without a difference from WHOOSH you require before a part is switched. Time before this plan
+    does not count."""
     events: Count
+    """How many compared requests you require before a part is switched."""
     period_seconds: Annotated[int, Meta(ge=1, le=limits.COUNT_MAX)]
+    """Over how many seconds you want errors and latency measured. A part can be switched only if it has had a request
+    within two such periods."""
     stop: Annotated[dict[Word, RolloutStopLimit], Meta(max_length=limits.STOP_SIGNS_MAX)]
+    """Maps a name of your choice for each stop condition (a stop sign) to its measurement and limit. It may be
+    empty."""
 
 
 @guard

@@ -20,10 +20,12 @@ from swoosh.inputs import Inputs, check_distinct
 
 @inputs
 class OldResults(Inputs, frozen=True):
-    """Lists a council's finished tasks to remove. ``archived`` says that the archive has them as they are now."""
+    """Lists a council's finished tasks to remove."""
 
     tasks: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.REMOVED_TASKS_MAX)]
+    """Distinct keys of ``Results.Entries``: tasks whose ``SinceMs`` is at least the retention period ago."""
     archived: bool = False
+    """Whether the archive has the tasks as they are now. It must be true if the retention policy has ``Archive``."""
 
     def __post_init__(self) -> None:
         check_distinct("tasks", self.tasks)

@@ -27,23 +27,23 @@ PositiveInteger = Annotated[int, Meta(ge=1, le=limits.INTEGER_MAX)]
 
 @inputs
 class Period(Inputs, frozen=True):
-    """Gives the retention period, for which records stay on the nodes.
-
-    A period of 0 means forever. With ``archive``, records are removed only after they are archived. A period under a
-    day needs ``allow_short``.
-    """
+    """Gives the retention period, for which records stay on the nodes."""
 
     period_ms: Annotated[int, Meta(ge=0, le=limits.RETENTION_MS_MAX)] = 0
+    """How long you want records, idempotency keys and finished tasks to stay, in milliseconds. 0 means forever, and any
+    other value must be at least 1000."""
     archive: bool = False
+    """Whether you want records and tasks removed only after they are archived."""
     allow_short: bool = False
+    """It must be true for a period under a day. A request that is retried after the period is applied again."""
 
 
 @inputs
 class ProjectPeriod(Period, frozen=True):
-    """Says for how long a project's records stay, as ``Period`` does. With ``follow_cluster``, the cluster's period
-    applies."""
+    """Says for how long a project's records stay on the nodes."""
 
     follow_cluster: bool = False
+    """Whether you want the cluster's retention policy to apply. If so, leave out ``period_ms`` and ``archive``."""
 
     def __post_init__(self) -> None:
         if self.follow_cluster and (self.period_ms or self.archive):
@@ -87,17 +87,17 @@ class TimeGapInput(Inputs, frozen=True):
     """Names a span of the log's time that no leader has observed, by its start and its end."""
 
     start_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
+    """The start of the span, in milliseconds since 1970. Copy it from ``time_gaps`` in ``GET /health``."""
     end_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
+    """The end of the span, in milliseconds since 1970. Copy it from the same item of ``time_gaps``."""
 
 
 @inputs
 class TimeGaps(Inputs, frozen=True):
-    """Lists spans of the log's time that no leader has observed, exactly as `time_gaps` in `GET /health` has them.
-
-    The leader refuses any other spans.
-    """
+    """Lists spans of the log's time that no leader has observed."""
 
     gaps: Annotated[tuple[TimeGapInput, ...], Meta(min_length=1, max_length=limits.TIME_GAPS_MAX)]
+    """The spans to accept, exactly as ``time_gaps`` in ``GET /health`` has them. The leader refuses any others."""
 
 
 @effect
@@ -116,19 +116,29 @@ def accept_time_gaps(c: Context[TimeGaps]) -> Mapping[str, Any]:
 
 @inputs
 class LastRemoved(Inputs, frozen=True):
-    """Names the last of a project's old records to remove, and gives the latest hashes of the project's hash chains
-    as of that record. ``archived`` says that the archive has all records up to that record.
-    """
+    """Names the last of a project's old records to remove, and gives the hashes of its chains as of that record."""
 
     seq: PositiveInteger
+    """The ``seq`` of the last WAL record to remove, from ``GET /wal``. It must be 1 to 256 above
+    ``Retention.Removed.Seq`` (0 if missing)."""
     index: PositiveInteger
+    """The log index of that WAL record, copied from its ``index``."""
     stamp_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
+    """That WAL record's time in milliseconds since 1970: its ``timestamp`` divided by 1000, rounded down. It must be at
+    least the retention period ago."""
     hlc: Word
+    """A copy of that WAL record's ``hlc``."""
     record_hash: str
+    """The hash of that WAL record: ``sha256-`` and ``H("wal", record)`` (docs/reference/hashes.md)."""
     decision: str
+    """The ``dr_id`` of the same transition's Decision Record, from ``GET /decisions``."""
     state_hash: str
+    """A copy of that WAL record's ``state_post_hash``."""
     ledger_digest: str
+    """The rolling hash of the project's idempotency keys up to that record: ``sha256-`` and 64 lower-case hex digits.
+    The leader computes it from ``Retention.Removed.LedgerDigest`` and the records to remove."""
     archived: bool = False
+    """Whether the archive has all records up to that one. It must be true if the retention policy has ``Archive``."""
 
     def __post_init__(self) -> None:
         for name in ("record_hash", "decision", "state_hash", "ledger_digest"):

@@ -12,8 +12,11 @@ class PauseRegion(StateRegion, frozen=True):
 
     phase: str = "RUNNING"
     reason: str = ""
+    """The ``reason`` of the latest CONTROL_PAUSED or CONTROL_RESUMED. Empty if there was neither."""
     by: str = ""
+    """The principal of the operator who last paused or resumed the project, or empty."""
     since_hlc: str = field(default="", name="SinceHLC")
+    """The HLC at which it was last paused or resumed, such as ``2026-01-05T12:00:00.000+00:00#0``, or empty."""
 
 
 class RecoveryRegion(StateRegion, frozen=True):
@@ -21,4 +24,6 @@ class RecoveryRegion(StateRegion, frozen=True):
 
     phase: str = "STEADY"
     reason: str = ""
+    """A sentence that says how many members were present at EXECUTION_QUORUM_LOST. Empty in the phase STEADY."""
     since_hlc: str = field(default="", name="SinceHLC")
+    """The HLC at which recovery last began or ended, such as ``2026-01-05T12:00:00.000+00:00#0``, or empty."""

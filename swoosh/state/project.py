@@ -39,29 +39,50 @@ class HlcLast(StateValue, frozen=True):
     """
 
     hlc: str = field(default=str(ZERO_HLC), name="HLC")
+    """The proposal's HLC, such as ``2026-01-05T12:00:00.000+00:00#0``, or that of the start of 1970 if there was none.
+    Make the ``hlc`` of the next proposal later."""
     signer: str = ""
+    """The principal that signed the proposal. Empty if there was none."""
     idem_key: str = ""
+    """The proposal's idempotency key. Empty if there was none."""
 
 
 class ProjectRegions(msgspec.Struct, frozen=True, rename="pascal"):
     """Holds all regions of a project that are covered by its state hash."""
 
     meta: MetaRegion = MetaRegion()
+    """What the project is for. Its phase is ``ABSENT`` or ``CREATED``."""
     lifecycle: LifecycleRegion = LifecycleRegion()
+    """The project as a whole. Its phase is ``BOOT``, ``PROJECT_LIFECYCLE``, ``EXECUTION`` or ``TERMINATED``."""
     boot: BootRegion = BootRegion()
+    """The license check at the start. Its phase is ``UNINITIALIZED``, ``LICENSE_CHECK`` or ``LICENSED``."""
     ingestion: IngestionRegion = IngestionRegion()
+    """The project's content. Its phase is ``DISCOVER``, ``FETCH``, ``VALIDATE``, ``INDEX`` or ``READY``."""
     council: Council = Council()
+    """The council and its election. Its phase is ``PLAN_ROLES``, ``ELECT``, ``TOOLING_SYNC`` or ``READY``."""
     environment: EnvironmentRegion = EnvironmentRegion()
+    """The project's assets. Its phase is ``ALLOCATE``, ``PROVISION``, ``HEALTHCHECK``, ``READY`` or ``DEGRADED``."""
     execution: Execution = Execution()
+    """The council's cycle. Its phase is ``IDLE``, ``PLAN``, ``WORK``, ``REVIEW`` or ``REVERB``."""
     license: LicenseRegion = LicenseRegion()
+    """The current license. Its phase is ``NONE``, ``ACTIVE``, ``GRACE`` or ``EXPIRED``."""
     pause: PauseRegion = PauseRegion()
+    """An operator's pause of the whole project. Its phase is ``RUNNING`` or ``PAUSED``."""
     recovery: RecoveryRegion = RecoveryRegion()
+    """Whether the council has lost its quorum. Its phase is ``STEADY`` or ``RECOVERY``."""
     policy: Policy = Policy()
+    """The quarantine and its findings. Its phase is ``CLEAR`` or ``QUARANTINED``."""
     tasks: Tasks = Tasks()
+    """The task board, always in the phase ``OPEN``. Missing until the project first uses it."""
     retention: RetentionRegion = RetentionRegion()
+    """What is kept and removed. Its phase is ``OPEN`` or ``ERASED``. Missing until the project first uses it."""
     results: CouncilResultsRegion = CouncilResultsRegion()
+    """The results of earlier cycles, always in the phase ``OPEN``. Missing until the project first uses it."""
     epoch: dict[str, int] = {}
+    """How many transitions have set each region's phase, even to the same one, by its name, such as ``Council``. A
+    missing name means 0."""
     hlc_last: HlcLast = field(default=HlcLast(), name="HLCLast")
+    """The last proposal that was applied to the project."""
 
     @property
     def cycle(self) -> int:
@@ -81,17 +102,26 @@ Until a project first uses such a region, the region is in no hash, row or respo
 
 
 class ClusterRegions(msgspec.Struct, frozen=True, rename="pascal"):
-    """Holds all regions of ``@cluster`` that are covered by its state hash."""
+    """Holds all regions of ``@cluster`` that are covered by its state hash. Their phase is always ``OPEN``."""
 
     identities: IdentitiesRegion = IdentitiesRegion()
+    """The registered keys and their roles."""
     flags: FlagsRegion = FlagsRegion()
+    """The flags of the rollout from WHOOSH, and an admin's acceptance of the clocks."""
     settings: SettingsRegion = SettingsRegion()
+    """The settings that differ from their defaults, and the cluster's retention policy."""
     members: MembersRegion = MembersRegion()
+    """The voting nodes, and any change to them that is in progress."""
     chart: ActiveChartRegion = ActiveChartRegion()
+    """The active statechart."""
     ledgers: LedgerHorizonsRegion = LedgerHorizonsRegion()
+    """How far the idempotency keys of each project have been pruned."""
     rollout: RolloutRegion = RolloutRegion()
+    """The plan of the rollout from WHOOSH, and whether it is halted."""
     epoch: dict[str, int] = {}
+    """How many transitions have concerned each region, by its name, such as ``Identities``. A missing name means 0."""
     hlc_last: HlcLast = field(default=HlcLast(), name="HLCLast")
+    """The last proposal that was applied to ``@cluster``."""
 
 
 Regions = ProjectRegions | ClusterRegions

@@ -13,21 +13,27 @@ from swoosh.state.retention import RetentionPolicy
 
 
 class Identity(StateValue, frozen=True):
-    """Describes a registered key. An empty ``projects`` means all projects.
-
-    An invitation has ``expires_ms`` (since 1970), and ``used_by`` once a key has joined with it. ``registered_by`` is
-    the admin of an invitation, the invitation of an invited key, and the person whose own agent a key is. ``retired``
-    marks a key that was revoked because its node left the cluster. The facts that it has reported still count.
-    """
+    """Describes a registered key."""
 
     name: str
+    """The key's name for people. It need not be unique."""
     roles: tuple[str, ...]
+    """Any of ``admin``, ``operator``, ``policy``, ``agent``, ``elector``, ``node``, ``registrar``,
+    ``proposer:<region>``, ``proposer:*``, ``provider:<kind>`` and ``provider:*``. An invitation has ``invitation`` and
+    ``grants:<role>``."""
     projects: tuple[str, ...] = ()
+    """The ids of the projects in which the roles apply, possibly with ``@cluster``. Empty means all projects."""
     revoked: bool = False
+    """True once the key is revoked. It cannot be registered again."""
     expires_ms: int | msgspec.UnsetType = msgspec.UNSET
+    """When an invitation expires, in ms since 1970. Missing for every other key."""
     used_by: str | msgspec.UnsetType = msgspec.UNSET
+    """The principal that has joined with this invitation. Missing until INVITATION_ACCEPTED, and for other keys."""
     registered_by: str | msgspec.UnsetType = msgspec.UNSET
+    """For an invited key, the principal of its invitation; for that key's agents, the invited key. Otherwise
+    missing."""
     retired: bool | msgspec.UnsetType = msgspec.UNSET
+    """True if the key was revoked because its node left the cluster, and otherwise missing. Its facts still count."""
 
 
 class IdentitiesRegion(StateRegion, frozen=True):
@@ -35,13 +41,17 @@ class IdentitiesRegion(StateRegion, frozen=True):
 
     phase: str = "OPEN"
     entries: MerkleMap[Identity] = field(default_factory=MerkleMap)
+    """All keys, including revoked ones, by principal: ``hmmm:pubkey:ed25519:`` and 64 lower-case hex digits."""
 
 
 class FeatureFlag(StateValue, frozen=True):
-    """Holds the value of a feature flag. If ``expires_ms`` is 0, it never expires."""
+    """Holds the value of a feature flag."""
 
     value: str
+    """``legacy``, ``shadow`` or ``swoosh`` for a route, ``on`` or ``off`` for ``bypass``, and ``accepted`` for
+    ``clocks``."""
     expires_ms: int = 0
+    """When the value expires, in ms since 1970, or 0 for never. An expired flag stays in the state."""
 
 
 class FlagsRegion(StateRegion, frozen=True):
@@ -49,20 +59,21 @@ class FlagsRegion(StateRegion, frozen=True):
 
     phase: str = "OPEN"
     values: dict[str, FeatureFlag] = {}
+    """The flags that were ever set, by name. FLAG_SET sets ``route.council``, ``route.ingestion``, ``route.execution``
+    and ``bypass``, and CLOCK_ACCEPTED sets ``clocks``."""
 
 
 class SettingsRegion(StateRegion, frozen=True):
-    """Holds the cluster's settings that differ from their defaults.
-
-    ``retention`` is the retention policy for projects that have none of their own. ``accepted_gaps`` lists recent spans
-    of time that no leader has observed, each as a start and an end. Admins have accepted these spans, so they count
-    toward the age of records.
-    """
+    """Holds the cluster's settings that differ from their defaults."""
 
     phase: str = "OPEN"
     values: dict[str, Any] = {}
+    """The values by the setting's name (docs/reference/settings.md). A missing setting has its default."""
     retention: RetentionPolicy | msgspec.UnsetType = msgspec.UNSET
+    """The policy for projects that have none of their own, from CLUSTER_RETENTION_SET. Missing means forever."""
     accepted_gaps: tuple[tuple[int, int], ...] | msgspec.UnsetType = msgspec.UNSET
+    """Recent spans of time that no leader has observed, each as ``[start, end]`` in ms since 1970, or missing. Admins
+    have accepted them with TIME_GAPS_ACCEPTED, so they count toward the age of records."""
 
 
 class ActiveChartRegion(StateRegion, frozen=True):
@@ -70,28 +81,33 @@ class ActiveChartRegion(StateRegion, frozen=True):
 
     phase: str = "OPEN"
     chart_hash: str = ""
+    """The active statechart's hash (``sha256-`` and 64 hex digits). Send it as ``chart_hash`` in BOOT_CONFIGURED."""
     version: str = ""
+    """The active statechart's version, such as ``9``. CHART_ACTIVATED changes it."""
 
 
 class LedgerHorizonsRegion(StateRegion, frozen=True):
-    """Holds the pruning horizon of each project.
-
-    Idempotency keys that were applied before the log index ``horizons[project]`` may be used again.
-    """
+    """Holds the pruning horizon of each project."""
 
     phase: str = "OPEN"
     horizons: dict[str, int] = {}
+    """The log index of ``before_index`` in the latest LEDGER_PRUNED, by project id; a missing project means 0.
+    Idempotency keys that were applied before it may be used again."""
 
 
 class RolloutRegion(StateRegion, frozen=True):
-    """Holds the current plan for the rollout from WHOOSH to SWOOSH, and when it was signed (Brief §13).
-
-    If a measurement has halted the rollout, ``sign``, ``value`` and ``source`` describe it.
-    """
+    """Holds the current plan for the rollout from WHOOSH to SWOOSH, and whether it is halted (Brief §13)."""
 
     phase: str = "OPEN"
     sign: str = ""
+    """The name of the measurement that has halted the rollout, such as a key of the plan's ``stop``, or ``missing
+    data``. It is set from ROLLOUT_HALTED until ROLLOUT_PLANNED, and otherwise empty."""
     value: str = ""
+    """The measured value as text, which need not be a number. Empty unless the rollout is halted."""
     source: str = ""
+    """The source of the measurement, such as ``p99_ms``. Empty unless the rollout is halted."""
     plan: dict[str, Any] | msgspec.UnsetType = msgspec.UNSET
+    """The inputs of the latest ROLLOUT_PLANNED, with their snake_case names, or missing. The next plan needs a higher
+    ``number``."""
     planned_ms: int | msgspec.UnsetType = msgspec.UNSET
+    """The time of the latest ROLLOUT_PLANNED, in ms since 1970. Missing without a plan."""

@@ -10,15 +10,17 @@ from swoosh.state.base import StateValue
 
 
 class Verdict(StateValue, frozen=True):
-    """Holds a reviewer's latest verdict on a task, which is ``approve`` or ``reject``.
-
-    An approval of a board's task may have a ``signature``; see statements.py. In a project with a council, statechart 7
-    sets ``by_operator`` if an operator has given the verdict. For a board's task, it also stores the reviewer's council
-    ``role``.
-    """
+    """Holds a reviewer's latest verdict on a task."""
 
     verdict: str
+    """``approve`` or ``reject``."""
     reason: str = ""
+    """The reviewer's reason. It may be empty for an approval."""
     signature: str | msgspec.UnsetType = msgspec.UNSET
+    """The reviewer's signature as 128 hex digits, if the approval of a board's task had one. Nodes do not verify it
+    (docs/reference/receipt-format.md#the-receipt-of-a-merge)."""
     by_operator: bool | msgspec.UnsetType = msgspec.UNSET
+    """True if an operator has judged a council's task, since statechart 7. Otherwise missing, also for an operator's
+    verdict on a board without a council."""
     role: str | msgspec.UnsetType = msgspec.UNSET
+    """The reviewer's role in a council on the board, since statechart 7. Missing for any other reviewer."""

@@ -40,12 +40,17 @@ TaskT_co = TypeVar("TaskT_co", covariant=True)
 
 
 class PlanOriginInput(Inputs, frozen=True):
-    """Names the plan file that a new task comes from. ``PlanOrigin`` explains the fields."""
+    """Names the plan file that a task comes from."""
 
     file: Path
+    """The path of the plan file."""
     digest: OptionalWord = ""
+    """A hash that you compute of the task's text in the file, to notice later edits. Any form is accepted, and empty
+    means none."""
     phase: OptionalWord = ""
+    """The phase under which the file lists the task. Empty means none."""
     withdrawn: bool = False
+    """Whether the file no longer lists the task. This alone does not drop the task."""
 
 
 class IssueDetailsInput(Inputs, frozen=True):
@@ -55,31 +60,48 @@ class IssueDetailsInput(Inputs, frozen=True):
     """
 
     labels: Annotated[tuple[Word, ...], Meta(max_length=limits.ISSUE_LABELS_MAX)] = ()
+    """The names of the issue's labels, copied from the forge."""
     priority: Word | None = None
+    """The issue's priority in the forge's own words, or null if it has none."""
 
 
 class NewTaskInput(Inputs, frozen=True):
-    """Describes a task to add to the board. ``BoardTask`` explains the fields.
-
-    If ``goal`` is true, the task asks an agent to propose a plan of further tasks. If ``auto_accept`` is also true,
-    that plan needs no approval.
-    """
+    """Describes a task to add to the board."""
 
     id: str
+    """An id of your choice that is not yet in ``Tasks.Entries``: 1 to 64 of a-z, 0-9 and inner hyphens."""
     title: Text
+    """The task's title, as free text."""
     text: Body = ""
+    """The instructions for the agent, as free text. Empty if the title is enough."""
     after: Dependencies = ()
+    """The distinct ids of the tasks that this one depends on, from ``Tasks.Entries`` or from the same inputs. Cycles
+    are refused."""
     priority: Priority = PRIORITY_NORMAL
+    """The priority that you choose, from 0 (most urgent) to 4. 2 is normal."""
     labels: Labels = ()
+    """Labels of your choice. A pool of agents takes the task only if it has them all, and ``role:ROLE`` reserves it for
+    that role of a council."""
     files: Paths = ()
+    """The paths in the repository that you expect the task to change. They are only a hint."""
     source: Source = ""
+    """Where the task comes from, such as the URL of its issue. Empty means none."""
     outside: bool = False
+    """Whether a stranger may have written the title or the text."""
     order: Order | None = None
+    """The position that you choose for the task in the start order, lowest first. Null means the task's ``Number``
+    times 1048576."""
     origin: PlanOriginInput | None = None
+    """The plan file that the task comes from, or null if there is none. An agent must leave it out."""
     goal: bool = False
+    """Whether the task asks an agent to propose a plan of further tasks. An agent cannot add a goal."""
     auto_accept: bool = False
+    """Whether the goal's plan needs no approval. It may be true only together with ``goal``."""
     issue: IssueDetailsInput | None = None
+    """The labels and the priority of the task's issue at the forge, or null if it has no issue."""
     acceptance: Text | UnsetType = UNSET
+    """A shell command of your choice that must fail before the work and pass after it; missing means none. Only an
+    operator may send it, and not for a goal."""
 
     def __post_init__(self) -> None:
         check_task_ids("id", self.id)
@@ -96,6 +118,7 @@ class TasksWithCommands(Inputs, frozen=True):
     """Lists the tasks to add to the board. They may depend on each other."""
 
     tasks: Annotated[tuple[NewTaskInput, ...], Meta(min_length=1, max_length=limits.MEMBERS_MAX)]
+    """The new tasks, with distinct ids. They are numbered in this order."""
 
     def __post_init__(self) -> None:
         check_distinct("tasks", tuple(task.id for task in self.tasks))

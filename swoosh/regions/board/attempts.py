@@ -29,20 +29,27 @@ The task's ``reasons`` and the log keep the full text.
 
 
 class AttemptReport(Inputs, frozen=True):
-    """Holds an agent's report about its attempt at a task. ``Attempt`` explains most fields.
-
-    ``wrote`` is false if the agent has changed nothing. ``messages`` is the number of the task's messages that the
-    agent has received. If the agent leaves ``messages`` out, it may submit although there are unread messages.
-    """
+    """Holds an agent's report about its attempt at a task."""
 
     number: Count
+    """The attempt's number, from 1: ``Tasks.Entries[task].Claims`` as it was right after your claim. A review has the
+    number of the attempt that it reviewed."""
     base: str = ""
+    """The full git hash of the commit on which the attempt began. Empty means unknown."""
     merges: Count = 0
+    """How many tasks in ``Tasks.Entries`` were finished when the attempt began. Count those that were ``MERGED``,
+    ``DROPPED``, or ``ACCEPTED`` without a commit."""
     wrote: bool = True
+    """False if the agent has changed nothing. An agent that has is an author, and may not review the task."""
     usage: UsageReport = UsageReport()
+    """The usage of the whole attempt, including what its heartbeats have reported."""
     transcript: str = ""
+    """The plain SHA-256 of the agent's raw output, as ``sha256-`` and 64 lower-case hex digits. Empty means none."""
     messages: Count | None = None
+    """The ``Number`` of the last of ``Tasks.Entries[task].Messages`` that the agent has received, or 0 for none. A
+    submission is refused if there is a later message, unless this is null."""
     kind: OptionalWord = ""
+    """Your name for the agent's program, such as ``claude``. Empty means unknown."""
 
     def __post_init__(self) -> None:
         if self.base:
@@ -121,13 +128,24 @@ class PastAttempt(Inputs, frozen=True):
     """Reports a review, or an attempt whose claim has already ended."""
 
     task: str
+    """The id of the task: a key of ``Tasks.Entries``."""
     role: str
+    """What the agent was run for: ``work`` or ``review``. If the work is already recorded as interrupted, only
+    ``attempt`` and ``cause`` update that record."""
     agent: Word
+    """The name that the agent chooses for itself."""
     outcome: str
+    """How the attempt ended: ``submitted`` (for a review, a verdict was given), ``failed``, ``blocked``, ``question``,
+    ``unavailable``, ``interrupted`` or ``conflict``."""
     started_ms: Amount
+    """When the attempt began by your clock, in milliseconds since 1970."""
     attempt: AttemptReport
+    """The agent's report. Its ``number`` must name a claim that has ended, and for ``work`` one of your own."""
     cause: str = ""
+    """Why the agent was unavailable or interrupted: ``login``, ``limit``, ``outage``, ``machine``, ``unknown``,
+    ``stopped``, ``sleep``, ``lease``, ``budget`` or ``pause``. Empty means none."""
     reason: OptionalText = ""
+    """Why the attempt ended, as free text. The state keeps the first 300 characters."""
 
     def __post_init__(self) -> None:
         check_member("role", self.role, AttemptRole)

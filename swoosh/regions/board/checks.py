@@ -26,13 +26,15 @@ DurationMs = Annotated[int, Meta(ge=0, le=limits.DURATION_MS_MAX)]
 
 @inputs
 class CheckStart(Inputs, frozen=True):
-    """Says which tasks a merger is checking and for what ``purpose``, and after how many milliseconds the check
-    times out.
-    """
+    """Describes a check that a merger has started."""
 
     purpose: str
+    """What you check: ``batch`` (the target branch with submissions), ``target`` (that branch alone), ``commits`` (with
+    commits that are not submissions) or ``diagnosis`` (a failing submission on an older commit of that branch)."""
     timeout_ms: DurationMs
+    """Your time limit for the check, in milliseconds from now. After that it counts as over."""
     tasks: Annotated[tuple[str, ...], Meta(max_length=limits.MERGE_BATCH_MAX)] = ()
+    """The ids of the tasks whose submissions you check, from ``Tasks.Entries``. Empty if there are none."""
 
     def __post_init__(self) -> None:
         check_member("purpose", self.purpose, CheckPurpose)
@@ -51,7 +53,9 @@ class CheckedSubmission(Inputs, frozen=True):
     """Names a task, and the task's submitted commit that a merger's check has included."""
 
     task: str
+    """The id of the task: a key of ``Tasks.Entries``."""
     commit: str
+    """The accepted commit. Copy it from ``Tasks.Entries[task].Commit``, or the task does not record the check."""
 
     def __post_init__(self) -> None:
         check_task_ids("task", self.task)
@@ -60,22 +64,32 @@ class CheckedSubmission(Inputs, frozen=True):
 
 @inputs
 class CheckReport(Inputs, frozen=True):
-    """Reports the result of running the commands ``setup`` and ``command`` on a git tree.
-
-    ``submissions`` are the submissions that were merged into the target branch to make that tree. ``failure`` is the
-    end of the output, if the commands failed. ``Check`` explains the other fields.
-    """
+    """Reports the result of running the setup command and the check on a git tree."""
 
     purpose: str
+    """What you checked: ``batch`` (the target branch with submissions), ``target`` (that branch alone), ``commits``
+    (with commits that are not submissions) or ``diagnosis`` (a failing submission on an older commit of that
+    branch)."""
     tree: str
+    """The checked git tree, from ``git rev-parse COMMIT^{tree}``: 40 or 64 lower-case hex digits."""
     outcome: str
+    """How the check ended: ``passed``, ``failed`` or ``setup_failed``."""
     command: OptionalText = ""
+    """The check command that you ran. It must equal ``Tasks.Rules.Check``."""
     setup: OptionalText = ""
+    """The setup command that you ran. It must equal ``Tasks.Rules.Setup``, or be empty if that is missing."""
     submissions: Annotated[tuple[CheckedSubmission, ...], Meta(max_length=limits.MERGE_BATCH_MAX)] = ()
+    """The submissions that you merged into the target branch to make the tree, at most one for each task."""
     duration_ms: DurationMs = 0
+    """How long the check took, in milliseconds."""
     output: str = ""
+    """The plain SHA-256 of the commands' output, as ``sha256-`` and 64 lower-case hex digits. If it is empty, a passed
+    check counts as having run no check command."""
     failure: OptionalText = ""
+    """The end of the output, as text. It is ignored if the check has passed."""
     machine: Annotated[str, Meta(max_length=MACHINE_CHARS_MAX)] = ""
+    """A stable id of your choice for the machine that ran the check. A pass after a failure of the same tree on the
+    same machine is marked as flaky."""
 
     def __post_init__(self) -> None:
         check_member("purpose", self.purpose, CheckPurpose)

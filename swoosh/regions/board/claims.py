@@ -34,8 +34,11 @@ class TaskClaim(Inputs, frozen=True):
     """Names the task and the agent, and says how long the claim lasts unless it is extended."""
 
     task: str
+    """The id of an ``OPEN`` task that waits for no other: a key of ``Tasks.Entries``."""
     agent: Word
+    """The name that the agent chooses for itself. The claim belongs to your principal, not to this name."""
     lease_ms: LeaseMs
+    """How long you want the claim to last, in milliseconds from now. ``TASK_RENEWED`` extends it."""
 
 
 @guard
@@ -80,20 +83,20 @@ def take_task_v2(c: Context[TaskClaim]) -> Mapping[str, Any]:
 
 @inputs
 class Heartbeat(Inputs, frozen=True):
-    """Extends an agent's claim on a task.
-
-    It may also give a progress ``note``, the attempt's ``usage`` so far, and the number of ``messages`` that the agent
-    has received.
-
-    ``withdraws`` says that the agent no longer waits for an answer to its open request.
-    """
+    """Extends an agent's claim on a task, and reports its progress."""
 
     task: str
+    """The id of the task that you have claimed: a key of ``Tasks.Entries``."""
     lease_ms: LeaseMs
+    """How long you want the claim to last, in milliseconds from now. It replaces the remaining time."""
     note: OptionalText = ""
+    """The agent's progress, as free text. Empty keeps the previous note."""
     usage: UsageReport = UsageReport()
+    """The attempt's total usage so far, not the increase. A figure lower than an earlier one is ignored."""
     messages: Count = 0
+    """The ``Number`` of the last of ``Tasks.Entries[task].Messages`` that the agent has received, or 0 for none."""
     withdraws: bool = False
+    """Whether the agent no longer waits for an answer to its open request."""
 
 
 @guard
@@ -133,7 +136,9 @@ class FailedTry(Inputs, frozen=True):
     """Says why the work goes back to the agent that still has the task."""
 
     task: str
+    """The id of the task that you have claimed: a key of ``Tasks.Entries``."""
     reason: Text
+    """How the work failed, as free text for later attempts."""
 
 
 @guard

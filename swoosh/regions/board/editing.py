@@ -31,13 +31,19 @@ from swoosh.state import BoardTask, PlanOrigin
 
 @inputs
 class EditedTask(Inputs, frozen=True):
-    """Gives a task's new title and text. Without ``issue``, the task keeps the labels and the priority of its issue."""
+    """Gives a task's new title and text."""
 
     task: str
+    """The id of an ``OPEN`` or ``STUCK`` task: a key of ``Tasks.Entries``."""
     title: Text
+    """The new title, as free text."""
     text: Body = ""
+    """The whole new instructions, as free text. An empty or missing value erases the current text."""
     outside: bool = False
+    """Whether a stranger may have written the title or the text. It replaces the current value, even if left out."""
     issue: adding.IssueDetailsInput | None = None
+    """The issue's current labels and priority at the forge; null keeps the recorded ones. It is ignored if the task has
+    no ``Issue``."""
 
 
 @guard
@@ -66,24 +72,35 @@ def edit_task_v2(c: Context[EditedTask]) -> Mapping[str, Any]:
 
 
 class TaskRevision(Inputs, frozen=True):
-    """Describes the changes to one task. A field that is left out stays as it is.
-
-    A non-empty ``drop`` or ``reopen`` drops or reopens the task, and gives the reason. An empty ``acceptance`` removes
-    the task's acceptance command.
-    """
+    """Describes the changes to one task. A field that is left out stays as it is."""
 
     id: str
+    """The id of the task: a key of ``Tasks.Entries``. To send ``title``, ``text``, ``after``, ``acceptance`` or
+    ``drop``, the task must be ``OPEN`` or ``STUCK``, or be reopened here."""
     title: Text | UnsetType = UNSET
+    """The new title, as free text."""
     text: Body | UnsetType = UNSET
+    """The whole new instructions, as free text."""
     after: Dependencies | UnsetType = UNSET
+    """The distinct ids of all tasks that this one now depends on, from ``Tasks.Entries``. Cycles are refused."""
     priority: Priority | UnsetType = UNSET
+    """The new priority that you choose, from 0 (most urgent) to 4. 2 is normal."""
     labels: Labels | UnsetType = UNSET
+    """All labels that a pool of agents now needs to take the task, chosen freely. An empty list removes them."""
     files: Paths | UnsetType = UNSET
+    """All paths in the repository that you now expect the task to change. An empty list removes them."""
     order: Order | UnsetType = UNSET
+    """The position that you choose for the task in the start order, lowest first. A task without ``Order`` is at its
+    ``Number`` times 1048576."""
     origin: adding.PlanOriginInput | UnsetType = UNSET
+    """The plan file that the task comes from. It replaces the task's whole ``Origin``."""
     drop: OptionalText = ""
+    """If not empty, drops the task and gives the reason, as free text. It cannot be combined with ``reopen``."""
     reopen: OptionalText = ""
+    """If not empty, reopens a ``DROPPED`` task and gives the reason, as free text. Its failures are reset."""
     acceptance: OptionalText | UnsetType = UNSET
+    """A shell command of your choice that must fail before the work and pass after it; empty removes it. Only an
+    operator may send this field."""
 
     def __post_init__(self) -> None:
         check_distinct("after", self.after or ())
@@ -104,6 +121,7 @@ class RevisionsWithCommands(Inputs, frozen=True):
     """Lists changes to tasks. Either all of them are made, or none."""
 
     tasks: Annotated[tuple[TaskRevision, ...], Meta(min_length=1, max_length=limits.MEMBERS_MAX)]
+    """Your changes, with at most one item for each task."""
 
     def __post_init__(self) -> None:
         check_distinct("tasks", tuple(task.id for task in self.tasks))

@@ -58,14 +58,14 @@ def _list_taken_work_except_merge(task: BoardTask, merge: str) -> tuple[TakenWor
 
 @inputs
 class FollowedCommit(Inputs, frozen=True):
-    """Names the newest ``commit`` of the user's ``branch``.
-
-    ``version`` is the version of the board's record of that branch, as the sender read it.
-    """
+    """Names the newest commit of the user's branch."""
 
     branch: RequiredBranch
+    """The name of the user's branch, from ``Tasks.Rules.Base``."""
     commit: str
+    """The full git hash of that branch's newest commit."""
     version: Count = 0
+    """The version that you have read. Copy ``Tasks.Queue.Following.Version``, or send 0 if that is missing."""
 
     def __post_init__(self) -> None:
         check_commit_hashes("commit", self.commit)
@@ -83,13 +83,14 @@ def follow_base(c: Context[FollowedCommit]) -> Mapping[str, Any]:
 
 
 class WorkLocation(Inputs, frozen=True):
-    """Says where else the merged work of ``task`` is found: ``commit`` contains the same change as the task's merge
-    commit ``merge``.
-    """
+    """Names another commit that contains a task's merged work."""
 
     task: str
+    """The id of the task: a key of ``Tasks.Entries``. An unknown id is ignored."""
     merge: str
+    """The full git hash of the task's merge commit, as in ``Tasks.Entries[task].Merged``."""
     commit: str
+    """The full git hash of the commit in which you have found the same change as in ``merge``."""
 
     def __post_init__(self) -> None:
         check_task_ids("task", self.task)
@@ -99,11 +100,15 @@ class WorkLocation(Inputs, frozen=True):
 
 @inputs
 class WorkLocations(Inputs, frozen=True):
-    """Lists merged work that the user has ``taken`` onto their branch, or that was ``carried`` to a rebuilt target."""
+    """Lists merged work that a merger has found in other commits."""
 
     taken: Annotated[tuple[WorkLocation, ...], Meta(max_length=limits.LOCATIONS_MAX)] = ()
+    """The merged work that you have found in commits of the user's branch, such as a squash."""
     carried: Annotated[tuple[WorkLocation, ...], Meta(max_length=limits.LOCATIONS_MAX)] = ()
+    """The merged work that has a new merge commit on the rebuilt target branch. An item is ignored unless its ``merge``
+    is the task's current ``Merged``."""
     version: Count = 0
+    """The version that you have read. Copy ``Tasks.Queue.Following.Version``, or send 0 if that is missing."""
 
 
 @effect
@@ -131,14 +136,16 @@ def locate_work(c: Context[WorkLocations]) -> Mapping[str, Any]:
 
 
 class RebuildAnswerInput(Inputs, frozen=True):
-    """Gives a person's choice about what happens to one commit of the target branch when that branch is rebuilt.
-
-    ``RebuildAnswer`` explains the fields.
-    """
+    """Gives a person's choice about what happens to one commit of the target branch when that branch is rebuilt."""
 
     commit: str
+    """The full git hash of the task's merge commit (``Tasks.Entries[task].Merged``), or of a commit that no merger has
+    made."""
     choice: str
+    """``keep`` (the work stays on the target branch), ``taken`` (the user's branch has all that they want of it),
+    ``redo`` (leave it out and reopen the task) or ``drop`` (leave it out and drop the task)."""
     task: str = ""
+    """The id of the merged task: a key of ``Tasks.Entries``. Empty for a commit that no merger has made."""
 
     def __post_init__(self) -> None:
         check_commit_hashes("commit", self.commit)
@@ -149,14 +156,13 @@ class RebuildAnswerInput(Inputs, frozen=True):
 
 @inputs
 class RebuildRequest(Inputs, frozen=True):
-    """Asks for a rebuild of the target branch.
-
-    ``answers`` has a person's choices for commits that SWOOSH cannot decide about by itself. Earlier answers for other
-    commits stay.
-    """
+    """Asks for a rebuild of the target branch."""
 
     answers: Annotated[tuple[RebuildAnswerInput, ...], Meta(max_length=limits.LOCATIONS_MAX)] = ()
+    """A person's choices for commits that SWOOSH cannot decide about by itself. Earlier answers for other commits
+    stay."""
     version: Count = 0
+    """The version that you have read. Copy ``Tasks.Queue.Following.Version``, or send 0 if that is missing."""
 
 
 @effect
@@ -171,15 +177,18 @@ def request_rebuild(c: Context[RebuildRequest]) -> Mapping[str, Any]:
 
 @inputs
 class TargetRebuild(target.TargetMove, frozen=True, kw_only=True):
-    """Names the new ``commit`` of the rebuilt target branch, which is built on the user's commit ``base``.
-
-    ``foreign`` replaces the recorded list of commits that no merger has made. ``Following`` explains the other fields.
-    """
+    """Names the new commit of the target branch, which was rebuilt on the user's branch."""
 
     base: str
+    """The full git hash of the commit of the user's branch on which you have built ``commit``."""
     replaced: Commits = ()
+    """The full git hashes of the target branch's tips that this rebuild replaces. They are added to
+    ``Tasks.Queue.Following.Replaced``."""
     removed: Commits = ()
+    """The full git hashes of the oldest commits below those tips that the user has removed from their branch. They are
+    added to ``Tasks.Queue.Following.Removed``."""
     version: Count = 0
+    """The version that you have read. Copy ``Tasks.Queue.Following.Version``, or send 0 if that is missing."""
 
     def __post_init__(self) -> None:
         super().__post_init__()

@@ -64,20 +64,24 @@ def add_handled_events(task: BoardTask, events: Mapping[str, int]) -> HandledEve
 
 @inputs
 class Steering(Inputs, frozen=True):
-    """Gives a command that the person ``by`` has given for a task at the forge.
-
-    ``events`` are the forge's events that contain the command, and ``reason`` is the person's text.
-
-    ``action`` is message, answer, retry, drop, or nothing if the events are only to be recorded as handled. If
-    ``state`` is given, the step is refused unless the task is still in that state.
-    """
+    """Gives a command that a person has given for a task at the forge."""
 
     task: str
+    """The id of the task: a key of ``Tasks.Entries``."""
     action: str
+    """The command: ``message``, ``answer``, ``retry``, ``drop``, or ``nothing`` to only record the events as
+    handled."""
     by: Word
+    """The person's name at the forge, such as ``gitea:grace``. You must check their rights there yourself."""
     events: ForgeEventTimes
+    """Maps your stable id for each forge event with the command, such as ``comment-17``, to its time at the forge in
+    milliseconds since 1970. Send at least one, and none that ``Tasks.Entries[task].Handled`` covers."""
     reason: OptionalText = ""
+    """The person's text, which may be empty only for ``nothing``. To answer a request with choices, send the ``Id`` of
+    one."""
     state: str = ""
+    """The state that the task must still be in, copied from ``Tasks.Entries[task].State``: ``OPEN``, ``CLAIMED``,
+    ``DONE``, ``ACCEPTED``, ``MERGED``, ``STUCK`` or ``DROPPED``. Empty means any."""
 
     def __post_init__(self) -> None:
         check_member("action", self.action, SteeringAction)

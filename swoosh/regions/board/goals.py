@@ -22,16 +22,27 @@ from swoosh.state import PRIORITY_NORMAL, BoardTask, ProposedTask, Tasks
 
 
 class TaskDraft(Inputs, frozen=True):
-    """Describes a task that an agent proposes in the plan for a goal. ``BoardTask`` explains the fields."""
+    """Describes a task in the plan for a goal."""
 
     id: str
+    """An id of your choice, new on the board and unique in the plan: 1 to 64 of a-z, 0-9 and inner hyphens."""
     title: Text
+    """The task's title, as free text."""
     text: Body = ""
+    """The instructions for the agent, as free text. Empty if the title is enough."""
     after: Dependencies = ()
+    """The distinct ids of the tasks that this one depends on, from ``Tasks.Entries`` or from the same plan. Cycles are
+    refused."""
     priority: Priority = PRIORITY_NORMAL
+    """The priority that you choose, from 0 (most urgent) to 4. 2 is normal."""
     labels: Labels = ()
+    """Labels of your choice. A pool of agents takes the task only if it has them all, and ``role:ROLE`` reserves it for
+    that role of a council."""
     files: Paths = ()
+    """The paths in the repository that you expect the task to change. They are only a hint."""
     acceptance: Text | UnsetType = UNSET
+    """A shell command of your choice that must fail before the work and pass after it; missing means none. It is run
+    only if an operator sends it with ``TASK_JUDGED``, and is otherwise a suggestion."""
 
     def __post_init__(self) -> None:
         check_task_ids("id", self.id)

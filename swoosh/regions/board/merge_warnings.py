@@ -21,13 +21,16 @@ from swoosh.state import MergeQueue, MergeWarning
 
 @inputs
 class WarningKey(Inputs, frozen=True, kw_only=True):
-    """Names a warning by its reason ``code``, and by the ``task`` that it is about, if any.
+    """Names a warning. A board has at most one for each combination of code and task.
 
     Any code is accepted, so that a new kind of warning needs no new statechart.
     """
 
     code: Word
+    """A reason code of your choice, such as ``target_broken``. To clear a warning, copy its ``Code`` from
+    ``Tasks.Queue.Warnings``."""
     task: str = ""
+    """The id of the task that the warning is about, from ``Tasks.Entries``. Empty if it is about the project."""
 
     def __post_init__(self) -> None:
         if self.task:
@@ -39,9 +42,14 @@ class WarningReport(WarningKey, frozen=True, kw_only=True):
     """Holds a merger's warning: what has happened, what to do, and the output of a check."""
 
     text: Text
+    """What has happened, as free text."""
     advice: OptionalText = ""
+    """What a person should do, as free text. Empty means no advice."""
     detail: OptionalText = ""
+    """The output of the check that the warning is about. Empty means none."""
     commit: str = ""
+    """The full git hash of the commit that the warning is about, or empty. A warning that is raised again with the same
+    value keeps its ``SinceMs``."""
 
     def __post_init__(self) -> None:
         super().__post_init__()

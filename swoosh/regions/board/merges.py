@@ -30,15 +30,16 @@ def task_accepted(c: Context[HasTaskAndCommit]) -> Verdict:
 
 @inputs
 class DelayWithCause(Inputs, frozen=True):
-    """Says why a task's accepted commit is not merged yet, as a text (``reason``) and as a code (``cause``).
-
-    Leave both out once nothing delays the merge any more.
-    """
+    """Says why a task's accepted commit is not merged yet."""
 
     task: str
+    """The id of an ``ACCEPTED`` task: a key of ``Tasks.Entries``."""
     commit: str
+    """The accepted commit. Copy it from ``Tasks.Entries[task].Commit``."""
     reason: OptionalText = ""
+    """What delays the merge, as free text. Leave out this and ``cause`` once nothing delays it any more."""
     cause: Word | None = None
+    """A reason code of your choice, such as ``target_checked_out``, or null for none."""
 
 
 @effect
@@ -50,17 +51,18 @@ def delay_merge_v2(c: Context[DelayWithCause]) -> Mapping[str, Any]:
 
 @inputs
 class CheckedMerge(Inputs, frozen=True):
-    """Names the task's accepted commit, the commit of the target branch that contains it, and the number of the check
-    that it has passed.
-
-    ``pull_request`` is the number of the task's pull request, if the forge has merged that pull request.
-    """
+    """Reports the merge of a task's accepted commit."""
 
     task: str
+    """The id of an ``ACCEPTED`` task: a key of ``Tasks.Entries``."""
     commit: str
+    """The accepted commit. Copy it from ``Tasks.Entries[task].Commit``."""
     merged: str
+    """The full git hash of the target branch's commit that contains the work."""
     check: Count = 0
+    """The ``Number`` of a passed check in ``Tasks.Entries[task].Checks``. 0 records the merge as unchecked."""
     pull_request: Count = 0
+    """``Tasks.Entries[task].PullRequest.Number`` if the forge has merged that pull request, and otherwise 0."""
 
     def __post_init__(self) -> None:
         check_commit_hashes("commit", self.commit)

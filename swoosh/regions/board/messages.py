@@ -20,7 +20,9 @@ class NewMessage(Inputs, frozen=True):
     """Holds a person's message for the agent that works on a task, and for every agent that works on the task later."""
 
     task: str
+    """The id of an ``OPEN``, ``CLAIMED`` or ``STUCK`` task: a key of ``Tasks.Entries``."""
     text: Text
+    """The message, as free text."""
 
 
 @guard

@@ -17,17 +17,20 @@ from swoosh.state import AgentPool, AttemptRole
 
 @inputs
 class Presence(Inputs, frozen=True):
-    """Announces the signer's pool of agents.
-
-    The pool counts as present for ``lease_ms``. A lease of 0 says that the pool has left.
-    """
+    """Announces the signer's pool of agents, and replaces that signer's previous announcement."""
 
     kind: Word
+    """Your name for the agents' program, such as ``claude``."""
     role: str
+    """What the agents do: ``work`` or ``review``."""
     lease_ms: Annotated[int, Meta(ge=0, le=LEASE_MS_MAX)]
+    """How long you want the pool to count as present, in milliseconds from now. 0 means that it has left."""
     size: Count = 1
+    """The number of agents in your pool."""
     labels: Labels = ()
+    """Labels of your choice. The pool takes only tasks whose labels are all among these."""
     available: bool = True
+    """False while the agents wait for a login, or for a usage limit to end."""
 
     def __post_init__(self) -> None:
         check_member("role", self.role, AttemptRole)

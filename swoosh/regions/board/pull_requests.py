@@ -49,16 +49,16 @@ PullNumber = Annotated[int, Meta(ge=1, le=limits.COUNT_MAX)]
 
 @inputs
 class DeliveryRuleWithStacks(Inputs, frozen=True):
-    """Names the kind of ``forge`` at which accepted work is delivered as pull requests.
-
-    If ``forge`` is empty, SWOOSH merges the work itself.
-
-    ``Delivery`` explains the other fields.
-    """
+    """Says whether and how accepted work is delivered as pull requests."""
 
     forge: str = ""
+    """Your forge's API: ``github``, ``gitlab`` or ``gitea`` (also for Forgejo). Empty means that SWOOSH merges the work
+    itself."""
     reopens: bool = False
+    """Whether closing a pull request reopens its task as a failed attempt, instead of leaving it to a person. True
+    requires ``forge``."""
     stacks: bool = False
+    """Whether a task may begin once its dependencies are in open pull requests. True requires ``forge``."""
 
     def __post_init__(self) -> None:
         if self.forge or self.reopens:
@@ -117,13 +117,12 @@ def _update_stackable_flag(pull: PullRequest, rules: TaskRules) -> PullRequest:
 
 
 class PullDependencyInput(Inputs, frozen=True):
-    """Names an unmerged task on which a pull request builds.
-
-    ``commit`` is that task's submission, if the pull request includes it.
-    """
+    """Names an unmerged task on which a pull request builds."""
 
     task: str
+    """The id of the unmerged task: a key of ``Tasks.Entries``."""
     commit: str | None = None
+    """That task's submission, from ``Tasks.Entries[task].Commit``. Null if the pull request does not include it."""
 
     def __post_init__(self) -> None:
         check_task_ids("task", self.task)
@@ -135,8 +134,11 @@ class PullContentInput(Inputs, frozen=True):
     """Names the commits of a pull request. The task's own change is the difference between ``base`` and ``head``."""
 
     base: str
+    """The full git hash of the commit on which the task's own change builds."""
     head: str
+    """The full git hash of the newest commit that you have pushed to the pull request."""
     dependencies: Annotated[tuple[PullDependencyInput, ...], Meta(max_length=limits.DEPENDENCIES_MAX)] = ()
+    """The unmerged tasks on which you have built the pull request. Empty if it is not stacked."""
 
     def __post_init__(self) -> None:
         check_commit_hashes("base", self.base)
@@ -145,20 +147,24 @@ class PullContentInput(Inputs, frozen=True):
 
 @inputs
 class PullRequestWithContent(Inputs, frozen=True):
-    """Names the task's pull request and the submitted ``commit`` that it contains, and says whether the pull request
-    was closed without a merge.
-
-    ``content`` names the commits that were made for the pull request from the submission. ``altered`` says that the
-    change which the forge has merged differs from those commits.
-    """
+    """Describes a task's pull request, and the submission that it contains."""
 
     task: str
+    """The id of the task: a key of ``Tasks.Entries``."""
     number: PullNumber
+    """The pull request's number at the forge. While the task has an open pull request, it must be that one."""
     url: Source
+    """The pull request's address at the forge, which begins with ``https://`` or ``http://``."""
     commit: str
+    """The submission that the pull request contains. Copy ``Tasks.Entries[task].Commit``, or the task's
+    ``PullRequest.Commit`` if the same pull request still has that submission."""
     closed: bool = False
+    """Whether the pull request was closed without a merge."""
     content: PullContentInput | None = None
+    """The commits that you made for the pull request from the submission. Null keeps the recorded ones if ``number``
+    and ``commit`` are unchanged, and otherwise means that it has the submitted commit itself."""
     altered: bool = False
+    """Whether the change that the forge has merged differs from the commits that were made for the pull request."""
 
     def __post_init__(self) -> None:
         check_commit_hashes("commit", self.commit)
@@ -215,17 +221,21 @@ def record_pull_request_v2(c: Context[PullRequestWithContent]) -> Mapping[str, A
 
 @inputs
 class ChangeRequest(Inputs, frozen=True):
-    """Says which changes ``by``, a person or a check at the forge, requests for the task's accepted commit.
-
-    ``events`` has the id and time of each review, comment and check that the request is based on.
-    """
+    """Says which changes a person or a check at the forge requests for the task's accepted commit."""
 
     task: str
+    """The id of an ``ACCEPTED`` task: a key of ``Tasks.Entries``."""
     commit: str
+    """The accepted commit. Copy it from ``Tasks.Entries[task].Commit``, not from the forge."""
     by: Word
+    """The name of the person or the check at the forge, such as ``gitea:grace``."""
     reason: Text
+    """What must change, as free text for the next attempt."""
     comments: verdicts.NewLineComments = ()
+    """The review's comments on lines or files, copied from the forge."""
     events: forge_events.ForgeEventTimes = field(default_factory=dict)
+    """Maps your stable id for each review, comment and check behind the request to its time at the forge, in
+    milliseconds since 1970. An event that ``Tasks.Entries[task].Handled`` covers is refused."""
 
     def __post_init__(self) -> None:
         check_commit_hashes("commit", self.commit)
@@ -252,12 +262,17 @@ def request_changes(c: Context[ChangeRequest]) -> Mapping[str, Any]:
 
 @inputs
 class PullRequestClosure(Inputs, frozen=True):
-    """Names the pull request that a person has closed, what they said, and the ``events`` in which they said it."""
+    """Names a pull request that was closed, or that was merged without its change reaching the base branch."""
 
     task: str
+    """The id of the task: a key of ``Tasks.Entries``."""
     number: PullNumber
+    """The pull request that is recorded as open. Copy it from ``Tasks.Entries[task].PullRequest.Number``."""
     reason: Text
+    """What the person wrote when closing it, or what went wrong with the merge, as free text."""
     events: forge_events.ForgeEventTimes = field(default_factory=dict)
+    """Maps your stable id for each forge event behind ``reason`` to its time at the forge, in milliseconds since 1970.
+    ``TASK_DECLINED`` refuses an event that ``Tasks.Entries[task].Handled`` covers."""
 
 
 @inputs
@@ -265,8 +280,11 @@ class PullRequestMerge(Inputs, frozen=True):
     """Names the pull request that a person has merged, and the commit of the base branch that contains it."""
 
     task: str
+    """The id of the task: a key of ``Tasks.Entries``."""
     number: PullNumber
+    """The pull request that is recorded as open. Copy it from ``Tasks.Entries[task].PullRequest.Number``."""
     merged: str
+    """The full git hash of the base branch's commit that contains the work, from the forge."""
 
     def __post_init__(self) -> None:
         check_commit_hashes("merged", self.merged)

@@ -21,14 +21,15 @@ from swoosh.state import PushCause
 
 
 class UnpushedSubmissionInput(Inputs, frozen=True):
-    """Names the machine that has a submitted commit, and says why the commit has not been pushed to the shared remote.
-
-    ``Unpushed`` explains the fields.
-    """
+    """Names the machine that has a submitted commit, and says why the shared remote lacks that commit."""
 
     machine: Text
+    """Your name for the machine that has the commit."""
     cause: str
+    """``withheld`` (the work seems to contain a secret or changes a protected CI file, so an operator must allow the
+    push) or ``refused`` (the remote refuses pushes from this machine)."""
     reason: Text
+    """The scan's findings or the remote's error message, as free text."""
 
     def __post_init__(self) -> None:
         check_member("cause", self.cause, PushCause)
@@ -39,7 +40,9 @@ class UnpushedCommit(Inputs, frozen=True):
     """Names a task's submitted commit that has not been pushed to the shared remote yet."""
 
     task: str
+    """The id of a ``DONE`` or ``ACCEPTED`` task that has ``Unpushed``: a key of ``Tasks.Entries``."""
     commit: str
+    """The submitted commit. Copy it from ``Tasks.Entries[task].Commit``."""
 
     def __post_init__(self) -> None:
         check_commit_hashes("commit", self.commit)
@@ -50,14 +53,18 @@ class PushedCommit(UnpushedCommit, frozen=True):
     """Names the submission, and the branch of the shared remote that has it now."""
 
     branch: Branch
+    """The name of the shared remote's branch to which you have pushed the commit."""
 
 
 @inputs
 class FailedPush(UnpushedCommit, frozen=True):
-    """Says why the remote has refused the submission. ``failed`` says that the work itself is the cause."""
+    """Says why the remote has refused the submission."""
 
     reason: Text
+    """The remote's error message, as free text."""
     failed: bool = False
+    """Whether the work itself is the cause, which counts a failed attempt and reopens the task. Otherwise the
+    submission keeps waiting for its push."""
 
 
 @guard

@@ -26,11 +26,14 @@ CHOICES_MAX = 16
 
 @inputs
 class TaskAnswer(Inputs, frozen=True):
-    """Answers the question that a task waits for. With ``for_all``, the agents of every task get the answer."""
+    """Answers the question that a task waits for."""
 
     task: str
+    """The id of a ``STUCK`` task whose ``Wait.Outcome`` is ``question``: a key of ``Tasks.Entries``."""
     answer: Text
+    """Your answer to the question in ``Tasks.Entries[task].Wait.Reason``, as free text."""
     for_all: bool = False
+    """Whether the agents of every task get the answer. It is then also added to ``Tasks.Rules.Answers``."""
 
 
 @guard
@@ -90,14 +93,14 @@ def _get_pending_question(task: BoardTask) -> str:
 
 
 class OfferedChoice(Inputs, frozen=True):
-    """Describes one of the answers that an agent offers a person to choose from.
-
-    ``allows`` is true if choosing it grants the agent a permission.
-    """
+    """Describes one of the answers that an agent offers a person to choose from."""
 
     id: Word
+    """An id of your choice. ``Tasks.Entries[task].Request.Answer`` has it once the person chooses this answer."""
     label: Word
+    """What the person sees, as free text."""
     allows: bool = False
+    """Whether choosing this answer grants the agent a permission."""
 
 
 @inputs
@@ -108,10 +111,15 @@ class NewRequest(Inputs, frozen=True):
     """
 
     task: str
+    """The id of the task that you have claimed: a key of ``Tasks.Entries``."""
     kind: str
+    """The kind of request: ``permission`` or ``question``."""
     text: Text
+    """What the agent asks, as free text."""
     detail: OptionalText = ""
+    """The command or change that the request concerns, as free text. Empty means none."""
     choices: Annotated[tuple[OfferedChoice, ...], Meta(max_length=CHOICES_MAX)] = ()
+    """The answers that you offer, with distinct ids. Empty allows any text as the answer."""
 
     def __post_init__(self) -> None:
         check_member("kind", self.kind, RequestKind)
@@ -132,15 +140,16 @@ def record_request(c: Context[NewRequest]) -> Mapping[str, Any]:
 
 @inputs
 class RequestAnswer(Inputs, frozen=True):
-    """Answers the request with this ``number`` that an agent has made in the attempt ``attempt``.
-
-    ``answer`` is the id of an offered choice, or any text if the request offers no choices.
-    """
+    """Answers the open request of a running agent."""
 
     task: str
+    """The id of the task: a key of ``Tasks.Entries``."""
     attempt: Count
+    """The number of the running attempt. Copy it from ``Tasks.Entries[task].Claims``."""
     number: Count
+    """The number of the request. Copy it from ``Tasks.Entries[task].Request.Number``."""
     answer: Text
+    """The ``Id`` of one of ``Tasks.Entries[task].Request.Choices``, or free text if there are none."""
 
 
 @guard

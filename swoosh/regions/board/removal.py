@@ -28,10 +28,12 @@ from swoosh.state import BoardTask, Tasks
 
 @inputs
 class OldTasks(Inputs, frozen=True):
-    """Lists the finished tasks to remove. ``archived`` says that the archive has them as they are now."""
+    """Lists the finished tasks to remove."""
 
     tasks: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.REMOVED_TASKS_MAX)]
+    """Distinct keys of ``Tasks.Entries``: finished tasks whose ``SinceMs`` is at least the retention period ago."""
     archived: bool = False
+    """Whether the archive has the tasks as they are now. It must be true if the retention policy has ``Archive``."""
 
     def __post_init__(self) -> None:
         check_task_ids("tasks", *self.tasks)

@@ -42,24 +42,32 @@ task being blocked ten times as well.
 
 @inputs
 class SetbackWithCause(Inputs, frozen=True):
-    """Says why a task is reopened.
-
-    If ``commit`` is given, the task is reopened only while that commit is accepted and not merged.
-
-    ``failed`` counts a failed attempt. ``conflict`` says that the commit no longer merges cleanly. For a conflict,
-    ``files`` lists the conflicting files, ``cause`` gives a reason code, and ``against`` names the other commit.
-    ``fails_with`` names a merged task in combination with which the commit fails the check, although it passes alone.
-    """
+    """Says why a task is reopened."""
 
     task: str
+    """The id of a task that is neither ``OPEN`` nor ``CLAIMED``: a key of ``Tasks.Entries``."""
     reason: Text
+    """Why the task is reopened, as free text for the next attempt."""
     failed: bool = False
+    """Whether to count a failed attempt. If an operator sets neither this nor ``conflict``, the task's failures are
+    reset."""
     commit: str = ""
+    """A copy of ``Tasks.Entries[task].Commit``, to reopen the task only while that commit is accepted and not merged.
+    Empty sets no such condition."""
     conflict: bool = False
+    """Whether the commit no longer merges cleanly. True requires ``commit``, and excludes ``failed``."""
     files: Annotated[tuple[Text, ...], Meta(max_length=limits.CONFLICTS_KEPT)] = ()
+    """The paths of the conflicting files, as git reports them. Send them only with ``conflict``."""
     fails_with: str = ""
+    """The id of a merged task in ``Tasks.Entries`` together with which the commit fails the check, although it passes
+    alone, or empty. Send it only with ``failed``."""
     cause: str = ""
+    """The kind of conflict: ``files``, ``discarded_work``, ``dropped_base``, ``pushed_commits``, or empty. It requires
+    ``conflict`` and ``against``, and a repeat with the same ``against`` counts as a failed attempt."""
     against: str = ""
+    """The full git hash of the other commit, required with ``cause`` and otherwise empty. It is the target branch's
+    oldest change to the files that the submission lacks (``files``), the discarded tip (``discarded_work``), the base
+    that the branch lacks (``dropped_base``), or a person's commit in the pull request (``pushed_commits``)."""
 
     def __post_init__(self) -> None:
         if self.commit:

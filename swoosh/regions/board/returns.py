@@ -56,21 +56,33 @@ They use up no free retries, because otherwise all tasks on the board would beco
 
 @inputs
 class AttemptEnd(Inputs, frozen=True):
-    """Says why a task is given back. Without an ``outcome``, the attempt has failed if ``failed`` is true, and was
-    otherwise interrupted.
+    """Says why a task is given back.
 
-    A blocked attempt may name the tasks that it ``needs``. ``Wait`` explains ``until_merges`` and ``until_ms``.
+    Unless the claim's owner or an operator signs, the attempt is recorded as interrupted by a lost lease.
     """
 
     task: str
+    """The id of a ``CLAIMED`` task: a key of ``Tasks.Entries``."""
     reason: Text
+    """Why the attempt ended, as free text. For the outcome ``question``, this is the question."""
     failed: bool = False
+    """Whether the attempt has failed. It may be true only if ``outcome`` is empty or ``failed``."""
     outcome: str = ""
+    """How the attempt ended: ``failed``, ``blocked``, ``question``, ``unavailable`` or ``interrupted``. Empty means
+    ``failed`` if the field ``failed`` is true, and otherwise ``interrupted``."""
     cause: str = ""
+    """Why the agent was unavailable or interrupted: ``login``, ``limit``, ``outage``, ``machine``, ``unknown``,
+    ``stopped``, ``sleep``, ``lease``, ``budget`` or ``pause``. Empty means none."""
     needs: Annotated[tuple[str, ...], Meta(max_length=NEEDED_TASKS_MAX)] = ()
+    """For ``blocked``, the ids from ``Tasks.Entries`` to add to the task's dependencies. An id that is unknown or would
+    create a cycle is skipped."""
     until_merges: Count = 0
+    """For ``blocked``, the total number of finished tasks on the board at which to try again, such as
+    ``attempt.merges`` plus 1. 0 waits for none."""
     until_ms: Amount = 0
+    """For ``unavailable``, when the agent expects to work again, in milliseconds since 1970. 0 means unknown."""
     attempt: attempts.AttemptReport | None = None
+    """Your report about the attempt that ends here, or null for none. Only the claim's owner may send one."""
 
     def __post_init__(self) -> None:
         if self.outcome and self.outcome not in _RETURN_OUTCOMES:

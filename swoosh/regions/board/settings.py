@@ -18,13 +18,22 @@ from swoosh.state import TaskRules, Tasks
 
 @inputs
 class BoardRules(Inputs, frozen=True):
-    """Sets the board's branches, its check, and how many approvals and tries a task has."""
+    """Sets the board's branches, its check, and how many approvals and tries a task has.
+
+    A field that is left out is reset to its default. To keep a value, copy it from ``Tasks.Rules``.
+    """
 
     base: Branch = ""
+    """The name of the branch on which you want agents to begin, such as ``main``. Empty means not set."""
     target: Branch = ""
+    """The name of the branch into which you want accepted work merged. Empty means ``swoosh/merged``."""
     check: OptionalText = ""
+    """A shell command of your choice that must succeed before work is merged. Empty checks nothing."""
     approvals: Annotated[int, Meta(ge=0, le=64)] = 1
+    """How many approvals by agents you require for a submission; one by an operator is always enough. With 0, a board
+    without a council accepts work at once, unless it has ``holds``."""
     tries: Annotated[int, Meta(ge=1, le=1_000)] = 3
+    """The retry limit that you choose: after this many failed attempts, a task waits for a person."""
 
 
 @effect
@@ -39,12 +48,13 @@ def set_task_rules_v2(c: Context[BoardRules]) -> Mapping[str, Any]:
 
 @inputs
 class BoardBranches(Inputs, frozen=True):
-    """Names the base branch, on which agents begin their work, and the target branch, into which accepted work is
-    merged.
-    """
+    """Names the board's base branch and target branch."""
 
     base: RequiredBranch
+    """The name of the branch on which you want agents to begin, such as ``main``."""
     target: Branch = ""
+    """The name of the branch into which you want accepted work merged; empty means ``swoosh/merged``. It is ignored if
+    ``Tasks.Rules.Target`` is already set."""
 
 
 @guard
@@ -67,21 +77,28 @@ class SharedAnswerInput(Inputs, frozen=True):
     """Gives a question and its answer, which the agents of every task get."""
 
     question: OptionalText
+    """The question, as free text, which may be empty. The state keeps the first 300 characters."""
     answer: Text
+    """The answer, as free text."""
 
 
 @inputs
 class RuleChanges(Inputs, frozen=True):
-    """Changes the board's rules that ``TASKS_CONFIGURED`` does not set. A rule that is left out stays as it is.
-
-    Agents may add any number of tasks if ``follow_ups`` is null.
-    """
+    """Changes the board's rules that ``TASKS_CONFIGURED`` does not set. A rule that is left out stays as it is."""
 
     follow_ups: Count | UnsetType | None = UNSET
+    """How many tasks you let agents add in total, including the ``Tasks.FollowUps`` so far. 0 allows none, and null any
+    number."""
     answers: Annotated[tuple[SharedAnswerInput, ...], Meta(max_length=limits.ANSWERS_KEPT)] | UnsetType = UNSET
+    """All answers that you want the agents of every task to get. The list replaces ``Tasks.Rules.Answers``."""
     setup: OptionalText | UnsetType = UNSET
+    """A shell command of your choice that prepares each workspace. Empty removes it."""
     protected: Annotated[tuple[Text, ...], Meta(max_length=limits.PROTECTED_PATHS_MAX)] | UnsetType = UNSET
+    """Your gitignore-style patterns of the paths whose change needs a person's approval. The list replaces
+    ``Tasks.Rules.Protected``."""
     caches: Annotated[tuple[Text, ...], Meta(max_length=limits.CACHES_MAX)] | UnsetType = UNSET
+    """The ignored folders that you want kept from one check to the next, replacing ``Tasks.Rules.Caches``. Each is a
+    relative path without a trailing slash, and no part may be empty, ``.``, ``..`` or ``.git``."""
 
     def __post_init__(self) -> None:
         for path in self.caches or ():

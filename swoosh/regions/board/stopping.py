@@ -23,12 +23,10 @@ from swoosh.state import AgentPause, BoardTask, Wait, WaitCause
 
 @inputs
 class PauseRequest(Inputs, frozen=True):
-    """Asks for a pause of all agents.
-
-    If ``now`` is true, running attempts are stopped too. Otherwise they are allowed to finish.
-    """
+    """Asks for a pause of all agents."""
 
     now: bool = False
+    """Whether you want running attempts to stop too. Otherwise they are allowed to finish."""
 
 
 @guard
@@ -61,7 +59,9 @@ class TaskStop(Inputs, frozen=True):
     """Says why a task must wait until a person opens it again."""
 
     task: str
+    """The id of an ``OPEN`` or ``CLAIMED`` task: a key of ``Tasks.Entries``."""
     reason: Text
+    """Why you stop the task, as free text."""
 
 
 @guard
@@ -97,14 +97,14 @@ def mark_task_stuck(task: BoardTask, cause: WaitCause, reason: str, now_ms: int)
 
 @inputs
 class TaskReturn(Inputs, frozen=True):
-    """Says why a task is dropped.
-
-    ``failed`` counts only in statecharts 3 and 4, which also use these inputs to give a task back.
-    """
+    """Says why a task is dropped."""
 
     task: str
+    """The id of a task that is neither ``MERGED`` nor ``DROPPED``: a key of ``Tasks.Entries``."""
     reason: Text
+    """Why the task is no longer wanted, as free text."""
     failed: bool = False
+    """Leave it out. It counts only in statecharts 3 and 4, which also use these inputs to give a task back."""
 
 
 @guard

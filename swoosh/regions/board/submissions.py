@@ -38,10 +38,15 @@ class TaskWork(Inputs, frozen=True):
     """Names the commit with the work and its branch, or else the address of a result that is not in the repository."""
 
     task: str
+    """The id of the task that you claimed: a key of ``Tasks.Entries``."""
     commit: str = ""
+    """The full git hash of your commit: 40 or 64 lower-case hex digits. Empty if there is nothing to merge."""
     branch: Branch = ""
+    """The name of the branch on which you have put the commit. Empty means none."""
     evidence: Source = ""
+    """The address of a result outside the repository, in a form of your choice. Required if ``commit`` is empty."""
     note: OptionalText = ""
+    """The agent's summary of the work, as free text."""
 
     def __post_init__(self) -> None:
         if self.commit:
@@ -73,43 +78,61 @@ def _replace_submitted_work(task: BoardTask, work: TaskWork) -> BoardTask:
 
 
 class FindingInput(Inputs, frozen=True):
-    """Reports something that was noticed about a submission. ``Finding`` explains the fields."""
+    """Reports something that was noticed about a submission."""
 
     kind: Word
+    """A kind from docs/reference/findings.md, such as ``tests_changed``. Other words are accepted too."""
     subjects: Annotated[tuple[FindingSubject, ...], Meta(max_length=limits.FINDING_SUBJECTS_MAX)] = ()
+    """The first few tests, files or commands that the finding concerns, as free text."""
     more: Count = 0
+    """How many further subjects you have left out of ``subjects``."""
 
 
 class EvidenceRunInput(Inputs, frozen=True):
-    """Reports one result of testing a submission. ``EvidenceRun`` explains the fields."""
+    """Reports one result of testing a submission."""
 
     kind: Word
+    """Which command ran on which files: a kind from docs/reference/findings.md#test-runs, such as ``base`` or
+    ``submission``. Other words are accepted too."""
     outcome: Word
+    """An outcome from docs/reference/findings.md#test-runs, such as ``passed`` or ``failed``. Other words are accepted
+    too."""
     tests_passed: Count | None = None
+    """How many tests the test runner reported as passed, or null if it reported no individual tests."""
     starts: Count = 0
+    """How often you ran the command for this submission. 0 if the result was already known."""
     duration_ms: Amount = 0
+    """How long those runs took, in milliseconds. 0 if the result was already known."""
 
 
 @inputs
 class SubmissionWithEvidence(TaskWork, frozen=True):
-    """Names the commit with the work and its branch, or else the address of a result that is not in the repository.
-
-    ``holds`` says why only a person may approve it, and ``remarks`` what a reviewer should look at. ``runs`` says how
-    it was tested, and ``findings`` what that has shown. ``signature`` goes into the receipt of its merge. The
-    ``proposal`` is the plan for a goal. ``change`` is the id of the difference between ``base`` and the commit.
-    ``unpushed`` says why only the worker's machine has the commit.
-    """
+    """Submits a commit, or the address of a result outside the repository, and says how the work was tested."""
 
     holds: SubmissionNotes = ()
+    """The reasons why only a person may approve the submission, as free text. Empty if you have none."""
     remarks: SubmissionNotes = ()
+    """What a reviewer should look at, as free text."""
     attempt: attempts.AttemptReport | None = None
+    """Your report about the attempt that ends here, or null for none."""
     signature: str = ""
+    """Your Ed25519 signature of the ``task-submission`` statement, as 128 lower-case hex digits, or empty. Nodes do not
+    verify it; it goes into the merge's receipt (docs/reference/receipt-format.md#the-receipt-of-a-merge)."""
     proposal: goals.TaskDrafts = ()
+    """The tasks that you propose as the plan for a goal; empty for any other task. With a plan, leave out ``commit``
+    and send ``evidence``, such as ``plan:1``."""
     findings: Annotated[tuple[FindingInput, ...], Meta(max_length=limits.TASK_FINDINGS_MAX)] = ()
+    """What your tests and the diff have shown, with at most one item of each ``kind``."""
     runs: Annotated[tuple[EvidenceRunInput, ...], Meta(max_length=limits.TASK_RUNS_MAX)] = ()
+    """How you tested the submission, with at most one item of each ``kind``."""
     base: str = ""
+    """The full git hash of the commit from which the submitted change is measured. Empty means unknown."""
     change: str = ""
+    """The id of the difference between ``base`` and ``commit``, as 64 lower-case hex digits without a prefix, or empty.
+    It requires ``base``; compute it as in docs/reference/receipt-format.md#the-receipt-of-a-change."""
     unpushed: pushes.UnpushedSubmissionInput | None = None
+    """Why only your machine has the commit, or null if no push is pending. It requires ``commit``, and for the cause
+    ``withheld`` also ``holds``."""
 
     def __post_init__(self) -> None:
         super().__post_init__()

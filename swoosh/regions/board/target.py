@@ -29,19 +29,20 @@ from swoosh.state import BoardTask, MergeQueue
 
 @inputs
 class TargetMove(Inputs, frozen=True):
-    """Names the target branch's new ``commit``, and the ``previous`` recorded commit that it replaces.
-
-    ``foreign`` lists the new commits that no merger has made.
-
-    ``resets`` is the number of resets of the target branch that the sender knows of. It is needed because a reset may
-    leave the recorded commit unchanged.
-    """
+    """Names the target branch's new commit, and the recorded commit that it replaces."""
 
     branch: RequiredBranch
+    """The name of the target branch: ``Tasks.Rules.Target``, or ``swoosh/merged`` if that is empty."""
     commit: str
+    """The full git hash of the target branch's new tip."""
     previous: str = ""
+    """The recorded commit. Copy it from ``Tasks.Queue.Commit``, or leave it empty if that is missing."""
     foreign: Commits = ()
+    """The full git hashes of commits on the branch that no merger has made. ``TARGET_MOVED`` adds them to
+    ``Tasks.Queue.Foreign``, and ``TARGET_REBUILT`` replaces that list."""
     resets: Count = 0
+    """The number of resets that you know of: ``Tasks.Queue.Resets``, or 0 if that is missing. It is needed because a
+    reset may leave the recorded commit unchanged."""
 
     def __post_init__(self) -> None:
         check_commit_hashes("commit", self.commit)
@@ -73,21 +74,25 @@ def record_target(c: Context[TargetMove]) -> Mapping[str, Any]:
 
 @inputs
 class TargetReset(Inputs, frozen=True):
-    """Names the ``commit`` to which the target branch is reset, the ``previous`` recorded commit, and the ``discarded``
-    tip.
-
-    ``tasks`` are the merged tasks that the branch loses. They are reopened, or dropped if ``drop`` is true. ``foreign``
-    lists the recorded commits that the branch loses and that no merger has made.
-    """
+    """Names the commit to which the target branch is reset, and the work that the branch loses."""
 
     branch: RequiredBranch
+    """The name of the target branch: ``Tasks.Rules.Target``, or ``swoosh/merged`` if that is empty."""
     commit: str
+    """The full git hash of the commit to which you want the branch reset."""
     discarded: str
+    """The full git hash of the branch's tip before the reset."""
     reason: Text
+    """Why you reset the branch, as free text. It is recorded in each task that is reopened or dropped."""
     previous: str = ""
+    """The recorded commit. Copy it from ``Tasks.Queue.Commit``, or leave it empty if that is missing."""
     tasks: Annotated[tuple[str, ...], Meta(max_length=limits.MEMBERS_MAX)] = ()
+    """The ids of the tasks whose merges the branch loses, from ``Tasks.Entries``. A task is ignored unless it is
+    ``MERGED``, or ``ACCEPTED`` with a commit."""
     drop: bool = False
+    """Whether you want those tasks dropped. Otherwise they are reopened."""
     foreign: Commits = ()
+    """The commits from ``Tasks.Queue.Foreign``, which no merger has made, that the branch loses."""
 
     def __post_init__(self) -> None:
         check_commit_hashes("commit", self.commit)

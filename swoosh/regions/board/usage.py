@@ -24,12 +24,16 @@ from swoosh.state import BoardTask, Budget, TaskRules, Tasks, Usage, UsageTotal,
 
 
 class UsageReport(Inputs, frozen=True):
-    """Reports what an attempt has used. ``Usage`` explains the fields. A figure that is left out is unknown."""
+    """Reports what an attempt has used. A figure that is left out is unknown."""
 
     input_tokens: Amount | None = None
+    """The input tokens that the agent reports, including ``cached_tokens``. Null means unknown."""
     output_tokens: Amount | None = None
+    """The output tokens that the agent reports. Null means unknown."""
     cached_tokens: Amount | None = None
+    """How many of the input tokens the agent reports as cached. Null means unknown."""
     cost_micros: Amount | None = None
+    """The cost that the agent reports, in millionths of a US dollar. Null means unknown."""
 
     @property
     def usage(self) -> Usage:
@@ -82,7 +86,9 @@ class BudgetLimits(Inputs, frozen=True):
     """Gives the token limit and the cost limit of a budget. If both are left out, the budget is removed."""
 
     tokens: BudgetLimit | None = None
+    """The limit that you choose for the sum of input and output tokens. Null means no limit."""
     cost_micros: BudgetLimit | None = None
+    """The limit that you choose for the cost, in millionths of a US dollar. Null means no limit."""
 
 
 @inputs
@@ -90,7 +96,9 @@ class BudgetChanges(Inputs, frozen=True):
     """Sets the budget of each task, and that of each day. A budget that is left out stays as it is."""
 
     task: BudgetLimits | UnsetType = UNSET
+    """Your budget for each task, over its attempts and reviews. It replaces both limits, so ``{}`` removes it."""
     day: BudgetLimits | UnsetType = UNSET
+    """Your budget for the project on each day in UTC. It replaces both limits, so ``{}`` removes it."""
 
 
 @effect

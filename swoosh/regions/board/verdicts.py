@@ -35,13 +35,18 @@ QUOTE_CHARS_MAX = 1_000
 
 
 class LineCommentInput(Inputs, frozen=True):
-    """Holds a comment on a line of a submission. ``LineComment`` explains the fields."""
+    """Holds a comment on a line or a file of a submission."""
 
     file: Text
+    """The file's path in the repository."""
     line: Count
+    """The line's number in the file, from 1. 0 means the whole file."""
     text: Text
+    """The comment, as free text."""
     quote: Annotated[str, Meta(max_length=QUOTE_CHARS_MAX)] = ""
+    """The code that the comment refers to, copied from the file. Empty means none."""
     removed: bool = False
+    """Whether ``line`` refers to the file before the change, and not to the submitted file."""
 
 
 NewLineComments = Annotated[tuple[LineCommentInput, ...], Meta(max_length=limits.COMMENTS_MAX)]
@@ -49,22 +54,27 @@ NewLineComments = Annotated[tuple[LineCommentInput, ...], Meta(max_length=limits
 
 @inputs
 class VerdictWithCommands(Inputs, frozen=True):
-    """Gives the verdict ``approve`` or ``reject`` on exactly the named commit (or evidence) of a task.
-
-    A rejection needs a ``reason``.
-
-    The ``signature`` of an approval goes into the receipt of the merge. The ``comments`` of a rejection go to the next
-    attempt. Approving a goal's proposed plan adds the plan's tasks, unless an operator sends other ``tasks`` to add
-    instead. Acceptance commands are run only if they come from the operator's ``tasks``.
-    """
+    """Gives a verdict on exactly the named commit (or evidence) of a task."""
 
     task: str
+    """The id of a ``DONE`` task: a key of ``Tasks.Entries``."""
     commit: str
+    """The submission that you reviewed. Copy ``Tasks.Entries[task].Commit``, or the task's ``Evidence`` if that is
+    empty."""
     verdict: str
+    """Your verdict: ``approve`` or ``reject``."""
     reason: OptionalText = ""
+    """The reason for your verdict, as free text. A rejection requires one."""
     signature: str = ""
+    """For an approval, your Ed25519 signature of the ``task-verdict`` statement, as 128 lower-case hex digits, or
+    empty. Nodes do not verify it; it goes into the merge's receipt
+    (docs/reference/receipt-format.md#the-receipt-of-a-merge)."""
     tasks: goals.TaskDrafts = ()
+    """Only for an operator's approval of a goal's plan: the tasks to add instead of
+    ``Tasks.Entries[task].Goal.Proposal``. If it is empty, the proposed tasks are added, but their acceptance commands
+    are not run."""
     comments: NewLineComments = ()
+    """Your comments on lines or files, for the next attempt. Only a rejection may have any."""
 
     def __post_init__(self) -> None:
         if self.verdict not in (APPROVE, REJECT):

@@ -6,27 +6,26 @@ from swoosh.state.base import StateValue
 
 
 class AgentPool(StateValue, frozen=True):
-    """Describes a pool of ``size`` agents of one ``kind`` and role.
-
-    The pool counts as gone at ``until_ms``, unless it reports again.
-
-    The agents take only tasks whose labels are all among the pool's ``labels``. ``available`` is false while the agents
-    wait for a login or for a usage limit to end.
-    """
+    """Describes a pool of agents of one kind and role, as it has announced itself with AGENTS_PRESENT."""
 
     kind: str
+    """The agents' program, such as ``claude``."""
     role: str
+    """``work`` or ``review``."""
     until_ms: int
+    """When the pool counts as gone unless it reports again, in ms since 1970."""
     size: int = 1
+    """The number of agents in the pool."""
     labels: tuple[str, ...] = ()
+    """The pool's labels. Its agents take only tasks whose labels are all among these."""
     available: bool = True
+    """False while the agents wait for a login or for a usage limit to end."""
 
 
 class AgentPause(StateValue, frozen=True):
-    """Records that a person has paused all agents.
-
-    If ``now`` is true, running attempts stop too. Otherwise they are allowed to finish.
-    """
+    """Records that a person has paused all agents."""
 
     since_ms: int
+    """The time of the latest AGENTS_PAUSED, in ms since 1970."""
     now: bool = False
+    """True if running attempts must stop too, and give their tasks back. Otherwise they may finish."""

@@ -88,52 +88,65 @@ class ConflictCause(StrEnum):
 
 
 class ConflictSource(StateValue, frozen=True):
-    """Identifies a merge conflict, so that a repeat of the same conflict can be recognised.
-
-    ``cause`` is a value of ``ConflictCause``, whose members say which commit ``commit`` is.
-    """
+    """Identifies a merge conflict, so that a repeat of the same conflict can be recognised."""
 
     cause: str
+    """``files`` (git cannot merge), ``discarded_work`` (built on a tip that a reset has discarded), ``dropped_base``
+    (built on a commit that the branch lacks) or ``pushed_commits`` (a person has pushed to the pull request)."""
     commit: str
+    """The full hash of the discarded, dropped or pushed commit. For ``files``, it is the target branch's oldest change
+    to the conflicting files that the submission lacks."""
 
 
 class Attempt(StateValue, frozen=True):
     """Records one finished run of one agent on one task.
 
-    ``number`` is the number of the task's claim that the run belongs to, and a review has the number of the attempt
-    that it reviewed. ``role``, ``outcome`` and ``cause`` hold values of ``AttemptRole``, ``AttemptOutcome`` and
-    ``AttemptCause``. They are declared as text, so that an older SDK can still read a board with newer values. ``base``
-    is the commit on which the attempt began, and ``merges`` is how many tasks were finished at that time.
-    ``transcript`` is the hash of the agent's output, which stays out of the log. ``kind`` names the agent's program,
-    such as ``claude``. ``conflict`` says why the attempt's submission could not be merged.
+    Its enumerations are declared as text, so that an older SDK can still read a board with newer values.
     """
 
     number: int
+    """The number of the task's claim, from 1. A review has the number of the attempt that it reviewed."""
     role: str
+    """``work`` or ``review``."""
     agent: str
+    """The name that the agent gave itself."""
     owner: str
+    """The agent's principal."""
     outcome: str
+    """``submitted``, ``failed``, ``blocked``, ``question``, ``unavailable``, ``interrupted`` or ``conflict``.
+    ``submitted`` later becomes ``failed`` or ``conflict`` if the work is rejected or cannot be merged."""
     started_ms: int
+    """When the attempt began, in ms since 1970."""
     ended_ms: int
+    """When its end was recorded, in ms since 1970."""
     cause: str = ""
+    """Why the agent was unavailable or interrupted: ``login``, ``limit``, ``outage``, ``machine``, ``unknown``,
+    ``stopped``, ``sleep``, ``lease``, ``budget`` or ``pause``. Empty if there is no such cause."""
     reason: str = ""
+    """The first 300 characters of the reason for the outcome, or empty."""
     base: str = ""
+    """The full hash of the commit on which the attempt began. Empty if the agent did not report it."""
     merges: int = 0
+    """How many of the board's tasks were finished when the attempt began, as the agent reported it."""
     usage: Usage = Usage()
+    """The tokens and cost of this attempt alone."""
     transcript: str = ""
+    """The hash of the agent's output (``sha256-`` and 64 hex digits), or empty. The output stays out of the log."""
     kind: str = ""
+    """The agent's program, such as ``claude``, or empty."""
     conflict: ConflictSource | msgspec.UnsetType = msgspec.UNSET
+    """Why the attempt's submission could not be merged. Missing unless TASK_REOPENED has named a ``cause``."""
 
 
 class Wait(StateValue, frozen=True):
-    """Says why an open or stuck task is waiting, if the reason is neither its dependencies nor a failure.
-
-    ``outcome`` is blocked, question, unavailable, conflict, or a value of ``WaitCause``. A blocked task is tried again
-    once ``until_merges`` tasks are finished. ``until_ms`` is when an unavailable agent expects to work again, or 0 if
-    it did not say.
-    """
+    """Says why an open or stuck task is waiting, if the reason is neither its dependencies nor a failure."""
 
     outcome: str
+    """``blocked``, ``unavailable`` or ``conflict`` for an open task. A stuck one has ``question``, ``budget``,
+    ``stopped``, ``declined`` (its pull request has ended without its change being merged) or ``no_progress``."""
     reason: str
+    """The reason as text. For ``question``, it is the question that TASK_ANSWERED answers."""
     until_merges: int = 0
+    """A blocked task is tried again once the board has this many finished tasks in all. No guard enforces that."""
     until_ms: int = 0
+    """When an unavailable agent expects to work again, in ms since 1970, or 0 if it did not say."""

@@ -63,15 +63,14 @@ class FindingKind(StrEnum):
 
 
 class Finding(StateValue, frozen=True):
-    """Describes a finding that a submission's reviewer should know about. ``kind`` holds a value of ``FindingKind``.
-
-    ``subjects`` lists the first few tests, files or commands that the finding concerns, and ``more`` is the number of
-    further subjects.
-    """
+    """Describes a finding that a submission's reviewer should know about."""
 
     kind: str
+    """A kind from docs/reference/findings.md, such as ``tests_lost``. Other words may occur."""
     subjects: tuple[str, ...] = ()
+    """The first few tests, files or commands that the finding concerns."""
     more: int = 0
+    """The number of further subjects, which are not listed."""
 
 
 class RunKind(StrEnum):
@@ -125,16 +124,17 @@ class RunOutcome(StrEnum):
 
 
 class EvidenceRun(StateValue, frozen=True):
-    """Records one result of testing a submission.
-
-    ``kind`` and ``outcome`` hold values of ``RunKind`` and ``RunOutcome``.
-
-    ``tests_passed`` is None if the test runner reported no individual tests. ``starts`` says how often the command ran
-    for this submission, and ``duration_ms`` how long that took. Both are 0 if the result was already known.
-    """
+    """Records one result of testing a submission. docs/reference/findings.md#test-runs explains the words."""
 
     kind: str
+    """``base``, ``submission``, ``old_tests``, ``new_tests``, ``old_settings``, ``old_other_files``,
+    ``invalid_sources``, ``invalid_tests``, ``acceptance_before`` or ``acceptance_after``. Other words may occur."""
     outcome: str
+    """``passed``, ``failed``, ``build_failed``, ``flaky``, ``timed_out``, ``unknown``, ``cannot_start``,
+    ``not_needed``, ``too_slow`` or ``not_run``. Other words may occur."""
     tests_passed: int | None = None
+    """How many tests passed. Null if the test runner reported no individual tests."""
     starts: int = 0
+    """How often the command ran for this submission. 0 if the result was already known."""
     duration_ms: int = 0
+    """How long those runs took, in milliseconds. 0 if the result was already known."""

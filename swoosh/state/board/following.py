@@ -10,14 +10,14 @@ from swoosh.state.base import StateValue
 
 
 class TakenWork(StateValue, frozen=True):
-    """Records that the user has copied merged work into their own ``branch``, for example as a squash commit.
-
-    ``merge`` is the original merge commit, and ``commit`` is the copy.
-    """
+    """Records that the user has copied merged work into their own branch, for example as a squash commit."""
 
     merge: str
+    """The full hash of the original merge commit."""
     commit: str
+    """The full hash of the user's commit that has the copy."""
     branch: str
+    """The name of the user's branch, which was ``Tasks.Rules.Base`` at the time."""
 
 
 class RebuildChoice(StrEnum):
@@ -32,30 +32,33 @@ class RebuildChoice(StrEnum):
 
 
 class RebuildAnswer(StateValue, frozen=True):
-    """Holds a person's ``RebuildChoice`` for one ``commit`` of the target branch.
-
-    That commit is either the merge commit of ``task``, or a commit that no merger has made.
-    """
+    """Holds a person's choice of what a rebuild does with one commit of the target branch."""
 
     commit: str
+    """The full hash of the task's merge commit, or of a commit that no merger has made."""
     choice: str
+    """``keep`` (the work stays on the target), ``taken`` (the user's branch has what they want of it), ``redo`` (leave
+    it out and reopen the task) or ``drop`` (leave it out and drop the task)."""
     task: str = ""
+    """The id of the merged task. Empty for a commit that no merger has made."""
 
 
 class Following(StateValue, frozen=True):
-    """Records how the target branch follows the user's ``branch``.
-
-    ``version`` counts the transitions that have changed this record. ``commit`` is a commit of the user's branch that
-    contains everything that the target branch has received from there. ``requested`` is true if a person has asked for
-    a rebuild of the target branch, and ``answers`` has that person's choices. ``replaced`` lists the latest tips of the
-    target branch that rebuilds have replaced. ``removed`` lists the oldest commits below those tips that the user had
-    removed from their branch.
-    """
+    """Records how the target branch follows the user's branch."""
 
     branch: str = ""
+    """The name of the user's branch. Empty until BASE_FOLLOWED or TARGET_REBUILT sets it."""
     commit: str = ""
+    """The full hash of a commit of the user's branch that contains everything that the target branch has received from
+    there, or empty."""
     version: int = 0
+    """Counts BASE_FOLLOWED, WORK_LOCATED, TARGET_REBUILD_REQUESTED and TARGET_REBUILT. Each of them must send the
+    current value as ``version``."""
     requested: bool = False
+    """True from a person's TARGET_REBUILD_REQUESTED until TARGET_REBUILT."""
     answers: tuple[RebuildAnswer, ...] = ()
+    """The person's choices for the requested rebuild, at most one for each commit."""
     replaced: tuple[str, ...] = ()
+    """The full hashes of the latest 16 tips of the target branch that rebuilds have replaced."""
     removed: tuple[str, ...] = ()
+    """The full hashes of the oldest commits below those tips that the user had removed from their branch."""

@@ -36,28 +36,33 @@ class CheckOutcome(StrEnum):
 
 
 class Check(StateValue, frozen=True):
-    """Records one run of the setup command and the check on a git tree. A project's checks are numbered from 1.
-
-    ``purpose`` and ``outcome`` hold values of ``CheckPurpose`` and ``CheckOutcome``. ``rules`` is the
-    ``TaskRules.check_hash`` of the commands, whose text is in the log entry. ``tasks`` counts the submissions that were
-    checked together. ``output`` is the hash of the output, which stays on the machine that ran the check. A check that
-    passed without ``output`` has run no check command.
-
-    ``machine`` identifies where the check ran, since a merger trusts only the failures on its own machine. ``flaky``
-    means that it passed on a tree on which the same machine's previous check had failed.
-    """
+    """Records one run of the setup command and the check on a git tree, as CHECK_FINISHED has reported it."""
 
     number: int
+    """The check's number in the project, from 1. Send that of a passed check as ``check`` in TASK_MERGED."""
     purpose: str
+    """``batch`` (the target branch with submissions), ``target`` (that branch alone), ``commits`` (with commits that
+    are not submissions) or ``diagnosis`` (a failing submission on an older commit of the target)."""
     tree: str
+    """The full hash of the git tree that was checked, not of a commit."""
     rules: str
+    """The first 16 hex digits of ``H("check", [setup, command])`` (docs/reference/hashes.md). The text of the commands
+    is in the log entry."""
     outcome: str
+    """``passed``, ``failed`` or ``setup_failed``."""
     tasks: int = 0
+    """The number of submissions that were checked together."""
     ended_ms: int = 0
+    """When the result was recorded, in ms since 1970."""
     duration_ms: int = 0
+    """How long the run took, in milliseconds."""
     output: str = ""
+    """The hash of the output (``sha256-`` and 64 hex digits), which stays on the machine that ran the check. If it is
+    empty although the check passed, no check command was run."""
     machine: str = ""
+    """An id of the machine that ran the check, or empty. A merger trusts only the failures on its own machine."""
     flaky: bool = False
+    """True if it passed, and the previous check with the same tree, commands and machine had failed."""
 
     @property
     def passed(self) -> bool:
@@ -66,32 +71,35 @@ class Check(StateValue, frozen=True):
 
 
 class RunningCheck(StateValue, frozen=True):
-    """Describes the check that a merger has started most recently. The record is removed when any check ends.
-
-    If the merger has died, the check counts as over at ``until_ms``.
-    """
+    """Describes the check that a merger has started most recently. The record is removed when any check ends."""
 
     purpose: str
+    """``batch``, ``target``, ``commits`` or ``diagnosis``, as for a finished check."""
     tasks: tuple[str, ...]
+    """The ids of the tasks whose submissions are being checked."""
     since_ms: int
+    """The time of CHECK_STARTED, in ms since 1970."""
     until_ms: int
+    """When the check times out, in ms since 1970. If the merger has died, the check counts as over from then on."""
 
 
 class MergeWarning(StateValue, frozen=True):
-    """Holds a merger's warning for people, about the project or about one ``task``.
-
-    ``code`` is the reason code. ``text`` says what happened, ``advice`` says what to do, and ``detail`` has the output
-    of a check. ``commit`` distinguishes separate occurrences of the same warning, and ``since_ms`` is when this
-    occurrence was first recorded.
-    """
+    """Holds a merger's warning for people. A board has at most one for each pair of code and task."""
 
     code: str
+    """The reason code, such as ``target_broken``; any word may occur. MERGE_WARNING_CLEARED names it as ``code``."""
     text: str
+    """What has happened."""
     advice: str = ""
+    """What a person should do, or empty."""
     detail: str = ""
+    """The output of a check or another command, or empty."""
     task: str = ""
+    """The id of the task that the warning is about. Empty if it is about the project."""
     commit: str = ""
+    """A full commit hash that distinguishes separate occurrences of the same warning, or empty."""
     since_ms: int = 0
+    """When this occurrence was first recorded, in ms since 1970."""
 
     @property
     def key(self) -> tuple[str, str]:
@@ -100,28 +108,31 @@ class MergeWarning(StateValue, frozen=True):
 
 
 class MergeQueue(StateValue, frozen=True):
-    """Records the state of the target branch and its checks. The queue itself consists of the accepted tasks.
-
-    ``commit`` is where the target ``branch`` should point, and both are empty until a merger has recorded them.
-    ``checks`` are the latest checks, newest last, and ``flaky`` counts all flaky checks. ``target_failure`` is the end
-    of the output if the target branch alone failed its last check. ``foreign`` are the latest commits on the branch
-    that no merger has made. ``discarded`` are the latest tips that a person has given up by resetting the branch.
-    ``resets`` counts the resets, and ``resetting`` is true until a merger has confirmed that it has moved the branch
-    after the last reset.
-
-    Statechart 6 adds the mergers' ``warnings``, newest last, and ``following``. A rebuild of the target branch counts
-    as a reset.
-    """
+    """Records the state of the target branch and its checks. The queue itself consists of the accepted tasks."""
 
     branch: str = ""
+    """The name of the target branch. Empty until a merger has recorded it."""
     commit: str = ""
+    """The full hash of the commit at which the branch should point, or empty until a merger has recorded it. Send it as
+    ``previous`` in TARGET_MOVED, TARGET_RESET and TARGET_REBUILT."""
     checks: tuple[Check, ...] = ()
+    """The latest 48 checks, newest last."""
     running: RunningCheck | None = None
+    """The check of the latest CHECK_STARTED. Null once any check ends, or the commands change."""
     flaky: int = 0
+    """The number of all flaky checks so far."""
     target_failure: str = ""
+    """The end of the output if the target branch alone failed its last check, and otherwise empty. It is cleared when
+    the branch moves or the commands change."""
     foreign: tuple[str, ...] = ()
+    """The full hashes of the latest 16 commits on the branch that no merger has made."""
     discarded: tuple[str, ...] = ()
+    """The full hashes of the latest 16 tips that a person has given up with TARGET_RESET."""
     resetting: bool = False
+    """True after a reset or rebuild, until a merger confirms with TARGET_MOVED that it has moved the branch."""
     resets: int = 0
+    """The number of resets and rebuilds. Send it as ``resets`` in TARGET_MOVED and TARGET_REBUILT."""
     warnings: tuple[MergeWarning, ...] | msgspec.UnsetType = msgspec.UNSET
+    """Up to 24 warnings from MERGE_WARNING_RAISED, newest last. Missing if there are none. Since statechart 6."""
     following: Following | msgspec.UnsetType = msgspec.UNSET
+    """How the target follows the user's branch, since statechart 6. While it is missing, its version is 0."""

@@ -11,19 +11,22 @@ class AnsweredQuestion(StateValue, frozen=True):
     """Holds an agent's question about a task, and a person's answer."""
 
     question: str
+    """The question. In ``Tasks.Rules.Answers`` it is cut to 300 characters, and may be empty."""
     answer: str
+    """The person's answer, as free text."""
 
 
 class TaskMessage(StateValue, frozen=True):
-    """Holds a message from the principal ``by`` to the agents that work on a task.
-
-    A task's messages are numbered from 1.
-    """
+    """Holds a person's message to the agents that work on a task."""
 
     number: int
+    """The message's number in its task, from 1. An agent sends the highest that it has received as ``messages``."""
     text: str
+    """The text of the message."""
     by: str
+    """The sender's principal, or their name at the forge if the message came with TASK_STEERED."""
     sent_ms: int
+    """When the message was recorded, in ms since 1970."""
 
 
 class RequestKind(StrEnum):
@@ -34,31 +37,32 @@ class RequestKind(StrEnum):
 
 
 class Choice(StateValue, frozen=True):
-    """Describes one of the answers that an agent offers a person to choose from.
-
-    ``allows`` is true if choosing it grants the agent a permission.
-    """
+    """Describes one of the answers that an agent offers a person to choose from."""
 
     id: str
+    """The choice's id. To choose it, send this as ``answer`` in TASK_REQUEST_ANSWERED."""
     label: str
+    """The text to show to the person."""
     allows: bool = False
+    """True if choosing it grants the agent a permission."""
 
 
 class AgentInputRequest(StateValue, frozen=True):
-    """Holds a question or a request for permission for whose answer a running agent waits.
-
-    The requests of an attempt are numbered from 1.
-
-    ``kind`` is a value of ``RequestKind``, and ``detail`` is the command or change that it concerns. ``answer`` is the
-    id of a choice, or any text if there are no choices, and is None until a person has answered. A ``withdrawn``
-    request needs no answer.
-    """
+    """Holds a question or a request for permission for whose answer a running agent waits."""
 
     number: int
+    """The request's number in its attempt, from 1. Send it as ``number`` in TASK_REQUEST_ANSWERED."""
     kind: str
+    """``permission`` or ``question``."""
     text: str
+    """What the agent asks."""
     detail: str = ""
+    """The command or change that the request concerns, or empty."""
     choices: tuple[Choice, ...] = ()
+    """The answers that the agent offers. If there are none, any text is an answer."""
     asked_ms: int = 0
+    """The time of TASK_REQUEST_MADE, in ms since 1970."""
     answer: str | None = None
+    """The id of a choice, or any text if there are no choices. Null until a person has answered."""
     withdrawn: bool = False
+    """True if the agent has withdrawn the request with TASK_RENEWED. It then takes no answer."""

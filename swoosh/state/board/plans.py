@@ -17,55 +17,64 @@ The distance leaves room to place other tasks between them.
 
 
 class PlanOrigin(StateValue, frozen=True):
-    """Names the plan file that a task comes from, and the task's phase in that file.
+    """Names the plan file that a task comes from.
 
-    ``digest`` is a hash of the task's text in the file when task and file were last synchronised. ``withdrawn`` means
-    that the file no longer lists the task. If a withdrawn task is dropped, that happened because of the file, and not
-    by a person's decision.
+    ``Phase`` is the name of the task's phase in that file, or empty. It is not a phase of the statechart.
     """
 
     file: str
+    """The path of the plan file."""
     digest: str = ""
+    """An opaque hash of the task's text in the file when task and file were last synchronised, or empty."""
     phase: str = ""
     withdrawn: bool = False
+    """True if the file no longer lists the task. If such a task is dropped, that happened because of the file, and not
+    by a person's decision."""
 
 
 class ProposedTask(StateValue, frozen=True):
-    """Describes a task that an agent proposes for a goal. ``BoardTask`` explains the fields."""
+    """Describes a task that an agent proposes for a goal."""
 
     id: str
+    """The id that the task will have on the board."""
     title: str
+    """The title of the task."""
     text: str = ""
+    """The instructions for the agent, or empty."""
     after: tuple[str, ...] = ()
+    """The ids of the tasks that it depends on, in the same plan or on the board."""
     priority: int = PRIORITY_NORMAL
+    """From 0, the most urgent, to 4. The normal priority is 2."""
     labels: tuple[str, ...] = ()
+    """The labels that an agent's pool needs for the task. ``role:NAME`` assigns it to a council role."""
     files: tuple[str, ...] = ()
+    """The paths that the task will probably touch."""
     acceptance: str | msgspec.UnsetType = msgspec.UNSET
+    """The acceptance command that the planner suggests, if any. It becomes the task's ``ProposedAcceptance``."""
 
 
 class Goal(StateValue, frozen=True):
-    """Marks a task as a goal, whose result is a plan of further tasks.
-
-    ``proposal`` holds the latest proposed tasks until they are approved. ``added`` then lists the ids of the tasks that
-    were added. With ``auto_accept``, a proposal needs no approval.
-
-    Since statechart 8, a council's goal is a ``brief``. The task that ``verifies`` a brief is a goal too:
-    it has no commit, and stays outside the council's cycles.
-    """
+    """Marks a task as a goal, whose result is a plan of further tasks."""
 
     auto_accept: bool = False
+    """True if a proposed plan needs no approval, unless its submission has holds."""
     proposal: tuple[ProposedTask, ...] = ()
+    """The tasks that TASK_DONE or BRIEF_PLANNED has proposed last. Empty once the plan is accepted."""
     added: tuple[str, ...] = ()
+    """The ids of the tasks that the accepted plan has added. A brief also lists those that remain of earlier plans."""
     brief: Brief | msgspec.UnsetType = msgspec.UNSET
+    """Present if the goal is a council's design brief, from BRIEF_ADDED. Since statechart 8."""
     verifies: bool | msgspec.UnsetType = msgspec.UNSET
+    """True if the task verifies the brief that it is ``PartOf``, and otherwise missing. Such a task has no commit, and
+    stays outside the council's cycles."""
 
 
 class IssueDetails(StateValue, frozen=True):
-    """Records when a task's issue arrived, and the issue's labels and priority as they were sent.
-
-    They are only informational. The ``labels`` of the task itself decide which agents may take it.
-    """
+    """Records details of a task's issue. They are only informational."""
 
     added_ms: int
+    """When the issue was added to the board, in ms since 1970."""
     labels: tuple[str, ...] = ()
+    """The issue's labels as they were sent. The task's own ``Labels`` decide which agents may take it."""
     priority: str | None = None
+    """The issue's priority as it was sent, or null. It is a word, unlike the task's own ``Priority``."""

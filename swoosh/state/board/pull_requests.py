@@ -18,17 +18,16 @@ class ForgeKind(StrEnum):
 
 
 class Delivery(StateValue, frozen=True):
-    """Says that accepted work is delivered as pull requests at a forge of the kind ``forge``, and that only the forge
-    merges the work.
-
-    A task whose pull request is closed waits for a person. If ``reopens`` is true, the task is reopened instead, which
-    counts as a failed attempt. Statechart 6 adds ``stacks``, which lets a task begin as soon as its dependencies are in
-    open pull requests.
-    """
+    """Says that accepted work is delivered as pull requests, and that only the forge merges the work."""
 
     forge: str
+    """The API of the forge: ``github``, ``gitlab`` or ``gitea``. Forgejo uses ``gitea``."""
     reopens: bool = False
+    """True if a task whose pull request is closed is reopened, which counts as a failed attempt. Otherwise the task
+    waits for a person."""
     stacks: bool | msgspec.UnsetType = msgspec.UNSET
+    """True if a task may begin as soon as its dependencies are in open pull requests, and otherwise missing. Since
+    statechart 6."""
 
 
 class PullState(StrEnum):
@@ -40,39 +39,43 @@ class PullState(StrEnum):
 
 
 class Dependency(StateValue, frozen=True):
-    """Names an unmerged task on which a pull request builds, and that task's submission if the pull request
-    includes it.
-    """
+    """Names an unmerged task on which a pull request builds."""
 
     task: str
+    """The id of the task."""
     commit: str | None = None
+    """The full hash of that task's submission if the pull request includes it, and otherwise null."""
 
 
 class PullContent(StateValue, frozen=True):
-    """Identifies the commits of a pull request. The task's own change is the difference between ``base`` and
-    ``head``.
-    """
+    """Identifies the commits of a pull request."""
 
     base: str
+    """A full commit hash. The task's own change is the difference between it and ``Head``."""
     head: str
+    """The full hash of the newest commit that SWOOSH has pushed to the pull request."""
     dependencies: tuple[Dependency, ...] = ()
+    """The unmerged tasks on which the pull request builds."""
 
 
 class PullRequest(StateValue, frozen=True):
-    """Records a task's latest pull request, and the submitted ``commit`` that was last delivered to that pull request.
-
-    ``state`` is a value of ``PullState``. Statechart 6 adds the other fields. Without ``content``, the pull request
-    contains the submitted commit itself. If ``stackable`` is true, dependent tasks may begin on top of the pull
-    request. ``altered`` means that people changed the work before they merged it.
-    """
+    """Records a task's latest pull request. Its optional fields exist since statechart 6."""
 
     number: int
+    """The forge's number for it. Send it as ``pull_request`` in TASK_MERGED, and as ``number`` in TASK_DECLINED,
+    TASK_MERGED_AT_FORGE and TASK_MERGE_MISSED."""
     url: str
+    """The https or http address of the pull request."""
     commit: str
+    """The full hash of the submitted commit that was last delivered to the pull request."""
     state: str = "open"
+    """``open``, ``merged`` or ``closed``, which means closed without a merge."""
     content: PullContent | msgspec.UnsetType = msgspec.UNSET
+    """The commits that were made for the pull request. If missing, it contains the submitted commit itself."""
     stackable: bool | msgspec.UnsetType = msgspec.UNSET
+    """True if dependent tasks may begin on top of the pull request while it is open, and otherwise missing."""
     altered: bool | msgspec.UnsetType = msgspec.UNSET
+    """True if people changed the work before they merged it, and otherwise missing."""
 
     @property
     def pushed(self) -> str:
@@ -92,14 +95,12 @@ class SteeringAction(StrEnum):
 
 
 class HandledEvents(StateValue, frozen=True):
-    """Records which comments, reviews and other events at the forge have been handled for a task.
-
-    ``latest`` maps the id of each recent event to its time by the forge's clock. When ``latest`` is full, the oldest
-    events are dropped from it. Every event before ``before_ms`` counts as handled.
-    """
+    """Records which comments, reviews and other events at the forge have been handled for a task."""
 
     latest: dict[str, int] = {}
+    """Maps the id of each of the latest 200 events to its time by the forge's clock, in ms since 1970."""
     before_ms: int = 0
+    """Every event before this time, in ms since 1970, counts as handled. 0 until one is dropped from ``Latest``."""
 
     def contains_event(self, event: str, at_ms: int) -> bool:
         """Return whether the event with this id and time has been handled."""

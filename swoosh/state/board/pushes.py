@@ -17,15 +17,15 @@ class PushCause(StrEnum):
 
 
 class Unpushed(StateValue, frozen=True):
-    """Describes a submission that exists only on the worker's ``machine``, because it has not been pushed to the
-    project's shared remote.
-
-    ``cause`` is a value of ``PushCause``, and ``reason`` has the scan's findings or the remote's error message.
-    ``allowed`` is true if an operator has allowed the push. The submission has been waiting since ``since_ms``.
-    """
+    """Describes a submission that has not been pushed to the project's shared remote."""
 
     machine: str
+    """The name of the worker's machine, which alone has the commit."""
     cause: str
+    """``withheld`` (it seems to contain a secret, or changes a protected CI file) or ``refused`` (by the remote)."""
     reason: str
+    """The scan's findings, or the remote's error message."""
     since_ms: int = 0
+    """When the wait began, in ms since 1970. It begins anew when the push is allowed, or the cause changes."""
     allowed: bool = False
+    """True if an operator has allowed the push with TASK_PUSH_ALLOWED. That does not approve the work."""

@@ -42,117 +42,159 @@ class TaskState(StrEnum):
 
 
 class BoardTask(StateValue, frozen=True):
-    """One task on the board of a project. Tasks are numbered in the order in which they were added.
+    """Holds one task on the board of a project.
 
-    ``state`` is a value of ``TaskState``. ``outside`` marks a text that a stranger may have written. ``owner`` signs
-    for the task and calls itself ``agent``; the claim ends at ``expires_ms``. ``claims`` counts the claims,
-    ``failures`` those that failed since a person last opened the task. ``reasons`` says why it was opened again, newest
-    last. ``delay`` says why accepted work is not merged yet.
-
-    Statechart 5 adds the rest. ``attempts`` are the latest ones, newest last. ``authors`` maps each principal that may
-    have written part of the work to its first claim. ``holds`` says why only a person may approve the submission, and
-    ``remarks`` what its reviewer should look at. statements.py explains the submission's ``signature``.
-
-    ``checks`` are the latest ones that included the submission, and ``check_failure`` is the end of the output when it
-    last failed alone. Like ``commit`` and ``verdicts``, they stay until the next submission, also if the task is opened
-    again. A merged task keeps only the check that passed, and has none if another program reported the merge.
-
-    ``conflicts`` are the files in which its work conflicted last, until it is merged. ``fails_with`` are the tasks
-    together with which it has failed the check, although each passed alone.
-
-    ``used`` is the usage of all its attempts and reviews, and ``so_far`` what the running attempt has reported. Its
-    budget counts from ``budget_start``. ``past_verdicts`` are the latest ones on all its submissions, newest last.
-    ``messages`` are the latest ones from people, and ``messages_read`` is the number of the last that an agent has had.
-    ``request`` is the latest one of the running attempt.
-
-    ``priority`` and ``order`` say how soon it should begin, ``labels`` which agents may take it, and ``files`` which
-    paths it will probably touch. It may come from a plan file (``origin``), from the plan for a goal (``part_of``) or
-    from an agent (``added_by``, a principal). If it has ``goal``, its result is a plan.
-
-    Where work is delivered to a forge, it has a ``pull_request``. ``handled`` says which events of that request, and of
-    the task's issue, have been acted on.
-
-    Statechart 6 adds the details of its ``issue``. ``free_retries`` counts how often it was opened again without the
-    cost of a try. ``delay_cause`` is the reason code of ``delay``, and means nothing while there is no delay.
-    ``findings`` and ``runs`` are what its worker has learned about the submission. They stay until the next one.
-
-    ``acceptance`` is an operator's shell command that must fail before the work and pass after it. One that only a
-    planner has named is its ``proposed_acceptance``, and is not run. ``earlier_summary`` is the ``note`` of a
-    submission that was sent back, until the next one.
-
-    The submission's change is the difference between ``base`` and ``commit``, and ``change`` is its id. If the target
-    is rebuilt, ``merged`` becomes the new merge, and ``carried_from`` is the first one. ``taken`` says which commits of
-    the user have copies of its merged work. An ``unpushed`` submission has not reached the shared remote.
-
-    A task that was ``removed`` after the retention period is finished, and has only what removed_tasks.py keeps.
-
-    Statechart 7 adds ``submitted_as``, the role in a council of the member who made the submission.
+    The optional fields were added in statecharts 5 to 7, and are missing while they have no value. The submission's
+    commit, verdicts, checks, findings and runs stay until the next submission, also if the task is opened again.
     """
 
     title: str
+    """The title of the task, or ``(removed)`` after the retention period."""
     number: int = 0
+    """The task's number, from 1, in the order in which tasks were added. Inputs name a task by its id instead."""
     text: str = ""
+    """The instructions for the agent, or empty."""
     after: tuple[str, ...] = ()
+    """The ids of the tasks that must be finished, or in stackable pull requests, before this one can be claimed. A
+    dropped task counts as finished."""
     source: str = ""
+    """Where the task comes from, such as the URL of an issue or ``revert:TASK:COMMIT``, or empty. A removed task has a
+    hash of 16 hex digits in place of an address."""
     outside: bool = False
+    """True if a stranger may have written the task's text."""
     state: str = "OPEN"
+    """``OPEN``, ``CLAIMED``, ``DONE`` (submitted, not yet accepted), ``ACCEPTED`` (awaits its merge), ``MERGED``,
+    ``STUCK`` (waits for a person) or ``DROPPED``. A task is finished if it is merged, dropped, or accepted without a
+    commit."""
     since_ms: int = 0
+    """When the task entered its state, in ms since 1970."""
     owner: str = ""
+    """The principal that has claimed the task, or ``whoosh:<id>`` for an agent without a key. It stays after the
+    submission, and is empty while the task is open or stuck."""
     agent: str = ""
+    """The name that the owner gave itself in TASK_CLAIMED. Empty without an owner."""
     expires_ms: int = 0
+    """When the claim expires unless TASK_RENEWED extends it, in ms since 1970. 0 unless the task is CLAIMED."""
     note: str = ""
+    """The agent's latest note on its progress, the summary of its submission, or why the task was dropped."""
     branch: str = ""
+    """The name of the branch that has the latest submission, or empty."""
     commit: str = ""
+    """The full hash of the latest submitted commit, or empty. Send it as ``commit`` in TASK_JUDGED, TASK_MERGED and the
+    other transitions about the submission."""
     evidence: str = ""
+    """The address of a result outside the repository, a name for a plan such as ``plan:1``, or empty. If ``Commit`` is
+    empty, send this as ``commit`` in TASK_JUDGED and CYCLE_WORK_ACCEPTED."""
     verdicts: dict[str, Verdict] = {}
+    """The verdicts of TASK_JUDGED on the latest submission, by the reviewer's principal."""
     merged: str = ""
+    """The full hash of the commit that has merged the work, or empty. After a rebuild it is the new merge. It may
+    remain when the task is reopened, so check ``State``."""
     delay: str = ""
+    """Why accepted work is not merged yet, from TASK_DELAYED. Empty if nothing delays it."""
     claims: int = 0
+    """How often the task was claimed, which is the number of its latest attempt. Send it as ``attempt.number`` in
+    reports, and as ``attempt`` in TASK_REQUEST_ANSWERED."""
     failures: int = 0
+    """The failed attempts since a person last opened the task. At ``Tasks.Rules.Tries``, it becomes STUCK."""
     reasons: tuple[str, ...] = ()
+    """The latest 16 distinct reasons why the task was opened again or sent back, newest last."""
     attempts: tuple[Attempt, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The latest 16 attempts and reviews that have ended, newest last."""
     authors: dict[str, int] | msgspec.UnsetType = msgspec.UNSET
+    """Maps each principal that may have written part of the work to the number of its first claim, or to 0 in a removed
+    task. Authors may not judge the task, unless they are operators."""
     wait: Wait | msgspec.UnsetType = msgspec.UNSET
+    """Why the task waits, apart from its dependencies and its retry limit. The next claim removes it."""
     answers: tuple[AnsweredQuestion, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The latest 16 questions on which the task was stuck, with their answers, newest last."""
     holds: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The reasons why only an operator may approve the submission, as text. The next claim removes them."""
     remarks: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """What the submission's reviewer should look at. The next claim removes them."""
     signature: str | msgspec.UnsetType = msgspec.UNSET
+    """The agent's signature on its submission, as 128 hex digits, which nodes do not verify
+    (docs/reference/receipt-format.md#the-receipt-of-a-merge)."""
     checks: tuple[Check, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The latest 3 checks that included the submission, newest last. A merged task keeps only the passed check that
+    TASK_MERGED has named, and has none if it named none."""
     check_failure: str | msgspec.UnsetType = msgspec.UNSET
+    """The end of the output when the submission last failed a check alone. The merge removes it."""
     conflicts: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The paths of up to 16 files in which the work conflicted last, until it is merged."""
     fails_with: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The ids of the tasks together with which it has failed the check, although each passed alone."""
     used: UsageTotal | msgspec.UnsetType = msgspec.UNSET
+    """The usage of all the task's attempts and reviews, including ``SoFar``."""
     so_far: Usage | msgspec.UnsetType = msgspec.UNSET
+    """The usage that the running attempt has reported with TASK_RENEWED."""
     budget_start: Usage | msgspec.UnsetType = msgspec.UNSET
+    """The value of ``Used.Usage`` when an operator gave the task a new budget with TASK_REOPENED. The budget counts
+    from there, or from zero if this is missing."""
     past_verdicts: tuple[PastVerdict, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The latest 6 verdicts on all the task's submissions, newest last."""
     messages: tuple[TaskMessage, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The latest 16 messages from people, newest last."""
     messages_read: int | msgspec.UnsetType = msgspec.UNSET
+    """The number of the last message that an agent has received. Missing means 0."""
     request: AgentInputRequest | msgspec.UnsetType = msgspec.UNSET
+    """The latest request of the running attempt, from TASK_REQUEST_MADE. It is removed when the attempt ends."""
     priority: int | msgspec.UnsetType = msgspec.UNSET
+    """How soon the task should begin, from 0, the most urgent, to 4. Missing means 2."""
     order: int | msgspec.UnsetType = msgspec.UNSET
+    """Decides which task begins first, lowest first, if priorities and dependencies leave a tie. Missing means
+    ``Number`` times 1048576."""
     labels: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The labels that an agent's pool needs for the task. Nodes enforce only ``role:NAME``, which assigns the task to
+    that role of a council on the board."""
     files: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The paths that the task will probably touch."""
     origin: PlanOrigin | msgspec.UnsetType = msgspec.UNSET
+    """The plan file that the task comes from."""
     part_of: str | msgspec.UnsetType = msgspec.UNSET
+    """The id of the goal whose plan has added the task."""
     added_by: str | msgspec.UnsetType = msgspec.UNSET
+    """The principal of the agent that has added the task with TASKS_ADDED. Missing if no agent did."""
     goal: Goal | msgspec.UnsetType = msgspec.UNSET
+    """Present if the task's result is a plan of further tasks, or the verification of a brief."""
     pull_request: PullRequest | msgspec.UnsetType = msgspec.UNSET
+    """The task's latest pull request, from TASK_DELIVERED."""
     handled: HandledEvents | msgspec.UnsetType = msgspec.UNSET
+    """The events of its pull request and its issue that were acted on. Naming one in ``events`` again is refused."""
     issue: IssueDetails | msgspec.UnsetType = msgspec.UNSET
+    """The details of the issue that the task comes from."""
     free_retries: int | msgspec.UnsetType = msgspec.UNSET
+    """Counts retries that were no failed attempts, such as after a conflict; missing means 0. At 30, the task becomes
+    STUCK and the count starts again."""
     delay_cause: str | msgspec.UnsetType = msgspec.UNSET
+    """The reason code of ``Delay``, such as ``target_broken``; any word may occur. Ignore it if ``Delay`` is empty."""
     findings: tuple[Finding, ...] | msgspec.UnsetType = msgspec.UNSET
+    """What the worker has noticed about the submission, from TASK_DONE. No guard reads them."""
     runs: tuple[EvidenceRun, ...] | msgspec.UnsetType = msgspec.UNSET
+    """How the worker has tested the submission, from TASK_DONE. No guard reads them."""
     acceptance: str | msgspec.UnsetType = msgspec.UNSET
+    """An operator's shell command that must fail before the work and pass after it."""
     proposed_acceptance: str | msgspec.UnsetType = msgspec.UNSET
+    """An acceptance command that only a planner has named. It is not run."""
     earlier_summary: str | msgspec.UnsetType = msgspec.UNSET
+    """The ``Note`` of a submission that was sent back, until the next submission."""
     base: str | msgspec.UnsetType = msgspec.UNSET
+    """A full commit hash, from TASK_DONE. The submission's change is the difference between it and ``Commit``."""
     change: str | msgspec.UnsetType = msgspec.UNSET
+    """The id of the submission's change: 64 hex digits without a prefix
+    (docs/reference/receipt-format.md#the-receipt-of-a-change)."""
     carried_from: str | msgspec.UnsetType = msgspec.UNSET
+    """The full hash of the first merge commit, if a rebuild of the target branch has changed ``Merged``."""
     taken: tuple[TakenWork, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The user's commits that have copies of the merged work, from WORK_LOCATED."""
     unpushed: Unpushed | msgspec.UnsetType = msgspec.UNSET
+    """Present if the submission has not reached the shared remote, until TASK_PUSHED. It matters only while the task is
+    DONE or ACCEPTED."""
     removed: bool | msgspec.UnsetType = msgspec.UNSET
+    """True once TASKS_REMOVED has removed the task's texts after the retention period. It keeps its ids, outcome and
+    commits, is finished, and cannot be reopened."""
     submitted_as: str | msgspec.UnsetType = msgspec.UNSET
+    """The role of the member who made the submission, in a council on the board."""
 
     @property
     def brief(self) -> Brief | None:
