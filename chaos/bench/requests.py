@@ -44,11 +44,11 @@ class RequestForm:
     @classmethod
     def of_sdk(cls, *, token: str = "", wait: str = retry.format_prefer_wait_header(Policy().attempt)) -> RequestForm:
         """What the SDK sends with this read token. ``wait`` is the value of `Prefer`."""
-        start = f"{bearer(token) if token else ''}Accept: application/json\r\nPrefer: {wait}"
+        start, end = f"Accept: application/json\r\nPrefer: {wait}", (bearer(token) if token else "") + _ADDED_BY_AIOHTTP
         return cls(
-            read=f"{start}\r\n{_ADDED_BY_AIOHTTP}",
-            write=f"{start}\r\n{JSON_BODY}{_ADDED_BY_AIOHTTP}",
-            write_in_turn=f"{start}, turn\r\n{JSON_BODY}{_ADDED_BY_AIOHTTP}",
+            read=f"{start}\r\n{end}",
+            write=f"{start}\r\n{JSON_BODY}{end}",
+            write_in_turn=f"{start}, turn\r\n{JSON_BODY}{end}",
             read_query="&consistency=linearizable",
         )
 

@@ -37,6 +37,7 @@ def open_repository_client(home: RepositoryHome, key: Key | None, policy: Policy
     return Client(
         membership.endpoints,
         key=key,
+        token=membership.load_credential(),
         policy=policy,
         transport=OwnNodesTransport(home, membership.endpoints, HttpTransport() if key else LoopbackTransport()),
     )
@@ -87,10 +88,8 @@ class OwnNodesTransport:
     ``endpoints`` are the addresses that the client uses in its URLs, which may be outdated.
     """
 
-    def __init__(
-        self, home: RepositoryHome, endpoints: Sequence[str], inner: Transport, token: str | None = None
-    ) -> None:
-        self._home, self._client_endpoints, self._inner, self._token = home, endpoints, inner, token
+    def __init__(self, home: RepositoryHome, endpoints: Sequence[str], inner: Transport) -> None:
+        self._home, self._client_endpoints, self._inner = home, endpoints, inner
 
     def endpoints(self) -> Sequence[str]:
         """Return the current addresses of the repository's nodes, or an empty sequence while the nodes are stopped."""
@@ -99,19 +98,19 @@ class OwnNodesTransport:
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
     ) -> HttpReply:
-        url, headers = self._redirect_to_current_endpoint(url, headers)
+        url = self._redirect_to_current_endpoint(url)
         return await self._inner.request(method, url, headers=headers, body=body, timeout=timeout)
 
     def lines(self, url: str, *, headers: Mapping[str, str], idle: float) -> AsyncIterator[bytes]:
-        url, headers = self._redirect_to_current_endpoint(url, headers)
+        url = self._redirect_to_current_endpoint(url)
         return self._inner.lines(url, headers=headers, idle=idle)
 
     async def close(self) -> None:
         await self._inner.close()
 
-    def _redirect_to_current_endpoint(self, url: str, headers: Mapping[str, str]) -> tuple[str, Mapping[str, str]]:
+    def _redirect_to_current_endpoint(self, url: str) -> str:
         try:
-            endpoints, token = self.endpoints(), self._token or self._home.read_membership().read_token()
+            endpoints = self.endpoints()
         except (OSError, ValueError) as error:  # the folder was moved or deleted meanwhile
             raise RequestNotSent(str(error)) from None
         if not endpoints:
@@ -120,4 +119,4 @@ class OwnNodesTransport:
             if url.startswith(f"{endpoint}/"):
                 url = endpoints[number % len(endpoints)] + url.removeprefix(endpoint)
                 break
-        return url, {**headers, "Authorization": f"Bearer {token}"} if token else headers
+        return url

@@ -5,7 +5,7 @@ second ``swoosh up`` continues where the first one stopped. It contains:
 
     .git/swoosh/cluster.toml    endpoints, project, key: what commands need that run inside the repository
     .git/swoosh/key.pem         the person's key
-    .git/swoosh/token           that key's read token, if the nodes ask for one
+    .git/swoosh/token           a read token that was given to `swoosh agent`, or that an earlier release has made
     .git/swoosh/keys/*.pem      the key that was made for each invitation, and the person's earlier keys
     .git/swoosh/admins          the public keys of the admins of a cluster that was joined, which `swoosh audit` trusts
     .git/swoosh/agents/*.pem    one key per agent, created when the agent first starts
@@ -40,8 +40,13 @@ from cluster.runtime.user import get_user_home_folder
 from cluster.security.secret_files import write_private_file
 from swoosh import delegation, state, text
 from swoosh.client import Accepted, Client, Key, Policy, Refused, Unavailable
+from swoosh.client.tokens import (
+    KeyTokens,
+    ReadCredential,
+)
 from swoosh.hashing import compute_hex_digest
 from swoosh.outcome import Code
+from swoosh.read_tokens import parse_key_token
 
 AGENT_ROLES = ("agent", "provider:agent")
 OUTSIDE_KEYS_FOLDER = "outside-keys"
@@ -79,17 +84,21 @@ class ClusterMembershipFile(msgspec.Struct, frozen=True, forbid_unknown_fields=T
         ).encode()
 
     def open_client(self, key: Key | None, policy: Policy | None = None) -> Client:
-        """Return a client that signs with ``key``, and sends the read token if there is one.
+        """Return a client that signs with ``key``, and reads with this file's token or key.
 
         The caller must close the client.
 
         Raises:
             OSError: the token cannot be read.
         """
-        return Client(self.endpoints, key=key, token=self.read_token(), policy=policy)
+        return Client(self.endpoints, key=key, token=self.load_credential(), policy=policy)
+
+    def load_credential(self) -> ReadCredential:
+        """Return the token in ``token_file``, or else the tokens of ``key``. Raise OSError as `read_token` does."""
+        return self.read_token() or (KeyTokens(partial(Key.load, self.key)) if self.key else None)
 
     def read_token(self) -> str | None:
-        """Return the token that the nodes require for reads, or None if they require none.
+        """Return the token in ``token_file``, or None if no file is named.
 
         Raises:
             OSError: the token file cannot be read.
@@ -182,7 +191,7 @@ class RepositoryHome(NamedTuple):
         return ClusterMembershipFile.read(self.cluster_file)
 
     def store_cluster_membership(self, membership: ClusterMembershipFile, key: Key, token: str | None = None) -> None:
-        """Store the cluster's address, the person's key and that key's read ``token``, replacing any earlier ones."""
+        """Store the cluster's address, the person's key and a given read ``token``, replacing any earlier ones."""
         replace_private_file(self.folder / "key.pem", key.pem())  # the person may have no other copy
         if token is not None:
             replace_private_file(self.folder / _TOKEN_FILE, token.encode())
@@ -253,7 +262,7 @@ class RepositoryHome(NamedTuple):
     def configure_workspace(self, workspace: Path, agent: AgentIdentity | None) -> None:
         """Configure a new workspace so that `swoosh` commands there use this repository's cluster.
 
-        The workspace gets the agent's key and no other.
+        The workspace gets the agent's key and no other, and no token of a person's key, which may open more projects.
 
         Raises:
             OSError: the key or the token cannot be copied.
@@ -268,7 +277,7 @@ class RepositoryHome(NamedTuple):
         if agent and agent.key_file:
             key = "key.pem"
             write_private_file(workspace_home.folder / key, agent.key_file.read_bytes())
-        if membership.token_file:
+        if membership.token_file and parse_key_token(membership.read_token() or "") is None:
             token = _TOKEN_FILE
             write_private_file(workspace_home.folder / token, Path(membership.token_file).read_bytes())
         workspace_home.cluster_file.write_bytes(

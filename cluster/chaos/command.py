@@ -47,6 +47,10 @@ from cluster.cli.questions import is_user_present
 from cluster.runtime.paths import exists
 from cluster.runtime.process import catch_stop_signals
 from swoosh.client import Client, ClientError, Key, Rejected
+from swoosh.client.tokens import (
+    ReadCredential,
+    prefer_given_token,
+)
 from swoosh.text import replace_unprintable
 
 
@@ -58,7 +62,7 @@ class _TargetCluster:
 
     endpoints: list[str]
     key: Key
-    token: str | None
+    token: ReadCredential
 
     async def undo_leftover_changes(self, record: ChaosLeftoversFile) -> None:
         await remote.undo_faults_and_close_projects(
@@ -75,7 +79,11 @@ class _TargetCluster:
     "--commands", type=EXISTING_FILE, help="With --endpoint: a TOML file with commands that cause and undo faults."
 )
 @click.option("--key", type=EXISTING_FILE, help="With --endpoint: an operator's key (Ed25519, PKCS #8 PEM).")
-@click.option("--token-file", type=EXISTING_FILE, help="A file with the token that reads need. Default: SWOOSH_TOKEN.")
+@click.option(
+    "--token-file",
+    type=EXISTING_FILE,
+    help="A file with the token to read with, if not the key. Default: SWOOSH_TOKEN.",
+)
 @click.option("--yes", is_flag=True, help="Cause faults in your cluster without asking.")
 @click.option("--repair", is_flag=True, help="Only undo what a killed or failed run has left.")
 @click.option("--seed", type=click.IntRange(min=0), help="Repeat the random choices of an earlier run.")
@@ -114,7 +122,8 @@ def chaos(
     try:
         token = read_user_file(token_file).strip() if token_file else known_clusters.read_token_variable()
         urls = [parse_endpoint(part) for text in endpoints for part in text.replace(",", " ").split()]
-        target = _TargetCluster(list(dict.fromkeys(urls)), Key.load(key), token) if key else None
+        signer = Key.load(key) if key else None
+        target = _TargetCluster([*dict.fromkeys(urls)], signer, prefer_given_token(token, signer)) if signer else None
         has_repaired = asyncio.run(_clean_up_earlier_runs(target))
         if others := _describe_leftovers_in_other_clusters():
             print_message(others)
@@ -188,7 +197,7 @@ async def _connect_to_cluster(target: _TargetCluster, seconds: float) -> Observe
         try:
             await client.state()
         except Rejected as error:
-            raise RunAborted(f"{error}. Give a token that the nodes know with --token-file") from None
+            raise RunAborted(f"{error}. Give an operator's key for all projects, and no --token-file") from None
     return cluster
 
 

@@ -15,6 +15,9 @@ from cluster.cli.node_survey import (
     fetch_health_of_cluster_nodes,
     find_common_leader,
 )
+from swoosh.client.tokens import (
+    ReadCredential,
+)
 
 T = TypeVar("T")
 
@@ -25,7 +28,7 @@ class ObservedCluster:
     ``nodes`` maps ids to base URLs, and ``token`` authorizes reads.
     """
 
-    def __init__(self, cluster_id: str, nodes: dict[str, str], token: str | None = None) -> None:
+    def __init__(self, cluster_id: str, nodes: dict[str, str], token: ReadCredential = None) -> None:
         self.cluster_id, self.nodes, self.token = cluster_id, nodes, token
         self.patience = 0.0
         """No wait for a node is shorter than so many seconds. With a long history, a new store takes minutes."""

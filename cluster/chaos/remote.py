@@ -13,11 +13,14 @@ from cluster.chaos.leftovers import ChaosLeftoversFile
 from cluster.chaos.nodes import ObservedCluster
 from cluster.cli.health_survey import ClusterHealthSurvey, fetch_health_of_endpoints
 from swoosh.client import Accepted, Client, ClientError, Key, Policy
+from swoosh.client.tokens import (
+    ReadCredential,
+)
 
 ANSWER_SECONDS, CLOSE_SECONDS, SETTLE_SECONDS = 5.0, 90.0, 60.0
 
 
-async def discover_cluster(endpoints: list[str], token: str | None, seconds: float = 0.0) -> ObservedCluster:
+async def discover_cluster(endpoints: list[str], token: ReadCredential, seconds: float = 0.0) -> ObservedCluster:
     """Return the cluster whose nodes are at ``endpoints``. Wait up to ``seconds`` for the nodes to be ready.
 
     Raises:
@@ -35,7 +38,7 @@ async def discover_cluster(endpoints: list[str], token: str | None, seconds: flo
         await asyncio.sleep(1)
 
 
-def build_cluster_from_surveys(answers: Mapping[str, ClusterHealthSurvey], token: str | None) -> ObservedCluster:
+def build_cluster_from_surveys(answers: Mapping[str, ClusterHealthSurvey], token: ReadCredential) -> ObservedCluster:
     """Build an ``ObservedCluster`` from ``answers``, which holds the status survey of each endpoint.
 
     Raise ``RunAborted`` unless the endpoints are exactly the nodes of one cluster with several nodes, and all of them
@@ -58,7 +61,7 @@ def build_cluster_from_surveys(answers: Mapping[str, ClusterHealthSurvey], token
 
 
 async def undo_faults_and_close_projects(
-    record: ChaosLeftoversFile, endpoints: list[str], key: Key, token: str | None, say: Callable[[str], None]
+    record: ChaosLeftoversFile, endpoints: list[str], key: Key, token: ReadCredential, say: Callable[[str], None]
 ) -> None:
     """Undo the faults and close the projects that a chaos run has listed in its leftovers file ``record``.
 

@@ -19,7 +19,7 @@ from cluster.cli.agent_options import (
     run_budget_option,
     teardown_option,
 )
-from cluster.cli.connection import add_endpoint_options, token_option
+from cluster.cli.connection import add_credential_options, add_endpoint_options
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.project_options import create_key_option
@@ -27,6 +27,9 @@ from cluster.cli.queries import iter_project_rows
 from cluster.cli.questions import ask_yes_or_no, is_user_present
 from swoosh import limits
 from swoosh.client import Key
+from swoosh.client.tokens import (
+    ReadCredential,
+)
 from swoosh.state import Budget
 
 _AGENT_NAME_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}")
@@ -139,7 +142,7 @@ label_option = click.option(
 )
 @click.option("--project", "projects", multiple=True, help="With --key: serve only this project; repeatable.")
 @add_endpoint_options
-@token_option
+@add_credential_options
 def agent(
     command: tuple[str, ...],
     known: str | None,
@@ -164,7 +167,7 @@ def agent(
     key: Key | None,
     projects: tuple[str, ...],
     endpoints: tuple[str, ...],
-    token: str | None,
+    token: ReadCredential,
 ) -> None:
     """Do the tasks of this repository with a coding agent, or with any COMMAND.
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from cluster.cli.connection import CommandConnection, add_endpoint_options, token_option
+from cluster.cli.connection import CommandConnection, add_credential_options, add_endpoint_options
 from cluster.cli.graphviz import GraphvizError, convert_dot_to_svg
 from cluster.cli.messages import print_message
 from cluster.cli.project_options import project_option
@@ -16,6 +16,9 @@ from cluster.cli.queries import fetch_active_chart, fetch_state_or_exit
 from cluster.config import packaged_chart
 from swoosh.chart import Chart
 from swoosh.client import Client
+from swoosh.client.tokens import (
+    ReadCredential,
+)
 from swoosh.drawing import ActivePhases, render_dot, render_mermaid, render_svg
 
 _LIVE_CHART_TIMEOUT_SECONDS = 5.0
@@ -34,8 +37,10 @@ _LIVE_CHART_TIMEOUT_SECONDS = 5.0
 @click.option("--live", is_flag=True, help="Ask the cluster, and mark the current phases of --project.")
 @project_option
 @add_endpoint_options
-@token_option
-def chart(form: str, out: Path | None, live: bool, project: str, endpoints: tuple[str, ...], token: str | None) -> None:
+@add_credential_options
+def chart(
+    form: str, out: Path | None, live: bool, project: str, endpoints: tuple[str, ...], token: ReadCredential
+) -> None:
     """Draw the statechart of this version; with --live, the cluster's active one."""
     if live:
         machine, phases = CommandConnection(endpoints, "json", _LIVE_CHART_TIMEOUT_SECONDS, token).run_with_client(

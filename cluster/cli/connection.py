@@ -22,6 +22,7 @@ from cluster.agents.copies import CopiedRepositoryError, raise_if_copy_uses_orig
 from cluster.agents.home import find_repository_home
 from cluster.agents.interfaces import RepositoryError
 from cluster.cli import known_clusters
+from cluster.cli.command_key import load_command_key, reading_key_option
 from cluster.cli.errors import run_async_command
 from cluster.cli.known_clusters import DEFAULT_ENDPOINT
 from cluster.cli.member_transport import direct_to_node
@@ -34,6 +35,12 @@ from cluster.runtime.paths import exists
 from swoosh.client import Client, Invalid, Key, Policy
 from swoosh.client.client import normalize_endpoint
 from swoosh.client.local_reads import LoopbackTransport, is_plain_loopback_url
+from swoosh.client.tokens import (
+    KeyTokens,
+    ReadCredential,
+    prefer_given_token,
+)
+from swoosh.client.transport import Transport
 
 START_SECONDS, START_PAUSE_SECONDS = 30.0, 0.1
 """How much longer than its --timeout a command waits for nodes that must start first, and how often it asks them."""
@@ -55,7 +62,7 @@ class CommandConnection:
     endpoints: tuple[str, ...]
     output: str
     timeout: float
-    token: str | None = None
+    token: ReadCredential = None
     own_nodes: OnDemandRepositoryNodes | None = None
     is_timeout_given: bool = True
     node: str | None = None
@@ -83,18 +90,14 @@ class CommandConnection:
         if key is not None or not all(map(is_plain_loopback_url, self.endpoints)):
             importlib.import_module("aiohttp")  # on a busy machine, loading it in the first request uses up the timeout
         policy = Policy(budget=self.timeout, attempt=min(attempt, self.timeout))
-        if self.own_nodes is None:
-            return Client(
-                self.endpoints,
-                key=key,
-                policy=policy,
-                transport=direct_to_node(LoopbackTransport(bearer=self.token), self.node),
-            )
-        if may_start and self.is_local_cluster_stopped:
-            budget = self.timeout + START_SECONDS if self.is_timeout_given else UNLIMITED_SECONDS
-            policy = Policy(budget, policy.attempt, pause_max=START_PAUSE_SECONDS)
-        transport = AutoStartingNodesTransport(self.own_nodes, self.token, may_start=may_start)
-        return Client(self.endpoints, key=key, policy=policy, transport=direct_to_node(transport, self.node))
+        transport: Transport = LoopbackTransport()
+        if self.own_nodes is not None:
+            transport = AutoStartingNodesTransport(self.own_nodes, may_start=may_start)
+            if may_start and self.is_local_cluster_stopped:
+                budget = self.timeout + START_SECONDS if self.is_timeout_given else UNLIMITED_SECONDS
+                policy = Policy(budget, policy.attempt, pause_max=START_PAUSE_SECONDS)
+        token, transport = prefer_given_token(self.token, key), direct_to_node(transport, self.node)
+        return Client(self.endpoints, key=key, token=token, policy=policy, transport=transport)
 
     def run_with_client(
         self, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None, attempt: float = 5.0
@@ -158,13 +161,27 @@ def _load_token_option(ctx: click.Context, parameter: click.Parameter, path: Pat
     return read_user_file(path).strip()
 
 
-token_option = click.option(
-    "--token-file",
-    "token",
-    type=EXISTING_FILE,
+def _load_credential(ctx: click.Context, parameter: click.Parameter, path: Path | None) -> ReadCredential:
+    """Return the token that the user has given, or else the tokens of the command's key."""
+    return _load_token_option(ctx, parameter, path) or KeyTokens(functools.partial(load_command_key, ctx))
+
+
+_create_token_option = functools.partial(click.option, "--token-file", "token", type=EXISTING_FILE)
+token_option = _create_token_option(
     callback=_load_token_option,
-    help="A file with the token that reads need, if the nodes ask for one. SWOOSH_TOKEN may hold the token itself.",
+    help="A file with the token that the server asks for. SWOOSH_TOKEN may hold the token itself.",
 )
+
+
+def add_credential_options(command: CommandFunction, *, known: bool = True) -> CommandFunction:
+    """Add --token-file and --key. The command gets a ``ReadCredential`` as its argument ``token``.
+
+    ``known`` says that the command has --cluster, and so a default key.
+    """
+    text = "A file with the token to read with, in place of the key. SWOOSH_TOKEN may hold the token itself."
+    return _create_token_option(callback=_load_credential, help=text)(reading_key_option(command, known=known))
+
+
 _endpoint_list_option = click.option(
     "--endpoint",
     "endpoints",
@@ -183,13 +200,13 @@ def add_endpoint_options(command: CommandFunction) -> CommandFunction:
 
 
 def add_connection_options(command: CommandFunction) -> CommandFunction:
-    """Add --endpoint, --cluster, --token-file, --output and --timeout.
+    """Add --endpoint, --cluster, --token-file, --key, --output and --timeout.
 
     The command gets a ``CommandConnection`` as its first argument.
     """
 
     @add_endpoint_options
-    @token_option
+    @add_credential_options
     @output_option
     @click.option(
         "--timeout",
@@ -199,7 +216,9 @@ def add_connection_options(command: CommandFunction) -> CommandFunction:
         help="Seconds to wait for the cluster's response.",
     )
     @functools.wraps(command)
-    def wrapped(endpoints: tuple[str, ...], token: str | None, output: str, timeout: float, **arguments: Any) -> Any:
+    def wrapped(
+        endpoints: tuple[str, ...], token: ReadCredential, output: str, timeout: float, **arguments: Any
+    ) -> Any:
         try:
             nodes = find_repository_nodes(click.get_current_context())
         except CopiedRepositoryError as error:

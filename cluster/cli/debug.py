@@ -24,6 +24,9 @@ from cluster.cli.options import EXISTING_FILE
 from cluster.cli.policy import load_policy_or_exit
 from cluster.shhh.scanner import Scanner
 from cluster.shhh.tree import decode_for_scanning
+from swoosh.client.tokens import (
+    AuthorisedTransport,
+)
 from swoosh.client.transport import HttpTransport, RequestNotSent, ResponseLost, Transport
 
 DIAGNOSTIC_ROUTES = {
@@ -133,7 +136,7 @@ def build_tar_archive(files: dict[str, bytes]) -> bytes:
 
 
 async def _fetch_node_diagnostics(connection: CommandConnection) -> dict[str, bytes]:
-    transport, found = HttpTransport(bearer=connection.token), dict[str, bytes]()
+    transport, found = AuthorisedTransport(HttpTransport(), connection.token), dict[str, bytes]()
     survey = await fetch_health_of_members(connection, with_joining=True)
     targets: list[tuple[str | None, str]] = []
     for url in connection.endpoints:

@@ -32,8 +32,8 @@ def run_async_command(work: Coroutine[Any, Any, T]) -> T:
         exit_with_error(str(error), UNKNOWN_OUTCOME_EXIT_CODE)
     except Rejected as error:
         help_ = (
-            ". Give a token that the node knows with --token-file or SWOOSH_TOKEN; "
-            "agents use that of `swoosh up --join URL --token-file FILE`"
+            ". Name a registered key with --key, or give a valid token with --token-file or SWOOSH_TOKEN, "
+            "which is then used in place of the key"
         )
         exit_with_error(f"{error}{help_ if error.code == Code.UNSIGNED else ''}")
     except (ClientError, Malformed) as error:

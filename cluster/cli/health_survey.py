@@ -23,6 +23,9 @@ from swoosh.client import Client, ClientError, Policy, Rejected, dns
 from swoosh.client.endpoints import describe_other_cluster
 from swoosh.client.local_reads import LoopbackTransport
 from swoosh.client.proxies import find_cluster_proxy
+from swoosh.client.tokens import (
+    ReadCredential,
+)
 from swoosh.outcome import Code
 from swoosh.proposal import DEFAULT_PROJECT
 
@@ -268,14 +271,18 @@ def _is_fully_healthy(report: HealthReport) -> bool:
 
 
 async def fetch_health_of_endpoints(
-    endpoints: Sequence[str], timeout: float, project: str = DEFAULT_PROJECT, cluster_id: str | None = None
+    endpoints: Sequence[str],
+    timeout: float,
+    project: str = DEFAULT_PROJECT,
+    cluster_id: str | None = None,
+    token: ReadCredential = None,
 ) -> ClusterHealthSurvey:
     """Request the health report of every endpoint once, concurrently. ``timeout`` is in seconds, for each endpoint.
 
     Only the nodes of ``cluster_id`` count. By default, that is the cluster to which most endpoints lead.
     """
     answers = await asyncio.gather(
-        *(_get_once_or_error(endpoint, timeout, "/health", project=project) for endpoint in endpoints)
+        *(_get_once_or_error(endpoint, timeout, "/health", token, project=project) for endpoint in endpoints)
     )
     clusters = [answer["cluster_id"] for answer in answers if isinstance(answer, dict)]
     cluster_id = cluster_id or max(clusters, key=clusters.count, default=None)
@@ -293,7 +300,12 @@ async def fetch_health_of_endpoints(
 
 
 async def add_remaining_members(
-    found: ClusterHealthSurvey, timeout: float, project: str = DEFAULT_PROJECT, *, with_joining: bool = False
+    found: ClusterHealthSurvey,
+    timeout: float,
+    token: ReadCredential,
+    project: str = DEFAULT_PROJECT,
+    *,
+    with_joining: bool = False,
 ) -> ClusterHealthSurvey:
     """Complete a survey of the endpoints by the members that none of them has led to.
 
@@ -308,7 +320,7 @@ async def add_remaining_members(
     retry_until = clock.monotonic() + timeout / 2
 
     async def ask(node: str, attempts: int = RELAY_ATTEMPTS) -> HealthReport | ClientError:
-        answer = await _get_once_or_error(endpoint, timeout, "/health", node=node, project=project)
+        answer = await _get_once_or_error(endpoint, timeout, "/health", token, node, project=project)
         is_last = isinstance(answer, dict) or attempts == 1 or clock.monotonic() >= retry_until
         return answer if is_last else await ask(node, attempts - 1)
 
@@ -344,13 +356,13 @@ async def fetch_health_of_members(
     if stopped := build_survey_if_nodes_stopped(connection):
         return stopped
     found = (
-        await fetch_health_of_endpoints(connection.endpoints, connection.timeout, project)
+        await fetch_health_of_endpoints(connection.endpoints, connection.timeout, project, token=connection.token)
     ).exclude_removed_members()
-    return await add_remaining_members(found, connection.timeout, project, with_joining=with_joining)
+    return await add_remaining_members(found, connection.timeout, connection.token, project, with_joining=with_joining)
 
 
 async def fetch_member_reports(
-    endpoints: Sequence[str] | Mapping[str, str], timeout: float, token: str | None = None
+    endpoints: Sequence[str] | Mapping[str, str], timeout: float, token: ReadCredential = None
 ) -> tuple[dict[str, HealthReport], str]:
     """Fetch `GET /members` from every endpoint, or from every node that is mapped to one.
 
@@ -368,7 +380,7 @@ async def fetch_member_reports(
     ), refusal
 
 
-async def fetch_first_page_of_projects(endpoints: Sequence[str], timeout: float, token: str | None) -> HealthReport:
+async def fetch_first_page_of_projects(endpoints: Sequence[str], timeout: float, token: ReadCredential) -> HealthReport:
     """Return the response to `GET /projects`, which holds the first page of projects, from the first of
     ``endpoints`` that answers. Return an empty dict if no endpoint answers.
     """
@@ -402,12 +414,12 @@ def merge_member_reports(found: Mapping[str, Mapping[str, HealthReport]]) -> dic
 
 
 async def _get_once_or_error(
-    endpoint: str, timeout: float, path: str, token: str | None = None, node: str | None = None, **query: str
+    endpoint: str, timeout: float, path: str, token: ReadCredential = None, node: str | None = None, **query: str
 ) -> HealthReport | ClientError:
     # Ask only once, so that the report is current and does not wait for a node that is down.
     once = Policy(budget=timeout, attempt=timeout, pause_min=2 * timeout, pause_max=2 * timeout)
     async with Client(
-        [endpoint], policy=once, transport=direct_to_node(LoopbackTransport(bearer=token), node)
+        [endpoint], token=token, policy=once, transport=direct_to_node(LoopbackTransport(), node)
     ) as client:
         if not find_cluster_proxy(endpoint):
             await dns.wait_for_first_answer(urlsplit(endpoint).hostname or "")

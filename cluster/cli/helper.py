@@ -10,11 +10,12 @@ import click
 
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.cli.agent import check_timeout_option
+from cluster.cli.command_key import KEY_FILE_META_KEY
 from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
 from cluster.cli.forge_options import create_forge_options_decorator
 from cluster.cli.messages import exit_with_error, print_message
-from cluster.cli.project_options import KEY_FILE_META_KEY, create_key_option
+from cluster.cli.project_options import create_key_option
 from cluster.cli.queries import iter_project_rows
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import catch_stop_signals

@@ -73,10 +73,10 @@ def status(connection: CommandConnection, watch: bool) -> None:
 
     async def look() -> ClusterHealthSurvey:
         first, (members, refusal) = await asyncio.gather(
-            fetch_health_of_endpoints(connection.endpoints, patience),
+            fetch_health_of_endpoints(connection.endpoints, patience, token=connection.token),
             fetch_member_reports(connection.endpoints, patience, connection.token),
         )
-        found = await add_remaining_members(first.exclude_removed_members(), patience)
+        found = await add_remaining_members(first.exclude_removed_members(), patience, connection.token)
         answering = [each for each in connection.endpoints if each not in found.silent]
         if found.has_other_cluster_responded:
             members, refusal = await fetch_member_reports(answering, patience, connection.token)
@@ -121,7 +121,7 @@ def print_cluster_status(found: ClusterHealthSurvey, *, as_json: bool = False) -
     if found.refusal:
         print_message(
             f"The column PROBLEM is incomplete, because the members' reports cannot be read: {found.refusal}. "
-            "Give --token-file or SWOOSH_TOKEN."
+            "Give --key, --token-file or SWOOSH_TOKEN."
         )
     for warning in found.iter_warnings():
         print_message(warning)
@@ -170,7 +170,9 @@ def health(connection: CommandConnection, project: str) -> None:
     if found.overall_health:
         raise click.exceptions.Exit(int(found.overall_health))
     if project != CLUSTER and all(report["state_hash"] is None for report in found.reports.values()):
-        exit_with_error(f"the cluster is healthy, but there is no project {project}")
+        is_restricted = newest.get("readers", {}).get("state") == "token"
+        advice = " that you may read; name a key for it with --key" if is_restricted else ""
+        exit_with_error(f"the cluster is healthy, but there is no project {project}{advice}")
 
 
 @click.command(epilog="Example: swoosh projects --endpoint http://127.0.0.1:8101")

@@ -62,7 +62,7 @@ async def find_leader(connection: CommandConnection) -> tuple[str, str]:
     """Return the leader of the newest term, and an endpoint that leads to it. End the command if there is none."""
     found = await fetch_health_of_endpoints(connection.endpoints, connection.timeout)
     if found.leader is None:  # a balancer may have chosen a node that is cut off
-        found = await add_remaining_members(found, connection.timeout)
+        found = await add_remaining_members(found, connection.timeout, connection.token)
     if (name := found.leader) is None:
         exit_with_error("no leader is known; see swoosh status")
     follower = next(node for node, report in found.reports.items() if report["consensus"]["leader"] == name)

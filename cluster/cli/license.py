@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from cluster.cli.connection import CommandConnection, add_endpoint_options, token_option
+from cluster.cli.connection import CommandConnection, add_credential_options, add_endpoint_options
 from cluster.cli.errors import run_async_command
 from cluster.cli.identity import fetch_identity_entries
 from cluster.cli.init import sign_development_license
@@ -16,6 +16,9 @@ from cluster.providers.license import LICENSE_SIGNER_ROLES
 from cluster.runtime.clock import SystemClock
 from swoosh import canonical
 from swoosh.client import ClientError, Key
+from swoosh.client.tokens import (
+    ReadCredential,
+)
 from swoosh.hlc import format_timestamp
 
 DAY_MS = 86_400_000
@@ -35,8 +38,8 @@ def license() -> None:
 )
 @create_key_option("The key of a license provider, such as keys/provider.pem")
 @add_endpoint_options
-@token_option
-def new(path: Path, cluster_id: str, days: int, key: Key, endpoints: tuple[str, ...], token: str | None) -> None:
+@add_credential_options
+def new(path: Path, cluster_id: str, days: int, key: Key, endpoints: tuple[str, ...], token: ReadCredential) -> None:
     """Write a development license to PATH.
 
     Copy it to every node; none needs a restart. The command first asks a node whether the cluster accepts licenses

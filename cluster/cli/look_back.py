@@ -6,12 +6,13 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable, Iterator
 from contextlib import AsyncExitStack
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import click
 
-from cluster.cli.connection import CommandConnection, add_connection_options, parse_endpoint, token_option
+from cluster.cli.connection import CommandConnection, add_connection_options, add_credential_options, parse_endpoint
 from cluster.cli.errors import run_async_command
 from cluster.cli.formatting import format_table_cell
 from cluster.cli.member_transport import direct_to_node
@@ -33,6 +34,9 @@ from cluster.runtime.paths import exists
 from cluster.storage.store import Store
 from swoosh import limits
 from swoosh.client import Client
+from swoosh.client.tokens import (
+    ReadCredential,
+)
 from swoosh.client.transport import HttpTransport
 
 LOCAL_READ_QUERY = {"consistency": "local", "max_staleness": "1000000000"}
@@ -91,9 +95,9 @@ def _iter_changed_fields(steps: Iterable[dict[str, Any]]) -> Iterator[tuple[Any,
 @click.command(epilog="Example: swoosh bisect my-cluster/node-2 http://node-1.example:8080")
 @click.argument("one")
 @click.argument("other")
-@token_option
+@partial(add_credential_options, known=False)
 @output_option
-def bisect(one: str, other: str, token: str | None, output: str) -> None:
+def bisect(one: str, other: str, token: ReadCredential, output: str) -> None:
     """Find the first log entry at which two copies of the data differ.
 
     Use it when nodes disagree about the state. Each of ONE and OTHER is the URL of a running node, the directory of a
@@ -118,18 +122,18 @@ def bisect(one: str, other: str, token: str | None, output: str) -> None:
         raise click.exceptions.Exit(1)
 
 
-async def _open_and_compare_copies(one: str, other: str, token: str | None) -> CopyComparison:
+async def _open_and_compare_copies(one: str, other: str, token: ReadCredential) -> CopyComparison:
     async with AsyncExitStack() as stack:
         return await compare_state_copies(
             await _open_state_copy(stack, one, token), await _open_state_copy(stack, other, token)
         )
 
 
-async def _open_state_copy(stack: AsyncExitStack, place: str, token: str | None) -> StateCopyReader:
+async def _open_state_copy(stack: AsyncExitStack, place: str, token: ReadCredential) -> StateCopyReader:
     is_there = exists(Path(place))
     if "://" in place or (":" in place and not is_there):
         url, _, node = place.partition("#")
-        client = Client(parse_endpoint(url), transport=direct_to_node(HttpTransport(bearer=token), node or None))
+        client = Client(parse_endpoint(url), token=token, transport=direct_to_node(HttpTransport(), node or None))
         return _RunningNodeStateReader(await stack.enter_async_context(client))
     if not is_there:
         raise click.BadParameter(f"{place} is not a URL, and there is no such file or directory")

@@ -39,10 +39,12 @@ from cluster.runtime.clock import SystemClock
 from cluster.runtime.paths import exists
 from cluster.security.secret_files import SecretError
 from swoosh.client import Accepted, Client, Key, Refused, Unavailable
+from swoosh.client.tokens import (
+    prefer_given_token,
+)
 from swoosh.limits import CLUSTER_SIZES
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
-from swoosh.read_tokens import create_read_token
 from swoosh.regions.members import BEGUN, CANCELLED, NODE_NAME_PATTERN, SEALED
 from swoosh.state import MemberChange, MembersRegion
 
@@ -111,7 +113,7 @@ def change(
             is_balanced = bool(given) and run_async_command(is_only_balancer_reachable(files.cluster_id, given, urls))
             endpoints = given if is_balanced else tuple(dict.fromkeys([*given, *urls]))
             admin = key if key and is_option_or_cluster_given("key") else _load_admin_key(directory)
-            token = connection.token or create_read_token(admin, files.cluster_id)
+            token = prefer_given_token(connection.token, admin)
             guide = MemberChangeCommand(
                 files,
                 wanted,

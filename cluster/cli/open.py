@@ -32,7 +32,7 @@ from cluster.agents.page.address import (
 )
 from cluster.cli.board import find_current_repository, require_user_repository
 from cluster.cli.completion import complete_task_id
-from cluster.cli.connection import CommandConnection, add_endpoint_options, token_option
+from cluster.cli.connection import CommandConnection, add_credential_options, add_endpoint_options
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.project_options import create_key_option
@@ -42,7 +42,10 @@ from cluster.runtime.paths import exists
 from cluster.runtime.process import catch_stop_signals
 from cluster.runtime.user import get_user_name
 from swoosh.client import Key
-from swoosh.proposal import DEFAULT_PROJECT
+from swoosh.client.tokens import (
+    ReadCredential,
+)
+from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
 
 CLUSTER_TIMEOUT_SECONDS = 6.0
 
@@ -60,23 +63,24 @@ class _PageLink(NamedTuple):
 @click.argument("task", required=False, shell_complete=complete_task_id)
 @click.option("--print", "only_print", is_flag=True, help="Print the address with its token, and start no browser.")
 @click.option("--project", help="Open the page at this project, where an operator can judge its council's tasks.")
-@create_key_option("With --project, an operator's key", required=False)
+@create_key_option("With --project or --endpoint, your key", required=False)
 @add_endpoint_options
-@token_option
+@add_credential_options
 def open(
     task: str | None,
     only_print: bool,
     project: str | None,
     key: Key | None,
     endpoints: tuple[str, ...],
-    token: str | None,
+    token: ReadCredential,
 ) -> None:
     """Open SWOOSH's web page in your browser, at the board or at one TASK.
 
     The address contains a token. Whoever has it can read the code and act in your name, so keep it to yourself.
 
     Outside a repository that `swoosh up` has run in, this opens the read-only page of a running `swoosh dev`. With
-    --project, it serves a page for any cluster until you press Ctrl-C, and signs your verdicts with your key.
+    --project or --endpoint, it serves a page for any cluster until you press Ctrl-C, which reads and signs
+    with your key.
     """
     source = click.get_current_context().get_parameter_source
     is_named = ParameterSource.COMMANDLINE in (source("endpoints"), source("cluster"))
@@ -90,7 +94,9 @@ def open(
             _open_or_print_page(_find_repository_page_link(project, task), only_print=only_print)
         elif project or is_named:
             connection = CommandConnection(endpoints, "table", CLUSTER_TIMEOUT_SECONDS, token)
-            key = key or exit_with_error("the page signs verdicts with an operator's key; name it with --key")
+            key = key or exit_with_error(
+                "the page reads with your key, and signs an operator's verdicts; name it with --key"
+            )
             run_async_command(_serve_operator_page(connection, key, project, task, only_print=only_print))
         else:
             _open_or_print_page(
@@ -123,7 +129,7 @@ async def _serve_operator_page(
 
     stopped = catch_stop_signals()
     async with connection.create_client(key) as client:
-        await fetch_state_or_exit(client, project or DEFAULT_PROJECT, "HLCLast")
+        await fetch_state_or_exit(client, project or (DEFAULT_PROJECT if task else CLUSTER), "HLCLast")
         route = _build_page_route(project or DEFAULT_PROJECT, task) if project or task else None
         async with serve_operator_page(client, connection.endpoints, connection.token, PAGE_PORT_RANGE, route) as url:
             with tempfile.TemporaryDirectory(prefix="swoosh-page-") as folder:

@@ -147,8 +147,8 @@ class AutoStartingNodesTransport(OwnNodesTransport):
     command such as `swoosh log --follow` would undo `swoosh stop`.
     """
 
-    def __init__(self, nodes: OnDemandRepositoryNodes, token: str | None, *, may_start: bool) -> None:
-        super().__init__(nodes.home, nodes.endpoints, LoopbackTransport(), token)
+    def __init__(self, nodes: OnDemandRepositoryNodes, *, may_start: bool) -> None:
+        super().__init__(nodes.home, nodes.endpoints, LoopbackTransport())
         self._nodes, self._may_start = nodes, may_start
 
     async def request(

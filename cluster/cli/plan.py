@@ -116,7 +116,7 @@ def plan(
         exit_with_error(f"`swoosh up` is not running, so name the agent that plans: {command}")
     with _run_swoosh_up_for_planning(home, name, options):
         member = home.read_membership()
-        connection = replace(connection, endpoints=member.endpoints, token=member.read_token())
+        connection = replace(connection, endpoints=member.endpoints, token=member.load_credential())
         session = ReviewSession(connection, member.project, home.load_signing_key(), home)
         _GoalPlanningWatcher(session, name, yes, is_alone=True).watch_until_plan_decided(wanted)
         _suggest_swoosh_up(session, name, options)

@@ -1,22 +1,17 @@
-"""Defines the options --project and --key, which name a command's project and the key that signs its proposals."""
+"""Defines the options --project and --key, which name a command's project and the key with which it signs and reads."""
 
 from __future__ import annotations
 
 import functools
 from collections.abc import Callable
-from pathlib import Path
 
 import click
-from click.shell_completion import CompletionItem
 
 from cluster.cli import known_clusters
+from cluster.cli.command_key import complete_key_file, format_key_help, load_key_option, remove_reading_key_option
 from cluster.cli.completion import complete_project_name
 from cluster.cli.options import EXISTING_FILE, CommandFunction
-from swoosh.client import Key
 from swoosh.proposal import DEFAULT_PROJECT
-
-KEY_FILE_META_KEY = "swoosh.key_file"
-"""Is the key in a click context's ``meta`` under which the path of the --key file is stored."""
 
 
 def _resolve_project_option(ctx: click.Context, parameter: click.Parameter, value: str) -> str:
@@ -50,33 +45,11 @@ def create_key_option(
 
     ``what`` begins the help text. Set ``known`` if the command has --cluster, so that the help names the default key.
     """
-    return click.option(
+    option = click.option(
         "--key",
         type=EXISTING_FILE,
-        callback=functools.partial(_load_key_option, required=required),
-        help=f"{what} (Ed25519, PKCS #8 PEM)." + " Default: that of --cluster, the repository or `swoosh dev`." * known,
-        shell_complete=_complete_key_file,
+        callback=functools.partial(load_key_option, required=required),
+        help=format_key_help(what, known=known),
+        shell_complete=complete_key_file,
     )
-
-
-def _complete_key_file(_: click.Context, __: click.Parameter, incomplete: str) -> list[CompletionItem]:
-    """Return shell completions for the ``.pem`` files in the current directory and up to two levels below it.
-
-    If no such file matches, let the shell complete any file name.
-    """
-    near = [str(path) for depth in ("", "*/", "*/*/") for path in Path().glob(f"{depth}*.pem")]
-    return [CompletionItem(path) for path in near if path.startswith(incomplete)] or [
-        CompletionItem(incomplete, type="file")
-    ]
-
-
-def _load_key_option(
-    ctx: click.Context, parameter: click.Parameter, value: Path | None, *, required: bool
-) -> Key | None:
-    value = ctx.meta[KEY_FILE_META_KEY] = value or known_clusters.find_default_key_file(ctx)
-    if value is None and required:
-        raise click.MissingParameter(ctx=ctx, param=parameter)
-    try:
-        return None if value is None else Key.load(value)
-    except (OSError, ValueError) as error:
-        raise click.BadParameter(str(error)) from None
+    return lambda command: option(remove_reading_key_option(command))

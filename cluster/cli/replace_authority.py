@@ -37,7 +37,10 @@ from cluster.security.certificates import AUTHORITY, NODE, CertificateAndKey, Tr
 from cluster.security.secret_files import SecretError
 from cluster.security.tls import NodeTlsCredentials, PeerName
 from swoosh.client import Client, Key, Policy, Unavailable
-from swoosh.read_tokens import create_read_token
+from swoosh.client.tokens import (
+    KeyTokens,
+    ReadCredential,
+)
 
 LOOK_SECONDS, ASK_SECONDS = 0.5, 3.0
 WAIT_NOTICE_SECONDS = 12.0
@@ -186,7 +189,7 @@ def replace_authority(
             endpoints = connection.endpoints if is_option_or_cluster_given("endpoints") else tuple(files.urls.values())
             token = (
                 connection.token
-                if is_option_or_cluster_given("token")
+                if is_option_or_cluster_given("token") or is_option_or_cluster_given("reading_key")
                 else _derive_admin_token(files) or connection.token
             )
             guide = AuthorityReplacementCommand(files, endpoints, token, frozenset(stopped), wait)
@@ -220,7 +223,7 @@ class AuthorityReplacementCommand:
 
     files: ClusterDirectory
     endpoints: tuple[str, ...]
-    token: str | None
+    token: ReadCredential
     stopped: frozenset[str]
     wait: float
 
@@ -334,9 +337,9 @@ class AuthorityReplacementCommand:
                 return error
 
 
-def _derive_admin_token(files: ClusterDirectory) -> str | None:
+def _derive_admin_token(files: ClusterDirectory) -> KeyTokens | None:
     key = files.path / "keys" / "admin.pem"
-    return create_read_token(Key.load(key), files.cluster_id) if exists(key) else None
+    return KeyTokens(lambda: Key.load(key)) if exists(key) else None
 
 
 def _load_or_create_next_authority(files: ClusterDirectory) -> CertificateAndKey:

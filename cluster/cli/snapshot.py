@@ -8,7 +8,6 @@ existing node is never restored to a backup.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any
@@ -45,7 +44,6 @@ from swoosh.client.transport import (
     describe_request_error,
 )
 from swoosh.errors import CorruptDataError
-from swoosh.read_tokens import create_read_token
 
 POLL_INTERVAL_SECONDS = 0.5
 SNAPSHOT_TIMEOUT_SECONDS = 10 * MIN_INTERVAL_SECONDS
@@ -75,7 +73,7 @@ def snapshot() -> None:
 @click.option(
     "--keep", type=click.IntRange(1), help="With a directory: remove all but this many backups of the cluster."
 )
-@create_key_option("An admin's key")
+@create_key_option("A key with the role backup or admin")
 @click.option("--wait/--no-wait", default=True, show_default=True, help="Wait until the snapshot is complete.")
 @add_connection_options
 def save(connection: CommandConnection, file: str | None, keep: int | None, key: Key, wait: bool) -> None:
@@ -115,7 +113,7 @@ async def _choose_snapshot_node(connection: CommandConnection) -> HealthReport:
     [first] = found.reports.values()
     if not first["missing"]:
         return first
-    found = await add_remaining_members(found, connection.timeout)
+    found = await add_remaining_members(found, connection.timeout, connection.token)
     if ready := next((each for each in found.reports.values() if not each["missing"]), None):
         return ready
     print_message(f"No ready node answers, so the snapshot of {first['node']} may lack the newest changes.")
@@ -125,15 +123,12 @@ async def _choose_snapshot_node(connection: CommandConnection) -> HealthReport:
 async def _request_snapshot(connection: CommandConnection, key: Key, *, wait: bool = True) -> SnapshotListing:
     """Ask a node behind the first endpoint to take a snapshot, and return that node's list of snapshots.
 
-    With ``wait``, return only once the new snapshot is complete. If reads need a token and the user has given none,
-    sign one with the admin's ``key``.
+    With ``wait``, return only once the new snapshot is complete.
     """
     endpoint, clock = connection.endpoints[0], SystemClock()
     deadline = clock.monotonic() + max(SNAPSHOT_TIMEOUT_SECONDS, connection.timeout)
     report = await _choose_snapshot_node(connection)
     connection = connection.to_node(node := report["node"], endpoint)
-    if connection.token is None and report.get("readers", {}).get("state") == "token":
-        connection = replace(connection, token=create_read_token(key, report["cluster_id"]))
     wanted = report["consensus"]["last_applied"]
     async with connection.create_client(key) as client:
         await client.order("snapshot", node, endpoint)

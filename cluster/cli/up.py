@@ -32,6 +32,7 @@ from cluster.cli.agent_options import (
     run_budget_option,
     teardown_option,
 )
+from cluster.cli.command_key import KEY_FILE_META_KEY
 from cluster.cli.connection import parse_endpoint
 from cluster.cli.council_options import (
     DEFAULT_BRIEF_FILE_NAME,
@@ -44,7 +45,7 @@ from cluster.cli.errors import run_async_command
 from cluster.cli.forge_options import create_forge_options_decorator
 from cluster.cli.messages import exit_with_error, to_plain_text
 from cluster.cli.options import EXISTING_FILE, EXISTING_FOLDER, EXISTING_PLAN_PATH
-from cluster.cli.project_options import KEY_FILE_META_KEY, create_key_option
+from cluster.cli.project_options import create_key_option
 from cluster.cli.questions import ask_yes_or_no, is_user_present
 from cluster.cli.report import print_report
 from cluster.cli.usage import BudgetType

@@ -50,7 +50,7 @@ class HttpSection(ConfigSection, frozen=True):
     read_tokens: Live[str] = ""
     """Sealed file with bearer tokens, one per line. If this is set, every read needs a token."""
     readers: Literal["anybody", "keys"] = "anybody"
-    """Who may read if `read_tokens` is not set: `anybody`, or `keys` to allow only admins and invited keys."""
+    """Who may read if `read_tokens` is not set: `anybody`, or `keys` to let each key read its own projects."""
     hosts: str = ""
     """The host names by which clients reach this node, separated by commas. If this is set, a request for any other
     name needs a token, unless it is a proposal or a webhook. Requests for an IP address are always allowed."""

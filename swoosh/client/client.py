@@ -34,6 +34,11 @@ from swoosh.client.endpoints import EndpointOrder, OtherClusterFilter
 from swoosh.client.retry import AttemptStatus, Policy, RetryBackoff
 from swoosh.client.signing import Key
 from swoosh.client.stamps import HlcGenerator
+from swoosh.client.tokens import (
+    AuthorisedTransport,
+    KeyTokens,
+    ReadCredential,
+)
 from swoosh.client.transport import (
     CLUSTER_HEADER,
     ClientClock,
@@ -134,8 +139,8 @@ class Client:
 
     Args:
         endpoints: is a base URL or a list of them. The endpoint that responded last is asked first.
-        key: signs the proposals. Reads need no key.
-        token: is a bearer token, for clusters whose reads need one.
+        key: signs the proposals. If a node asks for a token, the client makes one from this key, and renews it.
+        token: is a bearer token to read with, in place of the key's.
         cluster_id: is the only cluster to sign for and to read. If it is None, the client reads it from the first node
             that responds, and again after the cluster was restored from a backup.
         ca_file: has the certificate authorities to trust for https://, in place of the system's.
@@ -148,7 +153,7 @@ class Client:
         endpoints: Sequence[str] | str,
         *,
         key: Key | None = None,
-        token: str | None = None,
+        token: ReadCredential = None,
         cluster_id: str | None = None,
         policy: Policy | None = None,
         clock: ClientClock | None = None,
@@ -169,9 +174,17 @@ class Client:
         self._clock = clock or SystemClientClock()
         self._entropy = entropy or SystemClientEntropy()
         try:
-            self._transport = transport or HttpTransport(bearer=token, ca_file=ca_file, proxy=proxy)
+            self._transport = transport or HttpTransport(ca_file=ca_file, proxy=proxy)
         except OSError as error:
             raise Invalid(f"ca_file {ca_file}: expected a file of PEM certificates ({error})") from None
+        if credential := token or (key and KeyTokens(lambda: key, self._clock)):
+            self._transport = AuthorisedTransport(
+                self._transport,
+                credential,
+                self._clock,
+                cluster_id,
+                lambda: self._resolve_cluster_id(self._compute_deadline()),
+            )
         self._stamps = HlcGenerator(self._clock)
         self._left = ("", "")
         """The project that accepted this client's last proposal, and the HEAD after it."""
@@ -586,10 +599,11 @@ class Client:
             try:
                 lines = self._transport.lines(url, headers=headers, idle=WATCH_IDLE_TIMEOUT_SECONDS)
                 async for event in _parse_server_sent_events(lines, outage.end):
-                    after = event.id or after
+                    after = (event.id if isinstance(event, Event) else event) or after
                     pauses = RetryBackoff(self._policy, choices, self._entropy)
                     other_clusters = self._create_filter(choices)
-                    yield event
+                    if isinstance(event, Event):
+                        yield event
                 problem = "the server has ended the stream"
             except StreamRefused as error:
                 reply, problem = error.reply, _explain_refused_stream(asked, error.reply, other_clusters)
@@ -959,9 +973,14 @@ def _explain_refused_stream(endpoint: str, reply: HttpReply, other_clusters: Oth
     return retry.summarize_error_reply(reply)
 
 
-async def _parse_server_sent_events(lines: AsyncIterator[bytes], on_line: Callable[[], None]) -> AsyncIterator[Event]:
-    """Parse lines into server-sent events (HTML Living Standard §9.2.6). Log all comments except heartbeats."""
-    identity, data, gap = "", list[str](), False
+async def _parse_server_sent_events(
+    lines: AsyncIterator[bytes], on_line: Callable[[], None]
+) -> AsyncIterator[Event | str]:
+    """Parse lines into server-sent events (HTML Living Standard §9.2.6). Log all comments except heartbeats.
+
+    An id that comes without an event says where to resume, and is yielded as text.
+    """
+    identity, data, gap, has_id = "", list[str](), False, False
     async for line in lines:
         on_line()
         name, _, value = line.decode("utf-8", "replace").partition(":")
@@ -969,12 +988,15 @@ async def _parse_server_sent_events(lines: AsyncIterator[bytes], on_line: Callab
         if not line and data:
             record = json.loads("\n".join(data))
             yield Event("", {"transition_name": "", **record}) if gap else Event(identity, record)
-            data, gap = [], False
+            data, gap, has_id = [], False, False
+        elif not line and has_id:
+            yield identity
+            has_id = False
         elif not name and value not in ("", HEARTBEAT_COMMENT):
             _log.warning("%s", value)
         elif name == "event":
             gap = value == "gap"
         elif name == "id":
-            identity = value
+            identity, has_id = value, True
         elif name == "data":
             data.append(value)

@@ -57,13 +57,13 @@ class HlcGenerator:
         if code not in _CLOCK_REFUSAL_CODES:
             return False
         known, self._ahead_ms, self._last = self._ahead_ms, 0, hlc.ZERO_HLC
-        if again or (now_ms := _parse_date_header_ms(reply)) is None:
+        if again or (now_ms := parse_date_header_ms(reply)) is None:
             return False
         self._ahead_ms = self.now_ms() - now_ms
         return (known, self._ahead_ms) != (0, 0)
 
 
-def _parse_date_header_ms(reply: HttpReply) -> int | None:
+def parse_date_header_ms(reply: HttpReply) -> int | None:
     """Return the time in the response's Date header (RFC 9110 §6.6.1) in milliseconds, or None if it is missing or
     invalid.
     """

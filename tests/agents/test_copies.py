@@ -149,9 +149,7 @@ async def test_a_port_that_other_machines_know_is_left_only_on_request(home, tak
     taken.add(8101)
     with pytest.raises(OSError, match="with --port and tell the machines"):
         start(home)
-    assert (
-        "swoosh up --join URL" in start(home, port=9001) and port(home) == 9001 and home.read_membership().read_token()
-    )
+    assert "swoosh up --join URL" in start(home, port=9001) and port(home) == 9001
 
 
 async def test_a_client_reaches_only_nodes_that_run_in_this_folder_and_follows_their_address(home):

@@ -9,12 +9,13 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.agents.git.command import GitError, run_git_in_folder
-from cluster.agents.home import ClusterMembershipFile, find_repository_home
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome, find_repository_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.runner.pool import PoolOptions
 from cluster.agents.runner.start import run_agents
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Board, Key
+from swoosh.read_tokens import create_read_token
 from tests.helpers.desk import Desk
 from tests.helpers.full_disk import synced
 from tests.helpers.gits import Repository
@@ -104,3 +105,14 @@ async def test_agents_of_two_machines_have_different_names(tmp_path: Path, monke
 async def test_a_folder_without_a_repository_is_named(tmp_path: Path) -> None:
     with pytest.raises(GitError, match="is not in a git repository; go to one"):
         await find_repository_home(tmp_path)
+
+
+@pytest.mark.parametrize("is_of_a_key", [True, False])
+def test_a_workspace_never_gets_the_token_of_a_persons_key(tmp_path, is_of_a_key):
+    home, person, workspace = RepositoryHome(tmp_path, tmp_path / "swoosh"), Key.generate(), tmp_path / "workspace"
+    token = create_read_token(person, "any") if is_of_a_key else "sesame"
+    home.store_cluster_membership(ClusterMembershipFile(("http://127.0.0.1:1",), "atlas"), person, token)
+    (workspace / ".git").mkdir(parents=True)
+    home.configure_workspace(workspace, None)
+    copied = ClusterMembershipFile.read(workspace / ".git/swoosh/cluster.toml").read_token()
+    assert copied == (None if is_of_a_key else token)

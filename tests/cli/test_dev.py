@@ -15,9 +15,10 @@ from cluster.agents.local import dev_record, node_ports
 from cluster.agents.local.throwaway import create_throwaway_folder, remove_abandoned_folders
 from cluster.agents.names import try_lock_file
 from cluster.cli import dev_folder, known_clusters
+from cluster.cli.command_key import KEY_FILE_META_KEY
 from cluster.cli.connection import add_connection_options
 from cluster.cli.known_clusters import DEFAULT_ENDPOINT
-from cluster.cli.project_options import KEY_FILE_META_KEY, create_key_option
+from cluster.cli.project_options import create_key_option
 from cluster.runtime.clock import SystemClock
 from cluster.standins import agent
 from swoosh.client import Key

@@ -92,6 +92,14 @@ async def test_revoking_a_person_ends_their_own_keys_and_lists_the_others(operat
             await home.register_agent("claude-1", successor, "default")
 
 
+async def test_a_command_that_only_reads_takes_a_key_once_reads_are_restricted(operator, admin):
+    operator.desk.config.read_tokens = ("sesame",)
+    refused = await operator.run("identity", "list")
+    assert refused.exit_code == 1 and "--key" in refused.stderr
+    assert "proposer" in (await operator.run("identity", "list", "--key", admin)).stdout
+    assert (await operator.run("identity", "revoke", "agent", "--yes", "--key", admin)).exit_code == 0
+
+
 async def test_the_agents_of_the_last_admin_stay_when_its_revocation_is_refused(operator, admin):
     async with Client(operator.url, key=ADMIN) as client:
         agent = Key.generate().principal

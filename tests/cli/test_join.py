@@ -12,7 +12,6 @@ from cluster.agents.local.invitation import InvitationToken
 from cluster.agents.local.membership import ClusterJoinOptions, join_cluster
 from cluster.agents.local.pinned_key import PinnedTlsKey, list_invitation_endpoints
 from swoosh.client import Key
-from swoosh.read_tokens import create_read_token
 from tests.helpers.caller_tls import Authority, certificate_of, pin_of
 from tests.helpers.desk import Desk
 from tests.helpers.gits import Repository
@@ -86,7 +85,7 @@ async def test_it_clones_makes_a_key_and_reads_without_the_nodes_token(team):
     secret = InvitationToken.from_text(invitation).private_key.pem()
     for path in filter(Path.is_file, home.folder.rglob("*")):
         assert invitation.encode() not in path.read_bytes() and secret != path.read_bytes()
-    assert all(not path.stat().st_mode & 0o077 for path in (home.folder / "token", *home.folder.rglob("*.pem")))
+    assert all(not path.stat().st_mode & 0o077 for path in home.folder.rglob("*.pem"))
     await team.admin("identity", "certify", "--yes")
     assert len(team.keys()) == 2, "they are still revoked together"
     assert await refusal(invitation, team.clone("second")) == (
@@ -178,7 +177,7 @@ async def test_an_admin_joins_without_a_token_file(team):
     home, both = await find_repository_home(team.clone("clone")), Key.generate()
     await team.admin("identity", "add", "pat", both.principal, "--role", "admin,operator")
     await join_cluster(home._replace(remote="origin"), ClusterJoinOptions((team.url,), both, project="atlas"))
-    assert home.read_membership().read_token() == create_read_token(both, team.desk.cluster_id)
+    assert home.read_membership().read_token() is None and home.load_signing_key().principal == both.principal
 
 
 def test_nodes_that_listen_everywhere_are_reached_on_loopback_and_offered_by_name(tmp_path, monkeypatch):

@@ -28,7 +28,7 @@ from swoosh.state import Identity
 from tests.helpers.desk import CHART, KEYS, Desk, FakeShelf
 from tests.helpers.electors import message
 from tests.helpers.invited import ADMIN
-from tests.http.two_teams import ABSENT, OTHER, OWN, PLANTED, Credentials, TwoTeams, key_of
+from tests.helpers.two_teams import ABSENT, OTHER, OWN, PLANTED, Credentials, TwoTeams, key_of
 
 CAUSES = {
     "anonymous": "need Authorization",

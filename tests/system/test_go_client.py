@@ -1,4 +1,4 @@
-"""The Go client: its style, its own tests against three real nodes, and the program in docs/clients.md."""
+"""The Go client: its style, its own tests against three nodes with restricted reads, and the manual's program."""
 
 import asyncio
 import os
@@ -29,7 +29,10 @@ def test_it_passes_gofmt_and_go_vet():
     run("go", "vet", "-tags=cluster", ".")
 
 
-async def test_it_works_with_real_nodes(cluster, tmp_path):
+async def test_it_works_with_real_nodes(found, tmp_path):
+    cluster = found("--windows", "always_open")
+    cluster.start(environment={"SWOOSH_HTTP_READERS": "keys"})
+    await cluster.wait_until_ready()
     [program], [shown], [setup] = (read_section_blocks("clients.md", "Go", kind) for kind in ("go", "text", "sh"))
     for number, endpoint in enumerate(cluster.endpoints, 1):
         program = program.replace(f'"http://127.0.0.1:810{number}"', f'"{endpoint}"')

@@ -22,6 +22,9 @@ from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends
 from swoosh.client import Board, Client, ClientError, Key, Rejected, Unavailable
 from swoosh.client.client import RESYNC_EVENT_ID
+from swoosh.client.tokens import (
+    ReadCredential,
+)
 
 LOOK_SECONDS, RETRY_SECONDS = 60.0, 2.0
 """How often the councils without a seat for this key are read again, and how soon after the cluster was away."""
@@ -38,7 +41,7 @@ class ClusterAccess:
 
     endpoints: tuple[str, ...]
     key: Key
-    token: str | None = field(default=None, repr=False)
+    token: ReadCredential = field(default=None, repr=False)
     projects: Collection[str] = ()
 
 
@@ -159,8 +162,9 @@ class CouncilMemberRunner:
         if not (state and (repository := state.projection["Meta"]["Repository"])):
             raise ValueError("the project names no repository, so no agent can work on it")
         home = await open_cached_clone(parse_repository_address(repository), owner=f"{project} {client.principal}")
+        given_token = self.access.token if isinstance(self.access.token, str) else None
         home.store_cluster_membership(
-            ClusterMembershipFile(self.access.endpoints, project), self.access.key, self.access.token
+            ClusterMembershipFile(self.access.endpoints, project), self.access.key, given_token
         )
         home.add_to_known_repositories()
         return home

@@ -35,7 +35,6 @@ from swoosh import delegation
 from swoosh.client import Accepted, Client, ClientError, Key, Policy, Refused, Rejected, Unavailable
 from swoosh.client.pins import extract_pin, strip_pin
 from swoosh.outcome import CLUSTER_CONDITION_CODES, Code
-from swoosh.read_tokens import create_read_token
 
 LAG_SECONDS, LAG_TRIES = 0.5, 10
 """How a read is repeated at a node that has not applied the join yet."""
@@ -83,15 +82,14 @@ async def join_by_invitation(
         require_no_own_cluster(home)
         key = home.load_or_create_invitation_key(invitation.private_key.principal)
         await _accept_invitation(invitation, key, policy)
-        token = create_read_token(key, invitation.cluster_id)
-        async with Client(invitation.endpoints, token=token, policy=policy) as client:
+        async with Client(invitation.endpoints, key=key, cluster_id=invitation.cluster_id, policy=policy) as client:
             await _wait_until_token_accepted(client, invitation.project, clock)
             home.record_admin_keys(await list_admin_keys(client))
         await run_git_in_folder(home.top, "config", "swoosh.remote", remote)
         get_check_disabled_marker_path(home).touch()  # whether the project has a check is not for this machine to guess
         home.prepare_key_replacement(new_key=key)
         detach_copy_from_original(home)
-        home.store_cluster_membership(ClusterMembershipFile(invitation.endpoints, invitation.project), key, token)
+        home.store_cluster_membership(ClusterMembershipFile(invitation.endpoints, invitation.project), key)
 
 
 async def _find_shared_remote(home: RepositoryHome, invitation: InvitationToken, named: str | None) -> str:
@@ -150,7 +148,9 @@ async def _accept_invitation(invitation: InvitationToken, key: Key, policy: Poli
         if outcome.code not in (Code.UNKNOWN_SIGNER, Code.BAD_SIGNATURE):
             raise ValueError(explain_unaccepted_step(outcome))
         with suppress(ClientError):
-            if (found := (await client.health())["cluster_id"]) != invitation.cluster_id:
+            async with Client(invitation.endpoints, policy=policy) as of_any_cluster:
+                found = (await of_any_cluster.health())["cluster_id"]
+            if found != invitation.cluster_id:
                 raise ValueError(
                     f"the invitation is for the cluster {invitation.cluster_id}, and {found} answers at {where}; name "
                     "the right one with --address, or ask for a new invitation"
@@ -159,7 +159,7 @@ async def _accept_invitation(invitation: InvitationToken, key: Key, policy: Poli
 
 
 async def _wait_until_token_accepted(client: Client, project: str, clock: Clock) -> None:
-    """Wait until the responding node accepts the new key's token."""
+    """Wait until the responding node accepts the new key's token. One of an earlier release may not know it yet."""
     for left in reversed(range(LAG_TRIES)):
         try:
             await client.ready(project)

@@ -37,13 +37,12 @@ from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
 from cluster.network.repositories import normalize_repository_address
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.runtime.paths import exists, is_file
-from swoosh.client import Client, Key, Policy, Rejected
+from swoosh.client import Client, Key, Policy
 from swoosh.client.pins import extract_pin
 from swoosh.delegation import REGISTRAR
 from swoosh.guards import holds
-from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
-from swoosh.read_tokens import create_read_token, parse_key_token
+from swoosh.read_tokens import parse_key_token
 from swoosh.task_ids import derive_task_id
 
 START_TIMEOUT_SECONDS = 30.0
@@ -99,7 +98,6 @@ async def join_cluster(
     require_no_own_cluster(home)
     repository = await read_repository_address(home)
     earlier = home.read_membership() if exists(home.cluster_file) else ClusterMembershipFile()
-    token_key = _read_token_owner(earlier)
     wanted = dataclasses.replace(
         wanted, endpoints=await add_known_tls_pin_to_addresses(wanted.endpoints, earlier.endpoints, SystemClock())
     )
@@ -107,19 +105,16 @@ async def join_cluster(
         unpinned := [each for each in wanted.endpoints if not extract_pin(each)]
     ):
         warn(_format_tls_pin_lost_warning(unpinned, earlier.endpoints))
-    if token_key != wanted.key.principal and not {*wanted.endpoints} & {*earlier.endpoints}:
+    if not _is_joining_again(home, earlier, wanted):
         earlier = ClusterMembershipFile()  # another cluster
     project = wanted.project or earlier.project or _derive_project_name(parse_repository_name(repository))
-    earlier_token = earlier.token_file if token_key in (None, wanted.key.principal) else ""
+    earlier_token = "" if _read_token_owner(earlier) else earlier.token_file
     token_file = str(wanted.token_file.absolute()) if wanted.token_file else earlier_token
     membership, policy = (
         ClusterMembershipFile(wanted.endpoints, project, token_file=token_file),
         Policy(budget=START_TIMEOUT_SECONDS),
     )
-    own_token = None if token_file else await _create_token_if_required(wanted, policy)
-    async with Client(
-        wanted.endpoints, key=wanted.key, token=own_token or membership.read_token(), policy=policy
-    ) as client:
+    async with Client(wanted.endpoints, key=wanted.key, token=membership.read_token(), policy=policy) as client:
         if (await read_own_rights(client, project)).may_merge:
             await create_project(client, home, project)
         state = await client.state(project, projection=["Meta"])
@@ -133,7 +128,7 @@ async def join_cluster(
             "choose another name with --project"
         )
     detach_copy_from_original(home)
-    home.store_cluster_membership(membership, wanted.key, own_token)
+    home.store_cluster_membership(membership, wanted.key)
     home.record_admin_keys(admins)
     if wanted.key_file and is_file(wanted.key_file) and not wanted.key_file.resolve().is_relative_to(home.folder):
         home.hide_from_agents(wanted.key_file)
@@ -190,16 +185,14 @@ def _read_token_owner(membership: ClusterMembershipFile) -> str | None:
     return None
 
 
-async def _create_token_if_required(wanted: ClusterJoinOptions, policy: Policy) -> str | None:
-    """Create a read token for the user's key if the cluster refuses reads without one."""
-    async with Client(wanted.endpoints, policy=policy) as client:
-        try:
-            await client.state(CLUSTER, projection=["HLCLast"])
-        except Rejected as error:
-            if error.code != Code.UNSIGNED:
-                raise
-            return create_read_token(wanted.key, (await client.health())["cluster_id"])
-    return None
+def _is_joining_again(home: RepositoryHome, earlier: ClusterMembershipFile, wanted: ClusterJoinOptions) -> bool:
+    """Return whether ``wanted`` is the repository's present cluster: at a known address, or with its stored key."""
+    if {*wanted.endpoints} & {*earlier.endpoints}:
+        return True
+    if earlier.token_file:
+        return _read_token_owner(earlier) == wanted.key.principal
+    is_stored = wanted.key_file is None or wanted.key_file.resolve().is_relative_to(home.folder.resolve())
+    return is_stored and is_file(Path(earlier.key)) and home.load_signing_key().principal == wanted.key.principal
 
 
 def prepare_local_nodes(
@@ -242,9 +235,8 @@ def prepare_local_nodes(
     nodes = LocalNodeRunner(write_node_ports(folder, ports), clock, say, wanted.hosts, listen, variables=tls)
     server.renew_license(folder, nodes.cluster_id)
     person, earlier = home.load_signing_key(), home.read_membership()
-    if listen or _read_token_owner(earlier):  # it listens for others, or did so last time
-        token = create_read_token(person, nodes.cluster_id) if listen else None
-        home.store_cluster_membership(ClusterMembershipFile(nodes.endpoints, earlier.project), person, token)
+    if _read_token_owner(earlier):  # an earlier release has stored it, and the key now makes its own
+        home.store_cluster_membership(ClusterMembershipFile(nodes.endpoints, earlier.project), person)
     elif earlier.endpoints != nodes.endpoints:
         home.store_cluster_membership(replace(earlier, endpoints=nodes.endpoints), person)
     if original:

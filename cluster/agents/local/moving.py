@@ -14,7 +14,6 @@ from cluster.agents.local.background import hold_swoosh_up_lock, raise_if_called
 from cluster.agents.local.files import get_former_nodes_folder, get_listen_address_path
 from cluster.runtime.durable import sync_directory
 from cluster.runtime.paths import exists
-from swoosh.read_tokens import create_read_token
 
 
 class NewCluster(NamedTuple):
@@ -47,8 +46,6 @@ def move_to_new_cluster(
         record_folder_identity(home, is_new=find_original_repository(home) is not None)
         nodes.rename(former)
         sync_directory(home.folder)
-        home.store_cluster_membership(
-            ClusterMembershipFile(made.endpoints, project), key, create_read_token(key, made.cluster_id)
-        )
+        home.store_cluster_membership(ClusterMembershipFile(made.endpoints, project), key)
         get_listen_address_path(home).unlink(missing_ok=True)
     return made

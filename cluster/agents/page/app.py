@@ -53,7 +53,7 @@ def create_page_app(page: PageContext) -> web.Application:
     membership = page.home.read_membership
     app = create_access_controlled_app(
         lambda: load_or_create_token(page.home),
-        lambda: node_reads.NodeProxy(membership().endpoints, membership().read_token()),
+        lambda: node_reads.NodeProxy(membership().endpoints, membership().load_credential()),
     )
     app[PAGE_APP_KEY], app[actions.BOARD_APP_KEY] = page, page.board
     app[diffs.LISTING_CACHE_APP_KEY] = {}

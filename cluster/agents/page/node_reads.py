@@ -17,7 +17,19 @@ from cluster.agents.page.context import PAGE_APP_KEY, PageContext
 from cluster.agents.page.responses import PageError
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client.endpoints import build_proxy_endpoint_order
-from swoosh.client.transport import ProxyUpstream, RequestNotSent, ResponseLost, translate_aiohttp_errors
+from swoosh.client.tokens import (
+    KeyTokens,
+    ReadCredential,
+    add_token,
+    get_current_token,
+)
+from swoosh.client.transport import (
+    ProxyUpstream,
+    RequestNotSent,
+    ResponseLost,
+    build_http_reply,
+    translate_aiohttp_errors,
+)
 
 routes = web.RouteTableDef()
 
@@ -50,7 +62,7 @@ class NodeProxy:
     The node that last responded is tried first, and a node that failed to respond in time is tried last.
     """
 
-    def __init__(self, endpoints: Sequence[str], token: str | None) -> None:
+    def __init__(self, endpoints: Sequence[str], token: ReadCredential) -> None:
         self._token, self._upstream = token, ProxyUpstream()
         self._endpoints = build_proxy_endpoint_order(endpoints, self._upstream)
 
@@ -80,9 +92,16 @@ class NodeProxy:
         await self._upstream.close()
 
     async def _send_to_node(self, endpoint: str, request: web.Request) -> ClientResponse:
-        headers = [(name, request.headers[name]) for name in _FORWARDED_HEADERS if name in request.headers]
-        if self._token:
-            headers.append(("Authorization", f"Bearer {self._token}"))
+        answer = await self._send_with_token(endpoint, request, get_current_token(self._token))
+        if isinstance(self._token, KeyTokens) and (new := self._token.answer(build_http_reply(answer, b""))):
+            answer.close()
+            answer = await self._send_with_token(endpoint, request, new.text)
+            self._token.keep(new)
+        return answer
+
+    async def _send_with_token(self, endpoint: str, request: web.Request, bearer: str | None) -> ClientResponse:
+        forwarded = {name: request.headers[name] for name in _FORWARDED_HEADERS if name in request.headers}
+        headers = add_token(forwarded, bearer).items()
         try:
             async with self._endpoints.abandon_if_silent(endpoint):
                 return await self._upstream.open(
@@ -128,7 +147,8 @@ async def _copy_node_response(answer: ClientResponse) -> web.Response:
     if answer.status == HTTPStatus.UNAUTHORIZED:  # the page would take that for a fault of its own token
         raise PageError(
             HTTPStatus.BAD_GATEWAY,
-            "The cluster refuses the read token. Start the page again with a valid --token-file.",
+            "The cluster refuses the read token, and `swoosh projects` says why. Start the page again with a valid "
+            "--key or --token-file.",
         )
     return web.Response(body=await answer.read(), status=answer.status, content_type="application/json")
 

@@ -21,12 +21,15 @@ from cluster.agents.page.server import serve_on_free_port
 from cluster.agents.policy.views.routes import VIEW_NAMES, PageServerCapabilities
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Board, Client
+from swoosh.client.tokens import (
+    ReadCredential,
+)
 from swoosh.proposal import DEFAULT_PROJECT
 
 
 @asynccontextmanager
 async def serve_operator_page(
-    client: Client, endpoints: Sequence[str], read_token: str | None, ports: Sequence[int], route: str | None = None
+    client: Client, endpoints: Sequence[str], read_token: ReadCredential, ports: Sequence[int], route: str | None = None
 ) -> AsyncIterator[str]:
     """Serve the page on the first free one of ``ports``, and yield its URL with the token.
 

@@ -16,6 +16,10 @@ import msgspec
 
 from cluster.chaos.checker.agreement import NodeDump
 from cluster.chaos.checker.history import HistoryEvent
+from swoosh.client.tokens import (
+    AuthorisedTransport,
+    ReadCredential,
+)
 from swoosh.client.transport import HttpTransport
 
 RECORDS_PER_PAGE = 1_000
@@ -76,14 +80,14 @@ def read_node_dumps(directory: Path) -> dict[str, NodeDump]:
 
 
 async def fetch_node_records(
-    endpoint: str, index: int, only: Sequence[str] | None = None, token: str | None = None
+    endpoint: str, index: int, only: Sequence[str] | None = None, token: ReadCredential = None
 ) -> dict[str, bytes]:
     """Fetch the write-ahead log (WAL) records of every project from the node at ``endpoint``, once the node has applied
     the log entry ``index``. If ``only`` is given, fetch only the projects that it names.
 
     If a project's old records were removed, its result begins with the oldest remaining record.
     """
-    transport = HttpTransport(bearer=token)
+    transport = AuthorisedTransport(HttpTransport(), token)
 
     async def get(path: str) -> bytes:
         headers = {"Accept": "application/x-ndjson, application/json"}

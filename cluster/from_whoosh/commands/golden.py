@@ -21,6 +21,10 @@ from cluster.cli.output import print_table
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.paths import is_dir
 from swoosh.client import retry
+from swoosh.client.tokens import (
+    AuthorisedTransport,
+    ReadCredential,
+)
 from swoosh.client.transport import HttpTransport, RequestNotSent, ResponseLost
 from swoosh.errors import Malformed
 
@@ -59,7 +63,7 @@ def golden() -> None:
     "--requests", type=EXISTING_FILE, help="Send these instead: a JSON object with path, method and body in each line."
 )
 @token_option
-def capture(url: str, file: Path, requests: Path | None, token: str | None) -> None:
+def capture(url: str, file: Path, requests: Path | None, token: ReadCredential) -> None:
     """Record the responses of the system at URL in FILE.
 
     It requests everything that WHOOSH's API lists. `swoosh golden compare` sends the same requests to another system.
@@ -80,7 +84,7 @@ def capture(url: str, file: Path, requests: Path | None, token: str | None) -> N
 @click.argument("url")
 @click.option("--mask", default="{}", help="Values that may differ: {pattern: [field, …]} as JSON, or @FILE.")
 @token_option
-def compare(file: Path, url: str, mask: str, token: str | None) -> None:
+def compare(file: Path, url: str, mask: str, token: ReadCredential) -> None:
     """Compare the responses of URL with those recorded in FILE.
 
     Exit 1 if a response differs. The mask names the values that may differ. Each pattern lists every field that it may
@@ -114,7 +118,7 @@ def compare(file: Path, url: str, mask: str, token: str | None) -> None:
 
 async def _run_with_request_sender(
     url: str,
-    token: str | None,
+    token: ReadCredential,
     work: Callable[[RequestSender], Awaitable[T]],
     extra: Mapping[str, str] = MappingProxyType({}),
 ) -> T:
@@ -124,7 +128,7 @@ async def _run_with_request_sender(
 
 @asynccontextmanager
 async def open_request_sender(
-    url: str, token: str | None, extra: Mapping[str, str] = MappingProxyType({})
+    url: str, token: ReadCredential, extra: Mapping[str, str] = MappingProxyType({})
 ) -> AsyncIterator[RequestSender]:
     """Yield a function that sends HTTP requests to the system at ``url``, with the ``extra`` headers.
 
@@ -133,7 +137,7 @@ async def open_request_sender(
     """
     from cluster.from_whoosh.golden import HttpExchange
 
-    base, http, has_waited = parse_endpoint(url), HttpTransport(bearer=token), False
+    base, http, has_waited = parse_endpoint(url), AuthorisedTransport(HttpTransport(), token), False
 
     async def ask(sent: HttpExchange) -> HttpExchange:
         nonlocal has_waited

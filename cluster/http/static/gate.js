@@ -6,7 +6,7 @@ import { button, command, field, icon } from "./ui.js";
 
 /** Shows how to get a token. `failure` is the server's refusal, which tells whether it is a node or `swoosh up`. */
 export function askForToken(failure) {
-  const body = failure.body.code === "PAGE_TOKEN_NEEDED" ? pageToken() : readToken();
+  const body = failure.body.code === "PAGE_TOKEN_NEEDED" ? pageToken() : readToken(failure);
   render(find("#gate"), element("div", { class: "card empty" }, icon("lock"), body));
   find("#gate").hidden = false;
 }
@@ -27,18 +27,24 @@ function pageToken() {
   ];
 }
 
-function readToken() {
+function readToken(failure) {
   const submit = (event) => {
     event.preventDefault();
     keepToken(new FormData(event.currentTarget).get("token"), sessionStorage);
     announceChange();
   };
   const input = element("input", { type: "password", name: "token", autocomplete: "off", required: true });
+  const endpoint = new URL(".", location.href).href.replace(/\/$/, "");
+  const reason = failure.body.reasons?.[0] ?? "the node refuses it";
   return [
     element("h1", {}, "Read token"),
-    element("p", {}, "This cluster shows its state only to holders of a read token. The token stays in this tab."),
+    element("p", {}, "This cluster shows each key its own projects. To open the page with your key, run:"),
+    command(`swoosh open --endpoint ${endpoint} --key KEY.pem`),
+    element("p", {}, "Or paste a token, which stays in this tab. This prints your key's:"),
+    command(`swoosh identity token --endpoint ${endpoint} --key KEY.pem`),
     element("form", { onsubmit: submit }, field("Token", input), button("Show", { type: "submit", kind: "primary" })),
-    element("p", { class: "error", role: "alert" }, token() && "This token is not valid."),
+    element("p", { class: "error", role: "alert" }, token() && `This token is not valid: ${reason}.`),
+    element("p", {}, "If you have no key, ask an admin of the cluster for an invitation."),
   ];
 }
 

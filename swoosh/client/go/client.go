@@ -17,8 +17,8 @@ import (
 // Config configures a Client. Only Endpoints is required.
 type Config struct {
 	Endpoints []string           // base URLs of the nodes, or of a load balancer
-	Key       ed25519.PrivateKey // signs proposals; reads need none
-	Token     string             // the bearer token, if the nodes require one for reads
+	Key       ed25519.PrivateKey // signs proposals, and a token for reads if a node asks for one
+	Token     string             // a bearer token to read with, in place of the key's
 	ClusterID string             // the only cluster to sign for and to read; by default, the one that the nodes report
 	Transport http.RoundTripper  // by default a copy of http.DefaultTransport; it must not repeat requests by itself
 }
@@ -32,6 +32,7 @@ type Client struct {
 	clock      clock
 	preferred  atomic.Int64           // the position of the endpoint to ask first
 	reportedID atomic.Pointer[string] // the cluster's id, once a node was asked for it
+	token      atomic.Pointer[keyToken]
 }
 
 // New returns a client. It sends nothing yet.

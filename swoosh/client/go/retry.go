@@ -48,7 +48,7 @@ func (c *Client) deliver(ctx context.Context, r request) (reply *response, doubt
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		at := (first + attempt) % len(endpoints)
 		var askedFor time.Duration
-		if reply, last = c.send(ctx, at, r); last != nil {
+		if reply, last = c.sendWithToken(ctx, at, r); last != nil {
 			doubt = doubt || !wasNotSent(last)
 		} else if problem := otherClusters.check(reply, attempt); problem != nil {
 			last = problem
@@ -73,7 +73,7 @@ func wasNotSent(err error) bool {
 		errors.As(err, &untrusted) || errors.Is(err, http.ErrSchemeMismatch)
 }
 
-func (c *Client) send(ctx context.Context, at int, r request) (*response, error) {
+func (c *Client) send(ctx context.Context, at int, r request, token string) (*response, error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	if len(c.config.Endpoints) > 1 {
@@ -87,8 +87,8 @@ func (c *Client) send(ctx context.Context, at int, r request) (*response, error)
 		sent.Method = http.MethodPost
 		sent.Header.Set("Content-Type", "application/json")
 	}
-	if c.config.Token != "" {
-		sent.Header.Set("Authorization", "Bearer "+c.config.Token)
+	if token != "" {
+		sent.Header.Set("Authorization", "Bearer "+token)
 	}
 	// The node should answer before the attempt times out, since its answer says more than silence does.
 	deadline, _ := ctx.Deadline()

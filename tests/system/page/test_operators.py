@@ -206,7 +206,7 @@ async def test_with_read_tokens_the_page_shows_nothing_without_one(page, context
         await page.goto(url)
         await page.get_by_label("Token").fill("wrong")
         await page.keyboard.press("Enter")
-        await shows(page, "#gate", "This token is not valid.")
+        await shows(page, "#gate", "This token is not valid: this node does not know")
         await expect(page.locator("#cluster")).to_be_hidden()
         await page.get_by_label("Token").fill("sesame\u200b")  # as it may be copied
         await page.keyboard.press("Enter")

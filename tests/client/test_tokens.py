@@ -1,0 +1,118 @@
+"""A client makes its read token from its key once a node asks for one, and renews it unnoticed."""
+
+import asyncio
+from contextlib import aclosing
+from email.utils import formatdate
+
+import pytest
+
+from cluster.runtime.clock import ManualClock
+from swoosh.client import Client, Policy, Rejected, Unavailable
+from swoosh.client.transport import HttpReply, HttpTransport, StreamRefused, SystemClientClock
+from swoosh.read_tokens import TOKEN_SECONDS, parse_key_token
+from tests.helpers.invited import ADMIN
+from tests.helpers.terminal import listening
+from tests.helpers.two_teams import OTHER, OWN, TwoTeams
+
+
+class Recorder(HttpTransport):
+    """Notes each request's token and status. Responses carry the desk's time, as a real node's carry its own."""
+
+    def __init__(self, desk, extra_headers=None):
+        super().__init__()
+        self.desk, self.extra_headers, self.seen, self.is_streaming = desk, extra_headers or {}, [], asyncio.Event()
+
+    def dated(self, reply):
+        return reply._replace(headers={**reply.headers, "date": formatdate(self.desk.now_s, usegmt=True)})
+
+    async def request(self, method, url, *, headers, **more):
+        reply = await super().request(method, url, headers={**headers, **self.extra_headers}, **more)
+        self.seen.append((parse_key_token(headers.get("Authorization", "").removeprefix("Bearer ")), reply.status))
+        return self.dated(reply)
+
+    async def lines(self, url, **more):
+        try:
+            async for line in super().lines(url, **more):
+                yield line
+                self.is_streaming.set()
+        except StreamRefused as error:
+            raise StreamRefused(url, self.dated(error.reply)) from None
+
+
+@pytest.fixture
+async def desk():
+    desk = TwoTeams(clock=ManualClock(), hosts=frozenset({"localhost"}))
+    async with listening(desk) as desk.url:
+        yield desk
+
+
+async def test_an_open_cluster_gets_no_token(desk):
+    desk.config.read_tokens, recorder = (), Recorder(desk)
+    async with Client(desk.url, key=ADMIN, transport=recorder) as client:
+        await client.state(OWN)
+    assert recorder.seen == [(None, 200)]
+
+
+@pytest.mark.parametrize("wrong_by_s", [0, -86_400, 86_400])
+async def test_a_token_follows_the_nodes_clock_and_is_renewed_before_it_ends(desk, wrong_by_s):
+    clock, recorder = SystemClientClock(), Recorder(desk)
+    clock.wall_us = lambda: desk.clock.wall_us() + wrong_by_s * 1_000_000
+    async with Client(desk.url, key=desk.caller("limited agent").key, clock=clock, transport=recorder) as client:
+        for _ in range(8):
+            await client.state(OWN)
+            assert 0 < recorder.seen[-1][0].expires_at - desk.now_s <= TOKEN_SECONDS
+            desk.clock.advance(100)
+    assert [status for _, status in recorder.seen] == [401, *[200] * 8]
+    assert len({token for token, _ in recorder.seen if token}) == 4
+
+
+async def test_a_stream_misses_nothing_while_its_token_is_renewed_and_ends_with_its_key(desk):
+    caller, recorder = desk.caller("limited agent"), Recorder(desk)
+    async with Client(desk.url, key=caller.key, transport=recorder) as client, aclosing(client.watch(OWN)) as events:
+        first = asyncio.ensure_future(anext(events))
+        await recorder.is_streaming.wait()
+        desk.clock.advance(TOKEN_SECONDS + 5)
+        desk.does(OWN, "CONTROL_PAUSED", {"reason": "between two streams"})
+        assert (await asyncio.wait_for(first, 20)).transition == "CONTROL_PAUSED"
+        desk.revoke(caller)
+        with pytest.raises(Rejected, match="surveyor was revoked"):
+            await anext(events)
+
+
+async def test_a_refusal_names_its_cause_and_no_token_without_an_end_is_sent(desk):
+    for kind, cause in (("limited agent", f"only read {OWN}"), ("unregistered key", "not registered")):
+        async with Client(desk.url, key=desk.caller(kind).key, transport=(recorder := Recorder(desk))) as client:
+            with pytest.raises(Rejected, match=cause):
+                await client.state(OTHER)
+        assert [token and token.expires_at is not None for token, _ in recorder.seen] == [None, True]
+
+
+async def test_a_given_token_is_not_replaced_by_the_keys(desk):
+    async with Client(desk.url, key=ADMIN, token=desk.caller("expired token").token) as client:
+        with pytest.raises(Rejected, match="expired"):
+            await client.state(OWN)
+
+
+async def test_a_key_reads_under_a_host_name_that_needs_a_token(desk):
+    async with Client(desk.url, key=ADMIN, transport=Recorder(desk, {"Host": "tunnel.example"})) as client:
+        assert (await client.health())["cluster_id"] == desk.cluster_id
+
+
+async def test_another_cluster_than_the_given_one_gets_no_token(desk):
+    recorder = Recorder(desk)
+    async with Client(desk.url, key=ADMIN, cluster_id="mine", transport=recorder, policy=Policy(0.2)) as client:
+        with pytest.raises((Rejected, Unavailable)):
+            await client.state(OWN)
+    assert not any(token for token, _ in recorder.seen)
+
+
+@pytest.mark.parametrize("headers", [{}, {"x-swoosh-cluster": "old"}])
+async def test_a_node_of_an_earlier_release_gets_the_token_that_it_knows(headers):
+    class OldNode(HttpTransport):
+        async def request(self, method, url, **sent):
+            token = parse_key_token(sent["headers"].get("Authorization", "").removeprefix("Bearer "))
+            is_allowed = url.endswith("/health") or (token and token.expires_at is None and token.is_signed_for("old"))
+            return HttpReply(200 if is_allowed else 401, {"x-swoosh-node": "n1", **headers}, b'{"cluster_id": "old"}')
+
+    async with Client("http://127.0.0.1:1", key=ADMIN, transport=OldNode()) as client:
+        assert await client.get("/members") == {"cluster_id": "old"}
