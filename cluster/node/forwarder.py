@@ -29,6 +29,7 @@ from msgspec.msgpack import Decoder
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import PeerCall, PeerConnections
 from cluster.proposals.ranks import RoundRobinRanker, extract_signer_and_project
+from cluster.proposals.returning_callers import ReturningCallers
 from cluster.proposals.wait_estimate import QueueWaitEstimator
 from cluster.providers.hmmm_votes import TallyResult
 from cluster.runtime.clock import Clock, TimerHandle, wait_for_future_or_deadline
@@ -43,6 +44,8 @@ MESSAGE_FILL_SECONDS_MAX = 0.02
 
 A message takes more processor time than a step, and the leader has only one log entry in flight anyway.
 """
+RETURN_SHARE = 0.5
+"""The callers of a message are waited for during this share of the time that it took (returning_callers.py)."""
 EXPECTED_SECONDS_PER_CALL = 0.008
 """A forwarded call is expected to take this many seconds while few calls wait.
 
@@ -135,6 +138,7 @@ class ForwardedCall:
     weight: int
     sent: bool = False
     in_turn: bool = False
+    is_prompt: bool = False
     since: float = 0.0
     ahead: int = 0
     """Estimates how many other calls were waiting ahead of this call when it arrived."""
@@ -309,6 +313,7 @@ class LeaderChannel:
         self._votes: list[asyncio.Task[TallyResult]] = []
         self._is_flush_scheduled = False
         self._fill_timer: TimerHandle | None = None
+        self._returning = ReturningCallers(clock, self._send_queued_calls)
         self._wait_estimate = QueueWaitEstimator(clock, EXPECTED_SECONDS_PER_CALL)
         self._unanswered: set[ForwardedCall] = set()
         """This leaves out calls that are deferred or wait for their turn, since their wait depends on their project."""
@@ -345,7 +350,7 @@ class LeaderChannel:
         """Queue a call for the leader.
 
         The call is sent together with the other calls that arrive in the same iteration of the event loop, or later
-        if other calls are in flight. A call with `Prefer: turn` is sent alone.
+        if other calls are in flight or about to come. A call with `Prefer: turn` is sent alone.
         """
         if call.in_turn and self._turns.can_send_message:
             self._start_message(self._turns, [call])
@@ -356,9 +361,11 @@ class LeaderChannel:
             rank >= self._ranks.current_round and (call.caller in self._ranks.waiting or is_project_busy)
         )
         self._count_call(call)
+        call.is_prompt = self._returning.record_arrival(call.caller) and not is_busy
         queue = self._busy if is_busy else self._light
         heapq.heappush(queue.waiting, (rank, next(self._numbers), call))
-        if not self._is_flush_scheduled:
+        waits_for_others = call.is_prompt and self._returning.is_waiting
+        if not self._is_flush_scheduled and not waits_for_others:
             self._is_flush_scheduled = True
             self._clock.call_later(0, self._send_queued_calls)
 
@@ -424,7 +431,7 @@ class LeaderChannel:
 
     async def _send_message(self, calls: list[ForwardedCall], peer_call: SubmitPeerCall) -> None:
         live: list[ForwardedCall] = []
-        unsettled, reason = calls, self._given_up
+        unsettled, reason, began = calls, self._given_up, self._clock.monotonic()
         request = asyncio.ensure_future(
             peer_call.connect_then_build_and_send(self._peers, self._leader, lambda: self._build_message(calls, live))
         )
@@ -433,6 +440,8 @@ class LeaderChannel:
             if await wait_for_future_or_deadline(self._clock, last + LATE_ANSWER_SECONDS, request):
                 self._answer_or_defer_calls(live, request.result())
                 unsettled = []
+                if answered := [(call.caller, call.is_prompt) for call in live if call in self._unanswered]:
+                    self._returning.record_answers(answered, RETURN_SHARE * (self._clock.monotonic() - began))
         except UnreachableError as error:
             reason = str(error)
         finally:

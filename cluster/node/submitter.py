@@ -194,6 +194,7 @@ class ProposalSubmitter:
         An item that fails the check is answered as "not admitted". It is never refused for good, because a new leader
         may not yet have applied all entries that the other member has applied.
         """
+        self._proposals.note_forwarded_items()
         try:
             errors = [self._admission.recheck_forwarded_item(item) for item in items]
         except Malformed as error:

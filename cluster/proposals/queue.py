@@ -37,6 +37,7 @@ from typing import Any
 from cluster.proposals.chart_support import LeaderObjection, replace_acceptances_with_refusals
 from cluster.proposals.project_quota import ProjectQuota
 from cluster.proposals.ranks import RoundRobinRanker, extract_item_signer
+from cluster.proposals.returning_callers import ReturningCallers
 from cluster.proposals.wait_estimate import QueueWaitEstimator
 from cluster.raft.driver import CommitResult, NoQuorum, NotLeader, Raft
 from cluster.runtime.clock import Clock, TimerHandle
@@ -80,6 +81,8 @@ RETURNING_CALLERS_MIN, RETURN_WAIT_SECONDS = 4, 0.002
 
 Many of those arrive while the leader stores the new state. Without the wait, large and tiny entries would alternate.
 """
+FORWARDED_RETURN_FACTOR = 2.0
+"""Callers at other nodes take longer to return. They get this multiple of their entry's time (returning_callers.py)."""
 ENTRY_FILL_SECONDS_MAX = 0.05
 """The next log entry waits for unread requests only until its first item has waited this many seconds, because
 those requests may bring no items.
@@ -121,6 +124,7 @@ class QueuedItem:
     timer: TimerHandle | None = None
     in_flight: bool = False
     is_answered: bool = False
+    is_prompt: bool = False
 
     def set_answers(self, answers: Sequence[Answer]) -> None:
         """Pass the answers to the callback, unless it was called already."""
@@ -181,6 +185,8 @@ class ProposalQueue:
         self._overtaken_at = float("-inf")
         """When a light caller last went ahead of a long queue."""
         self._unread_requests = self._expected_proposals = 0
+        self._returning = ReturningCallers(clock, raft.request_tick)
+        self._forwarded_at = float("-inf")
         self._wait_estimate = QueueWaitEstimator(clock, EXPECTED_SECONDS_PER_ITEM)
         self._clocks_good_at = float("-inf")
         self._appended: tuple[int, int, Callable[[CommitResult, object], None]] = (0, 0, lambda fate, applied: None)
@@ -236,12 +242,17 @@ class ProposalQueue:
             is_long = self._queued_proposals >= SHORT_ENTRY_PROPOSALS_MAX
             size, ahead = count_proposals_and_facts(item), self._estimate_items_ahead(signer)
             ticket = QueuedItem(item, signer, size, weight, deadline, dry_run, now, ahead, callback)
+            ticket.is_prompt = self._returning.record_arrival(signer)
             ticket.timer = self._clock.call_later(max(deadline - now, 0.0), ticket.answer_as_timed_out)
             if self._push_item_and_get_rank(ticket) < self._ranks.current_round and is_long:
                 self._overtaken_at = now
         if not self._should_wait_for_unread_requests():
             self._raft.request_tick()
         return None
+
+    def note_forwarded_items(self) -> None:
+        """Record that some of the current callers are at other nodes."""
+        self._forwarded_at = self._clock.monotonic()
 
     def set_unread_request_count(self, requests: int) -> None:
         """Record how many requests have reached this node, are still unread, and will probably bring items."""
@@ -355,7 +366,7 @@ class ProposalQueue:
         if self._should_wait_for_unread_requests():
             # `enqueue`, `set_unread_requests` or Raft's timer brings the next tick.
             return None
-        place = Place(self._raft.last_index + 1, term, stamp_us)
+        place, began = Place(self._raft.last_index + 1, term, stamp_us), self._clock.monotonic()
         layer = self._machine.pending.create_top_overlay()
         notes, self._notes = self._notes, deque()
         for note, _ in notes:
@@ -380,7 +391,10 @@ class ProposalQueue:
             for _, committed in notes:
                 committed(fate is CommitResult.COMMITTED)
             settle(fate, applied)
-            if fate is CommitResult.COMMITTED and len(included) >= RETURNING_CALLERS_MIN:
+            if fate is CommitResult.COMMITTED and began - self._forwarded_at < ENTRY_FILL_SECONDS_MAX:
+                seconds = FORWARDED_RETURN_FACTOR * (self._clock.monotonic() - began)
+                self._returning.record_answers(((each.caller, each.is_prompt) for each in included), seconds)
+            elif fate is CommitResult.COMMITTED and len(included) >= RETURNING_CALLERS_MIN:
                 self._expect_callers_to_return(len(included))
 
         return data, done
@@ -402,8 +416,16 @@ class ProposalQueue:
         """Return whether the next log entry should wait for requests that have arrived but are still unread.
 
         The entry never waits if its first item comes from a caller that sends few proposals. A single item waits only
-        for callers that were just answered.
+        for callers that were just answered. While some callers are at other nodes, prompt ones wait for each other.
         """
+        is_short = self._queued_proposals < SHORT_ENTRY_PROPOSALS_MAX
+        if (
+            self._returning.is_waiting
+            and is_short
+            and not self._notes
+            and all(each.is_prompt for *_, each in self._queue)
+        ):
+            return True
         unread = self._unread_requests if len(self._queue) > 1 else 0
         wanted = max(self._expected_proposals, QUEUED_PER_UNREAD_REQUEST * unread)
         if (

@@ -232,6 +232,30 @@ async def test_the_calls_of_a_busy_caller_collect_while_more_are_in_flight(line,
     await asyncio.gather(*pending)
 
 
+@pytest.mark.parametrize(
+    ("pause", "follower", "calls"), [(0, "bob", 2), (0, "newcomer", 2), (0, None, 1), (0.02, None, 1)]
+)
+async def test_only_prompt_callers_wait_for_each_other(line, forwarder, clock, pause, follower, calls):
+    for number in (1, 2):
+        pending = [submit(forwarder, by(name, number)) for name in ("ada", "bob")]
+        post = await line.taken(number)
+        clock.advance(0.02)
+        post.answer()
+        await asyncio.gather(*pending)
+        await settle()
+        clock.advance(pause if number == 1 else 0)
+    pending = [submit(forwarder, by("ada", 3))]
+    await wake(clock)
+    assert len(line.posts) == (3 if pause else 2)
+    if follower:
+        pending.append(submit(forwarder, by(follower, 3)))
+    else:
+        clock.advance(0.011)
+    assert len((await line.taken(3)).groups) == calls
+    forwarder.stop()
+    await asyncio.gather(*pending)
+
+
 async def test_a_message_is_bounded(line: Line, forwarder: LeaderForwarder, clock: ManualClock) -> None:
     batches = [
         SignedBatchItem("s", "s", (by(f"key {number}", 0),) * 16) for number in range(MESSAGE_ITEMS_MAX // 16 + 1)

@@ -428,6 +428,26 @@ async def test_an_entry_waits_briefly_for_the_callers_of_the_last(leader, ending
     assert leader.raft.kicks and len(await projects(leader)) == size
 
 
+@pytest.mark.parametrize(("ending", "size"), [("ivy returns", 2), ("time is up", 1), ("another comes", 2)])
+async def test_prompt_callers_wait_for_each_other_while_some_are_at_other_nodes(leader, ending, size):
+    for number in range(2):
+        leader.proposals.note_forwarded_items()
+        for signer in ("pam", "ivy"):
+            _ = await leader.ask(by(leader, signer, f"{signer}-{number}"))
+        assert await leader.gather()
+        leader.clock.advance(0.005)
+        await leader.commit()
+    _ = await leader.ask(by(leader, "pam", "pam-2"))
+    leader.clock.advance(0.009)
+    assert await leader.gather() is None
+    leader.raft.kicks = 0
+    if ending == "time is up":
+        leader.clock.advance(0.002)
+    else:
+        _ = await leader.ask(by(leader, "ivy" if ending == "ivy returns" else "op", "last"))
+    assert leader.raft.kicks and len(await projects(leader)) == size
+
+
 async def test_an_entry_is_made_once_the_expected_requests_were_refused(leader):
     await filling(leader)
     leader.proposals.set_unread_request_count(0)

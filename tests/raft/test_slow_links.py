@@ -5,6 +5,7 @@ from itertools import pairwise
 import pytest
 
 from cluster.raft import wire
+from swoosh.limits import ENTRY_BYTES_MAX
 
 MBIT = 125_000
 TLS_RECORD_BYTES = 16 << 10
@@ -100,6 +101,14 @@ def test_a_leader_whose_majority_needs_the_slow_follower_stays(group, leader, fo
     group.others(leader, follower)[0].kill()
     SlowLane(group, leader, follower, MBIT)
     commit(group, leader, 1, 500_000, seconds=4.5)
+    assert leader.is_leader() and group.highest_term() == term
+
+
+def test_the_least_bandwidth_of_the_manual_carries_the_largest_entries(group, leader):
+    term = leader.term()
+    for follower in group.others(leader):
+        SlowLane(group, leader, follower, 20 * MBIT, 0.02)
+    commit(group, leader, 10, ENTRY_BYTES_MAX)
     assert leader.is_leader() and group.highest_term() == term
 
 

@@ -6,7 +6,7 @@ import socket
 import pytest
 
 from chaos.live.network import OUTSIDE, Namespaces
-from chaos.network_faults.faults import FAULTS
+from chaos.network_faults.faults import FAULTS, ROLLING_RESTART
 from chaos.network_faults.scenario import Settings, format_result, measure_fault
 from cluster.chaos.result import RunVerdict
 from swoosh.client import Policy
@@ -48,6 +48,11 @@ async def test_a_cut_off_follower_does_not_hold_requests_until_they_time_out(tmp
     assert max(result.longest_call_seconds) < 0.9 * NODE_TIMEOUT_SECONDS
 
 
+async def test_a_rolling_restart_does_not_wait_for_dns(tmp_path):
+    result = await run_fault(ROLLING_RESTART, tmp_path, pause_seconds=0.3)
+    assert max(result.seconds_without_write) < NODE_TIMEOUT_SECONDS
+
+
 @pytest.mark.extended
 async def test_a_follower_on_a_slow_link_is_sent_its_entries_about_once(tmp_path):
     result = await run_fault("slow-follower", tmp_path, pause_seconds=0)
@@ -61,9 +66,10 @@ async def test_nothing_fails_without_dns_for_longer_than_any_cache_lasts(tmp_pat
 
 @pytest.mark.extended
 @pytest.mark.parametrize(
-    "fault", sorted(FAULTS.keys() - {"silent-name-server", "cut-off-follower", "slow-follower", "no-dns"})
+    "fault",
+    sorted(FAULTS.keys() - {"silent-name-server", "cut-off-follower", "slow-follower", "no-dns", ROLLING_RESTART}),
 )
-async def test_callers_behind_haproxy(fault, tmp_path):
+async def test_callers_behind_a_balancer(fault, tmp_path):
     await run_fault(fault, tmp_path)
 
 
