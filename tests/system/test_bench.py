@@ -11,7 +11,7 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from chaos.bench import cpu_time, etcd, ratios, request_paths, restate, scaling, warm_servers
+from chaos.bench import cpu_time, etcd, forwarding, ratios, request_paths, restate, scaling, warm_servers
 from chaos.bench.load import Figures, Unavailable
 from chaos.bench.nodes import Nodes
 from chaos.bench.workloads import WORKLOADS
@@ -103,6 +103,20 @@ async def test_every_row_of_cpu_time_is_measured_on_new_servers_of_each_system(t
         for title, *_ in (*WORKLOADS, cpu_time.BALANCED_AGENTS, cpu_time.SPREAD_AGENTS)
     }
     assert len(set(measured)) == len(measured)
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(900)
+async def test_forwarding_is_measured_both_ways_beside_the_release(tmp_path, monkeypatch):
+    monkeypatch.setattr(forwarding, "AGENT_COUNTS", (3,))
+    try:
+        found = await forwarding.run(1, 0.5, tmp_path / "forwarding")
+    except UnsupportedOnMachine as error:
+        pytest.skip(str(error))
+    assert [each.rate > 0 for ways in found.values() for [each] in ways.values()] == [True] * 4
+    assert "3 agents, SWOOSH" in "".join(forwarding.format_table(found)) and not list(
+        forwarding.list_missed_limits(found)
+    )
 
 
 async def test_both_sizes_of_a_poll_answer_with_a_full_page(tmp_path, monkeypatch):

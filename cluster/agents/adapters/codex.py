@@ -74,8 +74,9 @@ _OFFLINE_WORKERS_NOTE = "They have no network. They can still add a dependency, 
 
 def _build_mcp_entry(program: str, words: list[str]) -> dict[str, object]:
     # Codex starts servers without its own variables. These keep an agent that has a task from taking another one,
-    # and let the server trust a cluster's private authority.
-    passed = ["SWOOSH_TASK_ID", "SWOOSH_FOLDER", "SSL_CERT_FILE"]
+    # and let the server trust a cluster's private authority, and use a proxy.
+    passed = ["SWOOSH_TASK_ID", "SWOOSH_FOLDER", "SSL_CERT_FILE", "SWOOSH_PROXY"]
+    passed += ["HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy"]
     return {"command": program, "args": words, "env_vars": passed, "startup_timeout_sec": MCP_START_TIMEOUT_SECONDS}
 
 

@@ -68,10 +68,11 @@ def test_a_toml_file_gets_one_more_table(tmp_path: Path) -> None:
     path.write_text(before)
     text = next(plan_mcp_install_changes(tmp_path, "codex", "swoosh")).text
     assert text is not None and text.startswith(before + "\n[mcp_servers.swoosh]\n")
-    assert tomllib.loads(text)["mcp_servers"]["swoosh"]["env_vars"] == [
+    assert tomllib.loads(text)["mcp_servers"]["swoosh"]["env_vars"][:4] == [
         "SWOOSH_TASK_ID",
         "SWOOSH_FOLDER",
         "SSL_CERT_FILE",
+        "SWOOSH_PROXY",
     ]
 
 
