@@ -17,6 +17,8 @@ TOKEN_SECONDS = 300
 """A token that a client makes by itself is valid for this many seconds."""
 TOKEN_SECONDS_HEADER = "X-Swoosh-Token-Seconds"
 """With this response header, a node asks for a key's token that expires after so many seconds."""
+DENIED_STATUSES = (401, 403)
+"""A read that gets one of these statuses always gets that header too."""
 _READ_TOKEN_PATTERN = re.compile(READ_TOKEN_PREFIX + "([0-9a-f]{64})([0-9a-f]{128})(?:-([1-9][0-9]{0,14}))?")
 
 

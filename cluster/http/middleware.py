@@ -43,7 +43,7 @@ from swoosh import retry_hints
 from swoosh.errors import CorruptDataError, Malformed
 from swoosh.outcome import Code, Refused
 from swoosh.proposal import DEFAULT_PROJECT
-from swoosh.read_tokens import TOKEN_SECONDS, TOKEN_SECONDS_HEADER
+from swoosh.read_tokens import DENIED_STATUSES, TOKEN_SECONDS, TOKEN_SECONDS_HEADER
 
 _LAGGING_CODES = (Code.COLD, Code.DISK_SLOW, Code.NO_LEADER, Code.NO_QUORUM)
 _log = structlog.get_logger(__name__)
@@ -162,7 +162,9 @@ def add_swoosh_headers(request: web.Request, response: web.StreamResponse) -> No
     if _should_let_caller_go(request, response):
         response.force_close()
         headers["Connection"] = "close"
-    if get_request_context(request).wants_token:
+    # A client takes a read that is denied without this header for an older node's, and sends a token without an end.
+    is_read_denied = response.status in DENIED_STATUSES and request.method == "GET"
+    if is_read_denied or get_request_context(request).wants_token:
         headers[TOKEN_SECONDS_HEADER] = str(TOKEN_SECONDS)
     parameters.add_warning_header(request, response)
     access.add_request_id_and_cors_headers(request, response)

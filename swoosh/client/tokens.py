@@ -21,10 +21,9 @@ from swoosh.client.transport import (
     SystemClientClock,
     Transport,
 )
-from swoosh.read_tokens import TOKEN_SECONDS, TOKEN_SECONDS_HEADER, create_read_token
+from swoosh.read_tokens import DENIED_STATUSES, TOKEN_SECONDS, TOKEN_SECONDS_HEADER, create_read_token
 
 _SECONDS_HEADER, _NODE_HEADER = TOKEN_SECONDS_HEADER.lower(), "x-swoosh-node"
-DENIED_STATUSES = (401, 403)
 _PROPOSAL_PATHS = ("/transition", "/transitions")
 
 
