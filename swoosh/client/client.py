@@ -238,6 +238,8 @@ class Client:
         caller can decide again. With ``resubmit``, the same transition is proposed on the new state, taking turns with
         other callers that resubmit. With ``dry_run``, the proposal is evaluated, but not applied.
 
+        Without ``window_id``, a transition that needs a time window gets the one that the cluster names.
+
         Raises:
             Unavailable: no node could be asked for the cluster id; nothing was sent.
         """
@@ -268,6 +270,8 @@ class Client:
                     outcome, delivery.reply, deadline, again=was_corrected
                 )
             )
+            if not window_id and outcome.window_id and outcome.window_id != draft.window_id:
+                draft, needs_new_signature = replace(draft, window_id=outcome.window_id), True
             if not may_be_applied and not needs_new_signature:
                 return outcome
             if outcome.code == Code.STALE_STATE:
@@ -372,6 +376,8 @@ class Client:
                 return _build_timeout_outcome(name, delivery, may_be_applied)
             answer = answers.parse_outcome(delivery.reply, name, FactAccepted)
             if isinstance(answer, FactAccepted):
+                if answer.warning:
+                    _log.warning("%s: %s", name, answer.warning)
                 return answer
             if was_corrected := await self._correct_clock_or_cluster_id(
                 answer, delivery.reply, deadline, again=was_corrected

@@ -27,6 +27,8 @@ class BoardCouncilStory:
     def __init__(self, seats=SEATS, roles=None, optional=(), windows="always_open", formed=True):
         self.solo = solo = Solo(the_chart(), settings={"window_source": windows})
         solo.project = "atlas"
+        drive(solo, lambda regions: regions.boot.phase == "LICENSED")
+        solo.propose("INGESTION_SOURCES_RESOLVED", {"sources": [f"git+https://git.example/atlas@{commit_of('start')}"]})
         drive(solo, lambda regions: regions.ingestion.phase == "READY")
         self.does("op", "COUNCIL_BOARD_SET")
         electorate = [solo.principals[name] for name in ELECTORS]
