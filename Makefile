@@ -50,6 +50,10 @@ demo: $(STAMP) ## Let a council of scripted agents turn a design brief into merg
 test: $(STAMP) ## Run the fast tests; about five minutes on two cores (FAILED=1 repeats those that failed)
 	@$(PYTEST) -n 2
 
+.PHONY: acceptance
+acceptance: $(STAMP) ## Test the design brief's five criteria on three real nodes under faults; needs HAProxy (SEED=)
+	@$(BIN)/python -m chaos acceptance $(if $(SEED),--seed $(SEED))
+
 .PHONY: format
 format: $(STAMP) ## Format the code as `make check` requires
 	@$(BIN)/ruff check --fix-only --quiet
@@ -72,7 +76,7 @@ test-system: $(STAMP) ## Run the slow tests, with real processes, real disks and
 .PHONY: test-all
 test-all: $(STAMP) ## Run all checks and test suites, the long simulations and their planted bugs (FAILED=1, WORKERS=, AGENTS=)
 	@$(BIN)/python .ci/steps.py $(if $(FAILED),--failed) \
-	  $(foreach target,test-tools check check-js test-system test-extended test-ecosystems test-agents sim,'make $(target)') \
+	  $(foreach target,test-tools check check-js test-system test-extended test-ecosystems test-agents acceptance sim,'make $(target)') \
 	  $(foreach version,3.11 3.12 3.13 3.14,'.ci/as-new-user $(version) test') \
 	  'make sim-mutants' 'make compare-rules OPTIONS=--seeds=30' \
 	  'make sim-agents SEEDS=64' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants' \
@@ -380,8 +384,9 @@ $(STAMP): $(BIN)/uv pyproject.toml uv.lock
 	@UV_PROJECT_ENVIRONMENT=.venv $(LOCKED) sh -c '$(UV_SYNC) $$(rm $@ 2>/dev/null || echo --reinstall) && touch $@'
 
 .PHONY: test-tools
-test-tools: gitea go ## Install the programs that the slow suite drives: Gitea, Go, and from npm a coding agent, an inspector of MCP servers, and axe-core
+test-tools: gitea go ## Install the programs that the slow suite drives: Gitea, Go, and from npm a coding agent, an inspector of MCP servers, axe-core, and tools for the API description
 	@$(NPM_INSTALL) $(TOOLS) @openai/codex@0.177.3 @modelcontextprotocol/inspector@1.0.5 axe-core@4.14.1
+	@$(NPM_INSTALL) $(TOOLS)/openapi openapi-typescript@7.13.0 typescript@5.9.3 @types/node@20.19.0 @redocly/cli@2.83.0
 
 .PHONY: agent-tools
 agent-tools: $(STAMP) test-tools ## Install the real coding agents from npm (AGENTS=)

@@ -23,6 +23,7 @@ import msgspec
 import uvloop
 
 from chaos import member_changes, replay
+from chaos.acceptance import scenario as acceptance
 from chaos.bench import (
     agents,
     audit,
@@ -189,6 +190,12 @@ def _parser() -> argparse.ArgumentParser:
     option("name", nargs="?", default="")
     option("--seed", type=int, help="repeats the choices of a run, not its timing")
     option("--proxies", action="store_true", help="loopback proxies even where namespaces would do")
+    option("--keep", action="store_true", help="keep the directory with logs, stores and history.jsonl")
+    option = add(
+        "acceptance", lambda o, d: acceptance.conduct(o.transitions, o.seed, d), "are the brief's criteria met?"
+    )
+    option("--transitions", type=at_least_one, default=10_000)
+    option("--seed", type=int, default=random.randrange(10**6), help="repeats the choices of a run, not its timing")
     option("--keep", action="store_true", help="keep the directory with logs, stores and history.jsonl")
     option = add("soak", _soak, "hours of mixed load while everything breaks")
     option("--hours", type=positive, default=2.0)

@@ -16,24 +16,18 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from chaos.live.ballot import certificate
+from chaos.live.moves import ROLES, SIGNERS, TOOL, TOOL_VERSION, Move, PreparationMoves
 from cluster.chaos.checker.history import Attempt, ProposalResponseKind, Read
 from cluster.chaos.checker.recording import HistoryJournal
 from cluster.chaos.live_cluster import LiveCluster
-from swoosh import canonical, hlc, quorum
+from swoosh import canonical, hlc
 from swoosh.client import Key, retry
 from swoosh.client.transport import HttpReply, HttpTransport, RequestNotSent, ResponseLost
-from swoosh.hashing import GENESIS_STATE_HASH, digest
+from swoosh.hashing import GENESIS_STATE_HASH
 from swoosh.hlc import HLC
 from swoosh.proposal import PREVIOUS_STATE_REF, inputs_hash
 from swoosh.state import EMPTY_PROJECT_STATE_HASH
 
-AGENTS = ("agent-1", "agent-2", "agent-3")
-ELECTORS = ("elector-1", "elector-2", "elector-3")
-SIGNERS = ("proposer", "operator", "provider", "policy", *AGENTS, *ELECTORS)
-ROLES = {"lead": "agent-1", "build": "agent-2", "test": "agent-3"}
-TOOL, TOOL_VERSION = "git", "2.48"
-REGIONS = "Lifecycle,Ingestion,Council,Pause"
 ATTEMPT_SECONDS = 5.0
 READ_SHARE = 0.05
 FACT_SHARE = 0.02
@@ -44,14 +38,6 @@ HELD_MAX = 64
 PROJECTS = 20
 
 _JSON = {"Content-Type": "application/json"}
-
-
-class Move(NamedTuple):
-    """A transition to propose, and its signer."""
-
-    transition: str
-    inputs: Mapping[str, Any]
-    signer: str = "proposer"
 
 
 class Sending(NamedTuple):
@@ -80,15 +66,27 @@ class Picture:
 
 
 class Crowd:
-    """So many ``callers`` at a time, on a few projects. They send at least ``proposals``."""
+    """So many ``callers`` at a time, on a few projects. They send at least ``proposals``.
+
+    A ``lost_share`` of the attempts is dropped: half of them before the node, and half on the way back.
+    """
 
     def __init__(
-        self, cluster: LiveCluster, journal: HistoryJournal, callers: int, seed: int = 0, proposals: int = 0
+        self,
+        cluster: LiveCluster,
+        journal: HistoryJournal,
+        callers: int,
+        seed: int = 0,
+        proposals: int = 0,
+        *,
+        moves: PreparationMoves | None = None,
+        lost_share: float = 0.0,
     ) -> None:
         self.cluster_id, self.nodes, self._journal = cluster.cluster_id, cluster.nodes, journal
         self._keys = {name: cluster.load_key(name) for name in SIGNERS}
         self.proposals, self.seed = proposals, seed
-        self.sent = 0
+        self.sent = self.duplicated = self.reordered = self.dropped = 0
+        self._moves, self._lost_share = moves or PreparationMoves(cluster), lost_share
         self._callers = [random.Random(f"{seed}/{number}") for number in range(callers)]
         self._pictures = {f"p-{number:02}": Picture() for number in range(PROJECTS)}
         self._names = {key.principal: name for name, key in self._keys.items()}
@@ -140,7 +138,7 @@ class Crowd:
 
     def _misplaced(self, project: str, name: str, chance: random.Random) -> Sending:
         """Propose any transition. Most are refused because of the phase, a gate or a guard."""
-        moves = [move for phase in _MOVES.values() for move in phase(self, project, chance)]
+        moves = self._moves.list_misplaced(project, self._pictures[project].regions or {}, chance)
         return self._one(project, name, chance.choice(moves))
 
     def _stale(self, project: str, name: str, chance: random.Random) -> Sending:
@@ -155,6 +153,7 @@ class Crowd:
 
     def _again(self, project: str, name: str, chance: random.Random) -> Sending:
         """Send the same bytes as an earlier request."""
+        self.duplicated += bool(self._past)
         return chance.choice(self._past) if self._past else self._honest(project, name, chance)
 
     def _renewed(self, project: str, name: str, chance: random.Random) -> Sending:
@@ -178,6 +177,7 @@ class Crowd:
         """Send a proposal that was signed earlier, and keep a new one for later."""
         self._held.append(self._honest(project, name, chance))
         if len(self._held) > HELD_MAX:
+            self.reordered += 1
             return self._held.pop(chance.randrange(len(self._held)))
         return self._honest(project, name, chance)
 
@@ -236,6 +236,7 @@ class Crowd:
             "idem_key": key,
             "hlc": stamp,
             "project": project,
+            "window_id": move.window_id,
         }
 
     def _key(self, project: str, name: str) -> str:
@@ -248,60 +249,7 @@ class Crowd:
         picture = self._pictures[project]
         if not picture.exists:
             return [Move("PROJECT_CREATED", {"brief": f"made in run {self.seed}", "planned_roles": list(ROLES)})]
-        if picture.regions is None or picture.regions["Lifecycle"]["Phase"] == "BOOT":
-            return self._of_pause(project, chance)
-        if picture.regions["Pause"]["Phase"] == "PAUSED":
-            return [Move("CONTROL_RESUMED", {"reason": "go on"}, "operator")]
-        part = chance.choices(list(_MOVES), [6, 6, 1])[0]
-        return _MOVES[part](self, project, chance)
-
-    def _of_pause(self, project: str, chance: random.Random) -> Sequence[Move]:
-        paused = (self._pictures[project].regions or {}).get("Pause", {}).get("Phase") == "PAUSED"
-        return [Move("CONTROL_RESUMED" if paused else "CONTROL_PAUSED", {"reason": "a whim"}, "operator")]
-
-    def _of_ingestion(self, project: str, chance: random.Random) -> Sequence[Move]:
-        held = (self._pictures[project].regions or {}).get("Ingestion", {})
-        content = digest("workload", f"{project}/{chance.randrange(4)}")
-        failed = Move("INGESTION_FAILED", {"reason": "unreadable"})
-        match held.get("Phase"):
-            case "FETCH":
-                return [Move("INGESTION_FETCHED", {"content_hash": content})] * 4 + [failed]
-            case "VALIDATE":
-                return [Move("INGESTION_VALIDATED", {"outcomes": {"schema": "ok"}})] * 4 + [failed]
-            case "INDEX":
-                right = Move("INGESTION_INDEXED", {"content_hash": held.get("Candidate") or content})
-                return [*[right] * 4, Move("INGESTION_INDEXED", {"content_hash": content}), failed]
-            case "READY":
-                back = Move("INGESTION_INDEX_ROLLED_BACK", {"reason": "the old one was better"})
-                return [Move("INGESTION_REINDEX_REQUESTED", {"reason": "newer sources"})] * 2 + [back]
-            case _:
-                return [Move("INGESTION_SOURCES_RESOLVED", {"sources": [f"ucxl://corpus@{project}/{content[-8:]}"]})]
-
-    def _of_council(self, project: str, chance: random.Random) -> Sequence[Move]:
-        held = (self._pictures[project].regions or {}).get("Council", {})
-        reelection = Move("COUNCIL_REELECTION_CALLED", {"reason": "again"}, "operator")
-        match held.get("Phase"):
-            case "ELECT":
-                role = chance.choice(list(ROLES))
-                claim = Move("COUNCIL_ROLE_CLAIMED", {"role": role, "agent": ROLES[role]}, ROLES[role])
-                released = Move("COUNCIL_ROLE_RELEASED", {"role": role}, "operator")
-                certificate = Move("COUNCIL_QUORUM_CERT", self._votes(project, held, chance.randint(1, 3)))
-                if len(held["Claims"]) == len(ROLES):
-                    return [certificate, certificate, certificate, released]
-                return [claim, claim, claim, claim, claim, claim, released, certificate]
-            case "TOOLING_SYNC" | "READY":
-                content = digest("workload", f"{project}/0")
-                pins = {"content_hash": content, "pins": {TOOL: TOOL_VERSION}}
-                return [Move("COUNCIL_TOOLING_SYNCED", pins), reelection]
-            case _:
-                electorate = [self._keys[name].principal for name in ELECTORS]
-                threshold = quorum.majority(len(ELECTORS))
-                rules = {"roles": list(ROLES), "electorate": electorate, "threshold": threshold}
-                return [Move("COUNCIL_PROFILES_LOADED", rules)]
-
-    def _votes(self, project: str, council: Mapping[str, Any], voters: int) -> dict[str, Any]:
-        """A certificate for the last known claims, with one to three votes. Two are enough."""
-        return certificate(self.cluster_id, project, council, [self._keys[name] for name in ELECTORS[:voters]])
+        return self._moves.list_likely(project, picture.regions or {}, chance)
 
     # --- sending ------------------------------------------------------------------------------------------------------
 
@@ -312,7 +260,9 @@ class Crowd:
             node = chance.choice(list(self.nodes))
             start = time.monotonic()
             try:
+                self._drop_sometimes(chance)
                 reply = await self._request("POST", node, sending.path, sending.body)
+                self._drop_sometimes(chance)
                 verdicts = self._heard(sending, node, start, reply)
             except RequestNotSent:
                 verdicts = [ProposalResponseKind.NOT_ADMITTED]
@@ -325,6 +275,11 @@ class Crowd:
                 return
             await asyncio.sleep(pause * (0.5 + chance.random()))
             pause = min(2 * pause, 0.5)
+
+    def _drop_sometimes(self, chance: random.Random) -> None:
+        if self._lost_share and chance.random() < self._lost_share / 2:
+            self.dropped += 1
+            raise ResponseLost("dropped on purpose")
 
     def _heard(self, sending: Sending, node: str, start: float, reply: HttpReply) -> list[ProposalResponseKind]:
         document = retry.parse_error_body(reply)
@@ -382,7 +337,7 @@ class Crowd:
         node = chance.choice(list(self.nodes))
         start = time.monotonic()
         try:
-            reply = await self._request("GET", node, f"/state?project={project}&projection={REGIONS}", None)
+            reply = await self._request("GET", node, f"/state?project={project}{self._moves.query}", None)
         except (RequestNotSent, ResponseLost):
             return
         document = retry.parse_error_body(reply)
@@ -427,11 +382,6 @@ class Crowd:
         )
 
 
-_MOVES: dict[str, Callable[[Crowd, str, random.Random], Sequence[Move]]] = {
-    "ingestion": Crowd._of_ingestion,
-    "council": Crowd._of_council,
-    "pause": Crowd._of_pause,
-}
 _SHARES: dict[Callable[[Crowd, str, str, random.Random], Sending], int] = {
     Crowd._honest: 58,
     Crowd._misplaced: 7,

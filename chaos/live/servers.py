@@ -10,6 +10,7 @@ from abc import ABC, abstractmethod
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AsyncExitStack
+from typing import Any
 
 from aiohttp import web
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -40,6 +41,7 @@ class Server(ABC):
     def __init__(self, host: str) -> None:
         self._host, self._port = host, find_free_port()
         self.url = f"http://{host}:{self._port}"
+        self.delay_seconds = 0.0
         self._running = AsyncExitStack()
 
     @abstractmethod
@@ -59,6 +61,7 @@ class Server(ABC):
         )
 
     async def _serve(self, request: web.Request) -> web.Response:
+        await asyncio.sleep(self.delay_seconds)
         try:
             return self.answer(await request.read())
         except ConnectionError:  # the node has died, or given up
@@ -76,18 +79,18 @@ class Authority(Server):
 
     def __init__(self, host: str) -> None:
         super().__init__(host)
-        self._authority = kaching.SimulatedLicenseAuthority(
+        self.authority = kaching.SimulatedLicenseAuthority(
             NodeKey.from_private_key(Ed25519PrivateKey.generate()), LICENSE, SECRET, SystemClock()
         )
-        self._authority.update_behaviour({"life_ms": LICENSE_MS})
+        self.authority.update_behaviour({"life_ms": LICENSE_MS})
 
     def section(self) -> str:
-        named = {"url": self.url, "license_id": LICENSE, "public_key": self._authority.public_key}
+        named = {"url": self.url, "license_id": LICENSE, "public_key": self.authority.public_key}
         named["secret_header"] = ""
         return "\n".join(["[kaching]", *(f'{name} = "{value}"' for name, value in named.items())])
 
     def answer(self, body: bytes) -> web.Response:
-        said = self._authority.handle_token_request(LICENSE, f"Bearer {SECRET}", body)
+        said = self.authority.handle_token_request(LICENSE, f"Bearer {SECRET}", body)
         return web.Response(status=said.status, body=said.body)
 
 
@@ -120,12 +123,14 @@ class Sink(Server):
         super().__init__(host)
         self.got: defaultdict[str, set[int]] = defaultdict(set)
         """The numbers of the records of each project."""
+        self.on_record: Callable[[dict[str, Any]], object] = lambda record: None
 
     def section(self) -> str:
         return f'[bubble]\nurl = "{self.url}{self.path}"'
 
     def answer(self, body: bytes) -> web.Response:
         record = json.loads(body)
+        self.on_record(record)
         self.got[record["project"]].add(record["delivery"]["seq"])
         return web.Response(status=204)
 

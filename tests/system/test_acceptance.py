@@ -1,0 +1,77 @@
+"""A short acceptance test passes, and a violation that is planted in its evidence fails the right line."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+from msgspec.structs import replace as changed
+
+from chaos.acceptance import criteria, scenario
+from chaos.whoosh_traffic import checks
+from chaos.whoosh_traffic.scenario import Size
+from swoosh.hlc import ZERO_HLC
+from tests.helpers.needs import needs
+
+pytestmark = [needs("haproxy"), pytest.mark.timeout(900)]
+
+
+@pytest.fixture(scope="module")
+def evidence(tmp_path_factory):
+    few = Size(agents=3, projects=2, issues=40, in_largest=30, kills=1)
+    return asyncio.run(scenario.collect_evidence(500, few, 1, tmp_path_factory.mktemp("acceptance")))
+
+
+def failing(evidence):
+    return [line.title.split()[0] for line in criteria.judge(evidence) if not line.has_passed]
+
+
+def with_step(evidence, transition, change):
+    steps = list(evidence.replay.steps)
+    at = next(at for at, each in enumerate(steps) if each.transition.name == transition)
+    steps[at] = change(steps[at])
+    return replace(evidence, replay=evidence.replay._replace(steps=steps))
+
+
+def test_all_nine_lines_pass(evidence):
+    lines = criteria.judge(evidence)
+    assert [line.has_passed for line in lines] == [True] * 9, "\n".join(map(str, lines))
+
+
+def test_another_hash_on_one_node(evidence):
+    one_differs = evidence.post_hashes | {"node-2": evidence.post_hashes["node-2"] | {("p-00", 2): "other"}}
+    assert failing(replace(evidence, post_hashes=one_differs)) == ["1."]
+    assert failing(replace(evidence, hashes=evidence.hashes | {"node-3": "other"})) == ["1."]
+
+
+@pytest.mark.parametrize(
+    ("line", "damage"),
+    [
+        ("HLCs", lambda it: changed(it, hlc_last=changed(it.hlc_last, hlc=str(ZERO_HLC)))),
+        ("Epochs", lambda it: changed(it, epoch=it.epoch | {"Council": it.epoch["Council"] + 1})),
+        ("EXECUTION", lambda it: changed(it, environment=changed(it.environment, basis="other"))),
+        ("The", lambda it: changed(it, council=changed(it.council, members=it.council.members[1:]))),
+    ],
+)
+def test_a_broken_invariant(evidence, line, damage):
+    assert failing(with_step(evidence, "EXECUTION_BEGUN", lambda it: it._replace(after=damage(it.after)))) == [
+        "2.",
+        line,
+    ]
+
+
+def test_a_review_outside_its_window(evidence):
+    def one_second_later(step):
+        return step._replace(record=changed(step.record, timestamp=step.record.timestamp + 1_000_000))
+
+    assert failing(with_step(evidence, "EXECUTION_REVIEW_OPENED", one_second_later)) == ["3."]
+
+
+@pytest.mark.parametrize("damage", [None, {"guards": {}}, {"ucxl_address": ""}])
+def test_a_missing_or_incomplete_decision_record(evidence, damage):
+    decisions = evidence.decisions | {("p-00", 2): damage and evidence.decisions["p-00", 2] | damage}
+    assert failing(replace(evidence, decisions=decisions)) == ["4."]
+
+
+def test_a_task_of_whoosh_that_was_completed_twice(evidence):
+    violations = checks.summary([*checks.log([{"id": "atlas.1"}], {"atlas.1": 2})])
+    assert failing(replace(evidence, whoosh=changed(evidence.whoosh, violations=violations))) == ["5."]
