@@ -1242,12 +1242,24 @@ project:
       to: OPEN
       by: [agent, operator]
       guards: [task_held, attempt_current, messages_read, verification_current, verification_complete]
-      inputs: BriefVerification
+      inputs: BriefVerificationWithBasis
       entry: entries.task
       unseen: true
       logged: [task, revision, commit]
-      effect: record_verification
+      effect: record_verification_v2
       why: A member reports which criteria of the brief the merged commit meets. What is unmet is planned again.
+    BRIEF_CRITERION_UNMET:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [operator]
+      guards: [criterion_verified]
+      inputs: UnmetCriterion
+      entry: entries.task
+      unseen: true
+      logged: [task, criterion]
+      effect: mark_criterion_unmet
+      why: A person finds a criterion unmet, whatever the verifier has said. It is planned again.
     TASKS_REMOVED:
       region: tasks
       from: [OPEN]

@@ -53,7 +53,8 @@ teardown_option = click.option(
     metavar="COMMAND",
     callback=_parse_teardown,
     help=f"The command that undoes a workspace's setup, such as 'dropdb --if-exists ${WORKSPACE_NAME_VARIABLE}'; '' "
-    "for none. It runs in an empty folder, with the variables that the setup had, for at most a minute. It is "
+    "for none. It runs when the workspace is removed or set up again, or after a crash at the next start: in an empty "
+    "folder, with the variables that the setup had, for at most a minute. It is "
     "remembered, only on this machine.",
 )
 allow_commands_option = click.option(

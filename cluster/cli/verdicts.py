@@ -1,4 +1,4 @@
-"""Implements ``swoosh task approve``, ``reject`` and ``allow-push``, which each decide on one submission."""
+"""Implements ``swoosh task approve``, ``reject``, ``unmet`` and ``allow-push``, which are a person's verdicts."""
 
 from __future__ import annotations
 
@@ -9,9 +9,11 @@ import click
 
 from cluster.agents.actions.base import ActionSender
 from cluster.agents.actions.council import CouncilVerdict
+from cluster.agents.actions.goals import MarkCriterionUnmet
 from cluster.agents.actions.verdicts import AllowPush, ApproveSubmission, RejectSubmission
 from cluster.agents.policy.plans.goals import get_pending_proposal
 from cluster.agents.policy.plans.proposal_text import explain_unused_acceptance_commands
+from cluster.agents.policy.status.briefs import explain_how_to_overrule
 from cluster.agents.policy.text import to_one_line
 from cluster.cli.acting import find_task_or_exit, perform_board_action_or_exit
 from cluster.cli.board import (
@@ -110,6 +112,8 @@ def reject(
         send_council_verdicts(connection, project, key, [CouncilVerdict(task, planned.result_id, "reject", reason)])
         return
     found = find_task_or_exit(connection, project, task)
+    if advice := explain_how_to_overrule(task, found):
+        exit_with_error(advice)
     work = _resolve_submission_to_judge(task, found, commit)
     if comments and work in (found.commit, found.evidence):  # otherwise the statechart refuses, and says why
         from cluster.agents.changes.comments import add_code_quotes
@@ -124,6 +128,23 @@ def reject(
     action = RejectSubmission.from_line_comments(task, work, reason, comments)
     perform_board_action_or_exit(connection, project, key, action, until_upgraded="put your comments into the reason")
     print_message(to_one_line(f"Rejected {task} ({work}). Its next attempt gets your reason."))
+
+
+@click.command(epilog="Example: swoosh task unmet orders-3f2a list 'I tried it, and /orders is empty'")
+@task_argument
+@click.argument("criterion")
+@click.argument("reason")
+@project_option
+@user_key_option
+@add_connection_options
+def unmet(connection: CommandConnection, project: str, key: Key, task: str, criterion: str, reason: str) -> None:
+    """Say that a criterion of a brief is not met.
+
+    TASK is the brief. `swoosh report` shows its id, and in brackets that of each CRITERION. Your verdict replaces the
+    verifier's. The council plans more work, and its next verifier gets your reason.
+    """
+    action, advice = MarkCriterionUnmet(task, criterion, reason), "say what is missing with `swoosh plan`"
+    print_message(perform_board_action_or_exit(connection, project, key, action, until_upgraded=advice).message)
 
 
 @click.command("allow-push", epilog="Example: swoosh task allow-push parser")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 from functools import partial
 from pathlib import Path
@@ -27,11 +27,13 @@ from cluster.agents.issues.brief_driver import BriefIssueSync
 from cluster.agents.issues.driver import IssueSync
 from cluster.agents.issues.policy.issue_tasks import BRIEF_ISSUE_LABEL
 from cluster.agents.local.check_adoption import CheckSuggester
+from cluster.agents.local.databases import prepare_for_workspaces
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.tasks.source_issue import find_brief_from_issue, parse_source_issue_url
 from cluster.agents.workspace.factory import WorkspaceFactory
+from cluster.agents.workspace.settings import WorkspaceOptions
 from cluster.network.repositories import parse_repository_address
 from cluster.providers.lenient import derive_issue_project_id
 from cluster.runtime.clock import Clock
@@ -78,6 +80,7 @@ class HelperSettings:
     forge: ForgeAccess | None = None
     excluded: Collection[str] = ()
     """Lists the projects that the helper skips because another process serves them."""
+    workspaces: WorkspaceOptions = field(default_factory=WorkspaceOptions)
 
     def includes_project(self, project: str) -> bool:
         """Return whether the helper serves this project."""
@@ -255,6 +258,7 @@ class Helper:
         """
         if access := self.settings.forge:
             await self._connect_to_forge(GitRemote(home.git_folder, home.remote or "origin"), access)
+        await prepare_for_workspaces(home, self.settings.workspaces, self.clock, board.print_project_message, None)
         return GitContent(
             WorkspaceFactory(home, self.clock, self.settings.sandbox),
             self.settings.check_seconds,
@@ -273,6 +277,7 @@ class Helper:
 
     async def _run_merger(self, board: _SharedStreamBoard, home: RepositoryHome) -> None:
         """Merge accepted work, or open pull requests for it."""
+        await prepare_for_workspaces(home, self.settings.workspaces, self.clock, board.print_project_message, None)
         access, repository = self.settings.forge, GitMergeRepository(home, self.clock, self.settings.sandbox)
         merger = partial(
             Merger,

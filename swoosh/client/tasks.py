@@ -942,14 +942,29 @@ class Board:
         results: Sequence[CriterionResult],
         *,
         missed: Sequence[Criterion] = (),
+        notes: Sequence[str] = (),
+        denied: Sequence[str] = (),
         note: str = "",
         report: Report | None = None,
         idem_key: str | None = None,
     ) -> Outcome:
-        """Submit a claimed verification: a result for each criterion, and any that the plan has ``missed``."""
+        """Submit a claimed verification: a result for each criterion, and any that the plan has ``missed``.
+
+        The verifier's ``notes`` for the user, the commands that it was ``denied``, and the basis of a result need
+        statechart 9.
+        """
         more = _omit_empty_inputs(missed=_structs_to_inputs(missed), note=note, attempt=report and report.inputs())
+        more |= _omit_empty_inputs(notes=list(notes), denied=list(denied))
         more["results"] = _structs_to_inputs(results)
         return await self._propose_step("BRIEF_VERIFIED", idem_key, task=task, revision=revision, commit=commit, **more)
+
+    async def mark_criterion_unmet(
+        self, task: str, criterion: str, reason: str, *, idem_key: str | None = None
+    ) -> Outcome:
+        """Overrule the verdict on a criterion of the brief ``task``, which is planned again. Needs statechart 9."""
+        return await self._propose_step(
+            "BRIEF_CRITERION_UNMET", idem_key, task=task, criterion=criterion, reason=reason
+        )
 
     # --- forges; these steps need statechart 5 ------------------------------------------------------------------------
     #

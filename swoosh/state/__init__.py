@@ -34,6 +34,7 @@ from swoosh.state.board.briefs import (
     CriterionResult,
     CriterionVerdict,
     ProposedCriteria,
+    VerdictBasis,
     Verification,
 )
 from swoosh.state.board.evidence import EvidenceRun, Finding, FindingKind, RunKind, RunOutcome
@@ -267,6 +268,7 @@ __all__ = [
     "Usage",
     "UsageTotal",
     "Verdict",
+    "VerdictBasis",
     "Verification",
     "Wait",
     "WaitCause",

@@ -242,7 +242,8 @@ WAYS = ("page", "command", "review", "issue")
 
 
 def test_every_action_of_the_page_has_a_case():
-    assert {case.page[0] for case in CASES} == set(ACTIONS_BY_NAME) - {"judge-council"}  # see test_council_tasks.py
+    for_councils = {"judge-council", "unmet"}  # see test_council_tasks.py and tests/system/page/test_brief.py
+    assert {case.page[0] for case in CASES} == set(ACTIONS_BY_NAME) - for_councils
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ WORK = 'echo "$SWOOSH_TASK_TITLE" > "$SWOOSH_TASK_ID.txt"; echo Done.'
 REVIEW = "echo APPROVE"
 _INIT = {"type": "system", "subtype": "init", "session_id": "scripted"}
 _TOOL_USE = {"type": "tool_use", "id": "1", "name": "Bash", "input": {"command": "echo [bold]working"}}
+_RAN = {"type": "assistant", "message": {"content": [_TOOL_USE | {"id": "2", "input": {"command": "%s"}}]}}
 _RESULT = {
     "type": "result",
     "subtype": "success",
@@ -24,7 +25,7 @@ _FINISH = f"import json, sys; print(json.dumps(dict({_RESULT!r}, result=sys.stdi
 def install(folder: Path, *, work: str = WORK, review: str = REVIEW) -> None:
     """Write `claude` into a folder for PATH. What ``work`` or ``review`` prints becomes its final message.
 
-    It tells `swoosh doctor` that it is logged in.
+    With `ran COMMAND`, they report a tool call. It tells `swoosh doctor` that it is logged in.
     A stand-in for `systemd-inhibit` goes there too, so that no test changes when this machine sleeps.
     """
     events = (_INIT, {"type": "assistant", "message": {"role": "assistant", "content": [_TOOL_USE]}})
@@ -36,6 +37,7 @@ case "$*" in
 'auth status') echo '{{"loggedIn": true}}'; exit;;
 esac
 printf '%s\\n' {shlex.join(map(json.dumps, events))}
+exec 3>&1; ran() {{ printf {shlex.quote(json.dumps(_RAN))} "$1" >&3; echo >&3; }}
 if test "$SWOOSH_ROLE" = review; then
 {review}
 else

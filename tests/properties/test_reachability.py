@@ -135,6 +135,7 @@ def edges_of_a_council_on_the_board() -> set[Edge]:
     story.claim("bob", "verify-brief")
     results = [{"id": "a", "verdict": "met", "evidence": "Ran it."}]
     story.does("bob", "BRIEF_VERIFIED", task="verify-brief", revision=2, commit="1" * 40, results=results)
+    story.does("op", "BRIEF_CRITERION_UNMET", task="brief", criterion="a", reason="It is slow.")
     story.set_roles("pol", ["operator", "policy"])
     story.add("keys", "build")
     story.advance()

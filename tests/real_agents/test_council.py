@@ -160,8 +160,13 @@ async def test_a_long_brief_is_read_to_its_end_and_an_unmet_criterion_is_repaire
             job, script = "plan", Script([writes(name, PROPOSAL_JSON_FILE, plan)])
         elif VERIFICATION_JSON_FILE in request:
             verdicts = {each: "met" if f"{each}.txt" in request else "unmet" for each in words}
-            results = [{"id": each, "verdict": verdicts[each], "evidence": "Listed the files."} for each in words]
-            job, script = "verify", Script([writes(name, VERIFICATION_JSON_FILE, json.dumps({"results": results}))])
+            results = [{"id": each, "verdict": verdicts[each], "evidence": "Ran `git ls-files`."} for each in words]
+            job, script = (
+                "verify",
+                Script(
+                    [runs(name, "git ls-files"), writes(name, VERIFICATION_JSON_FILE, json.dumps({"results": results}))]
+                ),
+            )
         elif "Judge whether" in request:
             job, script = "review", Script([], "APPROVE")
         else:

@@ -2,6 +2,7 @@
 From format 5 on, a second project has a council on the board, with one cycle ended and an approved task in the next.
 From format 6 on, the first project also has a member's result that waits for REVERB, and the second a brief that was
 verified and then revised.
+From format 7 on, the second also has a brief whose verdicts have a basis, and that a person has overruled.
 
     .venv/bin/python -m tests.released.council_maker tests/released FORMAT
 
@@ -116,6 +117,19 @@ async def add_brief(cluster):
     await sign("operator", "BRIEF_REVISED", {"task": "brief", "title": "Be quick.", "text": "A minute will do."})
 
 
+async def add_overruled_brief(cluster):
+    sign, claim = partial(step, cluster, project=ON_BOARD), {"agent": "agent-1", "lease_ms": 60_000}
+    await sign("operator", "BRIEF_ADDED", {"task": "shop", "title": "List and sort.", "auto_accept": True})
+    await sign("agent-1", "TASK_CLAIMED", {"task": "shop", **claim})
+    criteria = [{"id": each, "text": f"It can {each}", "quote": "List and sort."} for each in ("list", "sort")]
+    await sign("agent-1", "BRIEF_PLANNED", {"task": "shop", "revision": 1, "criteria": criteria})
+    await sign("agent-1", "TASK_CLAIMED", {"task": "verify-shop", **claim})
+    met = {"verdict": "met", "evidence": "It does.", "basis": "tried", "source": "./shop"}
+    found = {"results": [{"id": each["id"], **met} for each in criteria], "notes": ["It is slow."], "denied": ["psql"]}
+    await sign("agent-1", "BRIEF_VERIFIED", {"task": "verify-shop", "revision": 1, "commit": "2" * 40, **found})
+    await sign("operator", "BRIEF_CRITERION_UNMET", {"task": "shop", "criterion": "sort", "reason": "It is reversed."})
+
+
 async def fill(cluster, stored_format):
     await prepare(cluster, PROJECT)
     now = await regions(cluster)
@@ -155,6 +169,8 @@ async def fill(cluster, stored_format):
         result = {"artifacts": [digest("sample", "notes")], "evidence": "ucxl://notes", "result": "Notes."}
         await step(cluster, "agent-1", "EXECUTION_SUBMISSION_RECEIVED", result)
         await step(cluster, "admin", "SETTING_SET", {"name": "council_plan", "value": "brief"}, project=CLUSTER)
+    if stored_format >= 7:
+        await add_overruled_brief(cluster)
 
 
 async def main(target, stored_format):

@@ -25,7 +25,8 @@ echo "$SWOOSH_AGENT $SWOOSH_TASK_ID" >> {folder}/runs
 cp "$SWOOSH_TASK_FILE" {folder}/prompt-$SWOOSH_TASK_ID
 if test -n "$SWOOSH_PLAN_FILE"; then cp {folder}/plan.json "$SWOOSH_PLAN_FILE"; cp "$SWOOSH_TASK_FILE" {folder}/planning
 elif test -n "$SWOOSH_VERIFICATION_FILE"
-then echo '{{"results": [{{"id": "greets", "verdict": "met", "evidence": "Read it."}}]}}' > "$SWOOSH_VERIFICATION_FILE"
+then ran ls
+  echo '{{"results": [{{"id": "greets", "verdict": "met", "evidence": "Ran `ls`."}}]}}' > "$SWOOSH_VERIFICATION_FILE"
 else echo "$SWOOSH_TASK_TITLE" >> "$SWOOSH_TASK_ID.txt"
 fi
 echo Done.

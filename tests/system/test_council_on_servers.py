@@ -39,8 +39,8 @@ if test -n "$SWOOSH_PLAN_FILE"; then
     "tasks": [{"id": "'$id'", "title": "'$id'", "acceptance": ["It exists"],
       "criteria": ["whole"]}]}' > "$SWOOSH_PLAN_FILE"
 elif test -n "$SWOOSH_VERIFICATION_FILE"; then
-  verdict=unmet; test ! -e manual.txt || verdict=met
-  echo '{"results": [{"id": "whole", "verdict": "'$verdict'", "evidence": "Ran ls."}]}' > "$SWOOSH_VERIFICATION_FILE"
+  ran ls; verdict=unmet; test ! -e manual.txt || verdict=met
+  echo '{"results": [{"id": "whole", "verdict": "'$verdict'", "evidence": "Ran `ls`."}]}' > "$SWOOSH_VERIFICATION_FILE"
 else
   echo done > "$SWOOSH_TASK_TITLE.txt"; printf 'test:\\n\\ttrue\\n' > Makefile
 fi

@@ -1,4 +1,4 @@
-"""Defines the actions that add a goal and accept its plan."""
+"""Defines the actions that add a goal, accept its plan, and overrule a verdict on its result."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from cluster.agents.policy.plans import proposals
 from cluster.agents.policy.plans.goals import NewGoal, get_pending_proposal, may_accept_plan_unseen
 from cluster.agents.policy.refusals import is_refused_by_old_statechart
 from cluster.agents.policy.views.goal import ProposedTaskDraft
+from swoosh import limits
 from swoosh.client import Board, Outcome
 from swoosh.regions.board.verdicts import APPROVE
 from swoosh.state import BoardTask
@@ -53,6 +54,23 @@ class AcceptPlan(BoardAction, frozen=True):
                 raise ActionError("; ".join(faults))
         outcome = await sender.board.judge(self.task, commit, APPROVE, tasks=tasks, idem_key=sender.idem_key)
         return ActionResult(outcome, "The plan is accepted, and its tasks are on the board.", self.task)
+
+
+class MarkCriterionUnmet(BoardAction, frozen=True):
+    """Says that a ``criterion`` of the brief ``task`` is not met, so that it is planned again."""
+
+    task: str
+    criterion: str
+    reason: str
+
+    async def _propose_steps(self, sender: ActionSender) -> ActionResult:
+        reason, most = require_nonblank_text(self.reason, "reason"), limits.CRITERION_EVIDENCE_CHARS_MAX
+        if len(reason) > most:
+            raise InvalidActionInput(f"the reason may have {most:,} characters; shorten it")
+        outcome = await sender.board.mark_criterion_unmet(self.task, self.criterion, reason, idem_key=sender.idem_key)
+        return ActionResult(
+            outcome, f"{self.criterion} is unmet. The council plans it again, with your reason.", self.task
+        )
 
 
 async def add_goal_if_missing(board: Board, goal: NewGoal) -> BoardTask:

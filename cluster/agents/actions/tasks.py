@@ -13,6 +13,7 @@ from cluster.agents.actions.base import (
     require_nonblank_text,
     require_step_accepted,
 )
+from cluster.agents.policy.status.briefs import explain_how_to_overrule
 from cluster.agents.policy.status.result import FOLLOW_UP_SOURCE_PREFIX, list_review_concerns
 from cluster.agents.policy.status.task_wording import describe_task_state
 from cluster.agents.policy.tasks.dropping import (
@@ -75,6 +76,8 @@ class AddFollowUpTask(BoardAction, frozen=True):
             raise ActionError(f"there is no task {self.task[:80]} on the board")
         if merged.removed:
             raise ActionError(describe_removed_task_refusal(self.task, merged))
+        if advice := explain_how_to_overrule(self.task, merged):
+            raise ActionError(advice)
         if merged.state != TaskState.MERGED:
             raise ActionError(
                 f"task {self.task} is {describe_task_state(merged.state)}, and not merged; "

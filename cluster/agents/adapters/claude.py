@@ -323,6 +323,8 @@ def _parse_result_record(result: Mapping[Any, Any], now_ms: int) -> Iterator[Age
         match denial:
             case {"tool_use_id": str(call), "tool_input": {"command": str(command)}}:
                 yield CommandDenied(call, command)
+            case {"tool_use_id": str(call)}:
+                yield CommandDenied(call)
             case _:
                 pass
     if isinstance(by_model := result.get("modelUsage"), dict):

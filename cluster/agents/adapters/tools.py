@@ -10,6 +10,8 @@ from typing import Any
 from cluster.agents.adapters.events import ToolCall
 
 SHELL_TOOL_NAMES = ("Bash", "bash", "shell", "run_shell_command")
+READ_TOOL_NAMES = ("Read", "read", "read_file")
+SEARCH_TOOL_NAMES = ("Grep", "grep", "search", "grep_search", "search_file_content", "read_many_files")
 _SUBJECT_ARGUMENT_NAMES = (
     "command",
     "file_path",

@@ -82,6 +82,12 @@ def _omit_acceptance_commands(inputs: StepInputs) -> StepInputs:
     return inputs | {"proposal": [*map(build_input_removing_fallback("acceptance"), inputs["proposal"])]}
 
 
+def _omit_basis_of_verdicts(inputs: StepInputs) -> StepInputs:
+    """Remove what statechart 8 does not record about a verification. Its ``note`` still has the last summary."""
+    results = [*map(build_input_removing_fallback("basis", "source"), inputs["results"])]
+    return build_input_removing_fallback("notes", "denied")(inputs) | {"results": results}
+
+
 _omit_heartbeat_details = build_input_removing_fallback("usage", "messages", "withdraws")
 
 FALLBACKS_BY_TRANSITION: Mapping[str, Sequence[InputsFallback]] = {
@@ -93,6 +99,7 @@ FALLBACKS_BY_TRANSITION: Mapping[str, Sequence[InputsFallback]] = {
         # `holds` is not removed, because agents could then approve held work.
         build_input_removing_fallback("remarks", "attempt", "signature"),
     ],
+    "BRIEF_VERIFIED": [_omit_basis_of_verdicts],
     "TASK_RETURNED": [_convert_outcome_to_failed_flag],
     "TASK_DELAYED": [build_input_removing_fallback("cause")],
     "TASK_DELIVERY_SET": [build_input_removing_fallback("stacks")],

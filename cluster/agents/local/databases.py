@@ -9,8 +9,23 @@ from msgspec.structs import replace
 from cluster.agents.home import RepositoryHome
 from cluster.agents.local.trial import ConfirmCallback
 from cluster.agents.policy.applications.databases import format_shared_database_warning
-from cluster.agents.workspace.settings import WorkspaceSettings
+from cluster.agents.workspace.settings import WorkspaceOptions, WorkspaceSettings
 from cluster.agents.workspace.shared_databases import find_shared_databases
+from cluster.agents.workspace.teardown import Teardowns
+from cluster.runtime.clock import Clock
+
+
+async def prepare_for_workspaces(
+    home: RepositoryHome,
+    options: WorkspaceOptions,
+    clock: Clock,
+    warn: Callable[[str], None],
+    confirm: ConfirmCallback | None,
+) -> None:
+    """Store the options, let the user confirm any shared databases, and run the failed teardowns again."""
+    options.store(home)
+    await confirm_shared_databases(home, warn, confirm)
+    await Teardowns(home, clock).retry_failed()
 
 
 async def confirm_shared_databases(

@@ -28,7 +28,7 @@ from cluster.agents.local.background import hold_swoosh_up_lock, raise_if_called
 from cluster.agents.local.brief_sync import BriefSync
 from cluster.agents.local.check_adoption import CheckAdopter
 from cluster.agents.local.council import CouncilOptions, apply_council_options
-from cluster.agents.local.databases import confirm_shared_databases
+from cluster.agents.local.databases import prepare_for_workspaces
 from cluster.agents.local.delivery import AcceptedWorkDeliverer, apply_delivery_options, format_missing_forge_warning
 from cluster.agents.local.files import get_check_disabled_marker_path
 from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions
@@ -168,10 +168,8 @@ async def run_swoosh_up(
             log.log_and_keep_warning(text)
         if (folder := resolve_start_folder(home, request.repository)).parts:
             log.log_and_keep_warning(format_subfolder_warning(folder))
-        request.workspaces.store(home)
-        await confirm_shared_databases(home, log.log_and_keep_warning, request.confirm)
+        await prepare_for_workspaces(home, request.workspaces, clock, log.log_and_keep_warning, request.confirm)
         forget_interference(home)
-        await Teardowns(home, clock).retry_failed()
         forge = ForgeConnector(home, request.forge, clock)
         await forge.prepare_forge_for_startup(request.rules.base or read_last_base_branch(home) or base, log.say)
         home = forge.home

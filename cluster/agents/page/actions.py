@@ -41,6 +41,7 @@ ACTIONS_BY_NAME: dict[str, type[BoardAction]] = {
     "allow-push": verdicts.AllowPush,
     "approve": verdicts.ApproveSubmission,
     "accept-plan": goals.AcceptPlan,
+    "unmet": goals.MarkCriterionUnmet,
     "reject": verdicts.RejectSubmission,
     JUDGE_COUNCIL_ACTION: council.RecordCouncilVerdicts,
     "answer": messages.AnswerQuestion,

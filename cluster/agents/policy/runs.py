@@ -5,7 +5,7 @@ The adapters report these values, and attempts/outcomes.py decides what they mea
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum, auto
 
 from swoosh.state import AgentInputRequest, AttemptCause
@@ -64,6 +64,23 @@ class AgentUnavailability:
     until_ms: int | None = None
 
 
+class ToolKind(Enum):
+    """Says what one of an agent's tools does."""
+
+    SHELL = auto()
+    READ = auto()
+    """It reads or searches files."""
+    OTHER = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class ToolUse:
+    """Describes a tool call that was carried out. ``subject`` is its command, file or URL."""
+
+    kind: ToolKind
+    subject: str
+
+
 @dataclass(frozen=True, slots=True)
 class ClosedNetwork:
     """Says how the user can open an agent's network, and whether one of its commands has failed without it."""
@@ -86,6 +103,8 @@ class FinishedAgentRun:
         structured: ``error`` and ``unavailable`` come from the agent's events, and are not guessed from its text.
         unanswered: The program was still waiting for an answer to this request when its time was up.
         denied: It lists each command that the agent was not permitted to run, on one line and once per try.
+        denied_tools: It lists the other tool calls that were not permitted.
+        tool_uses: It lists the calls that were. They are known only for a ``structured`` run, and may have secrets.
         closed_network: It is set if the agent's own sandbox had no network.
     """
 
@@ -98,6 +117,8 @@ class FinishedAgentRun:
     unanswered: AgentInputRequest | None = None
     denied: tuple[str, ...] = ()
     closed_network: ClosedNetwork | None = None
+    denied_tools: tuple[str, ...] = ()
+    tool_uses: tuple[ToolUse, ...] = field(default=(), repr=False)
 
     @property
     def succeeded(self) -> bool:

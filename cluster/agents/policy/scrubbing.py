@@ -58,11 +58,9 @@ An ordinary word that ends a sentence does not match.
 """
 _NON_SECRET_NAME_PATTERN = re.compile(r"_(?:FILE|PATH|DIR|SOCK|URL|NAME|TYPE|METHOD)$|^GIT_CONFIG_KEY_", re.IGNORECASE)
 _EMBEDDED_PASSWORD_PATTERNS = (
-    re.compile(r"://[^/\s:@]*+:([^\s]+)@"),
+    re.compile(r"://[^/\s:@]*+:([^/\s]+)@"),
     re.compile(r"(?i)\b(?:password|pwd)=([^\s;&]+)"),
 )
-_DEFAULT_PASSWORDS = ("password", "postgres")
-"""These are also ordinary words in the output of tests, so they are redacted only where a password stands."""
 
 
 def is_secret_variable(name: str) -> bool:
@@ -80,12 +78,15 @@ def list_secret_values(variables: Mapping[str, str]) -> Iterator[str]:
 
 
 def is_distinctive_secret(value: str) -> bool:
-    """Return whether a secret can be redacted wherever it occurs, without harm to ordinary text."""
-    return len(value) >= SECRET_VALUE_CHARS_MIN and value not in _DEFAULT_PASSWORDS
+    """Return whether a secret can be redacted wherever it occurs, without harm to ordinary text.
+
+    The password of a development database is often a plain word, such as "postgres" or the project's name.
+    """
+    return len(value) >= SECRET_VALUE_CHARS_MIN and not re.fullmatch(r"[a-z]{1,20}", value)
 
 
 def redact_known_secrets(text: str, secrets: Iterable[str]) -> str:
-    """Redact these ``secrets``, and change nothing else. A short one is redacted only in a URL or after its name."""
+    """Redact these ``secrets``, and change nothing else. A plain one is redacted only in a URL or after its name."""
     for secret in sorted((each for each in secrets if each in text), key=len, reverse=True):
         if is_distinctive_secret(secret):
             text = text.replace(secret, REDACTED_PLACEHOLDER)

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from cluster.agents.councils.seats import LocalCouncilMember
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.plans import brief_plans, proposals, verifications
 from cluster.agents.policy.text import format_count_with_noun
 from cluster.agents.runner import brief_prompts, planning_prompt, prompts
 from cluster.agents.runner.attempt import TaskAttempt
-from cluster.agents.runner.planning import GoalAttempt, PlanningAttempt
+from cluster.agents.runner.planning import CORRECTION_RUNS_MAX, GoalAttempt, PlanningAttempt
 from swoosh import briefs
-from swoosh.client import Outcome
+from swoosh.client import Outcome, Refused
 from swoosh.client.tasks import FullBoardSnapshot
 from swoosh.state import BoardTask
+
+_FORBIDDEN_NOTES_PLACEHOLDER = "The cluster's policy forbids some of this text. Read it with `swoosh task logs`."
 
 
 def choose_attempt_type(task: BoardTask) -> type[TaskAttempt]:
@@ -55,6 +59,7 @@ class VerificationAttempt(GoalAttempt):
 
     result_file, result_name = verifications.VERIFICATION_JSON_FILE, "verification"
     _verification = verifications.ParsedVerification((), ())
+    _has_asked_for_basis = False
 
     @property
     def _goal(self) -> BoardTask:
@@ -70,18 +75,27 @@ class VerificationAttempt(GoalAttempt):
         task, advice = board.tasks[self.name], []
         if check := board.rules.check:
             advice.append(f"The project's check is `{check}`. That it passes does not show that a criterion is met.")
+        if setup := board.rules.setup:
+            advice.append(f"This folder was already set up with `{setup}`.")
         if shell in (ShellAccess.NONE, ShellAccess.CHECK):
             advice.append(f"You can run no {'other ' * (shell is ShellAccess.CHECK)}program here, so read the files.")
         advice += planning_prompt.format_follow_up_run_paragraphs(task, follow_up, self._faults, self.result_name)
         return brief_prompts.build_verification_prompt(task, self._goal, board, advice)
 
     def _read_result(self, data: bytes | None, snapshot: FullBoardSnapshot) -> str:
-        self._verification = verifications.parse_verification_file(data, self._goal)
+        assert self.workspace is not None, "the workspace is open"
+        parsed = verifications.parse_verification_file(data, self._goal, self._runs, self.workspace.application.secrets)
+        may_ask = not self._has_asked_for_basis and self._faulty < CORRECTION_RUNS_MAX
+        if may_ask and (errors := parsed.list_unfounded_verdict_errors()):
+            self._has_asked_for_basis = True
+            raise proposals.InvalidAgentFile(*errors)
+        self._verification = parsed.without_unfounded_verdicts()
         return format_count_with_noun(len(self._verification.results), "verdict")
 
     async def _send_result(self, note: str, idem_key: str | None) -> Outcome:
         assert self.workspace is not None, "the workspace is open"
-        return await self._connection.board.verify_brief(
+        send = partial(
+            self._connection.board.verify_brief,
             self.name,
             briefs.get_brief(self._goal).revision,
             self.workspace.base,
@@ -91,3 +105,7 @@ class VerificationAttempt(GoalAttempt):
             report=self._build_attempt_report(),
             idem_key=idem_key,
         )
+        outcome = await send(notes=self._verification.notes, denied=self._verification.denied)
+        if isinstance(outcome, Refused) and outcome.findings:  # no correction could take back what was said or denied
+            return await send(notes=[_FORBIDDEN_NOTES_PLACEHOLDER])
+        return outcome

@@ -17,10 +17,10 @@ from cluster.agents.adapters.conversation import (
     format_person_messages,
     open_conversation,
 )
-from cluster.agents.adapters.denials import DeniedCommandCollector
 from cluster.agents.adapters.events import AgentEvent, AnswerEvent, NoteEvent, PersonMessage, PromptEvent, RequestEvent
 from cluster.agents.adapters.plain import PlainCommandAdapter
 from cluster.agents.adapters.structured import AgentEventReader, add_usages, replace_with_new_file
+from cluster.agents.adapters.tool_calls import ToolCallCollector
 from cluster.agents.interfaces import AgentJob, PreparedCommand, ShellAccess, Workspace
 from cluster.agents.policy.runs import ClosedNetwork, CommandEndCause, FinishedAgentRun
 from cluster.agents.policy.text import sanitize_text, to_one_line, to_short_line
@@ -124,7 +124,7 @@ class AgentProcessExecution:
         self._last_number = 0
         self._unread: list[str] = []
         """The accepted messages without which the program has ended by itself."""
-        self._denials: list[DeniedCommandCollector] = []
+        self._tool_calls: list[ToolCallCollector] = []
         """Those of each start of the program."""
         self._closed_network_advice: str | None = None
 
@@ -216,7 +216,7 @@ class AgentProcessExecution:
             if not (run.exit.succeeded or run.unanswered):
                 self._record_event(NoteEvent(f"The program {run.exit}."))
             if advice := self._closed_network_advice:
-                was_in_the_way = any(each.has_hit_closed_network for each in self._denials)
+                was_in_the_way = any(each.has_hit_closed_network for each in self._tool_calls)
                 run = replace(run, closed_network=ClosedNetwork(advice, was_in_the_way))
             return self._redact_run_secrets(run)
         finally:
@@ -263,7 +263,7 @@ class AgentProcessExecution:
         access = await build_agent_access(offered, launcher.checkout, workspace, job)
         invocation = adapter.build_invocation(job, workspace.scratch_folder, argument, access)
         self._closed_network_advice = invocation.closed_network_advice
-        self._denials.append(DeniedCommandCollector(has_closed_network=bool(self._closed_network_advice)))
+        self._tool_calls.append(ToolCallCollector(has_closed_network=bool(self._closed_network_advice)))
         additions = (
             *format_access_prompt_paragraphs(job, shell, access.tools, workspace.replaced_settings),
             invocation.note,
@@ -357,7 +357,11 @@ class AgentProcessExecution:
         scrub, unavailable = self._scrubber.redact_secrets, run.unavailable
         return replace(
             run,
-            denied=tuple(to_short_line(scrub(command)) for each in self._denials for command in each.denied_commands),
+            denied=tuple(
+                to_short_line(scrub(command)) for each in self._tool_calls for command in each.denied_commands
+            ),
+            denied_tools=tuple(to_short_line(scrub(call)) for each in self._tool_calls for call in each.denied_tools),
+            tool_uses=tuple(use for each in self._tool_calls for use in each.list_tool_uses()),
             reply=scrub(run.reply),
             error=run.error and scrub(run.error),
             unavailable=unavailable and replace(unavailable, message=scrub(unavailable.message)),
@@ -368,8 +372,8 @@ class AgentProcessExecution:
             self._record_event(event)
 
     def _record_event(self, event: AgentEvent) -> None:
-        if self._denials:
-            self._denials[-1].record_event(event)
+        if self._tool_calls:
+            self._tool_calls[-1].record_event(event)
         if self._writer:
             self._writer.write(event)
 

@@ -16,11 +16,12 @@ from cluster.agents.policy.attempts import outcomes
 from cluster.agents.policy.attempts.outcomes import AttemptCircumstances, ReadyForSubmissionGate
 from cluster.agents.policy.plans import proposals
 from cluster.agents.policy.runs import AgentUnavailability, FinishedAgentRun
-from cluster.agents.policy.text import format_count_with_noun
+from cluster.agents.policy.text import format_count_with_noun, format_name_list
 from cluster.agents.runner import planning_prompt
 from cluster.agents.runner.attempt import StepNotAccepted, TaskAttempt, UnreadMessageError, raise_unless_accepted
 from cluster.agents.runner.prompts import AgentPrompt, FollowUpRun
 from cluster.agents.steps import is_refused_by_guard
+from swoosh import limits
 from swoosh.client import Outcome, Refused
 from swoosh.client.tasks import Ending, FullBoardSnapshot
 from swoosh.state import ProposedTask
@@ -58,6 +59,7 @@ class GoalAttempt(TaskAttempt, ABC):
     """Lists the errors in the result that the latest run has written."""
     _faulty = 0
     """Counts the runs that have produced an invalid result."""
+    _runs: tuple[FinishedAgentRun, ...] = ()
 
     @abstractmethod
     def build_prompt(
@@ -102,12 +104,16 @@ class GoalAttempt(TaskAttempt, ABC):
         If the result is valid, return a ``Submission`` without a commit, which stands for it.
         """
         assert self.workspace is not None, "the workspace is open"
+        self._runs += (run,)
         snapshot, self._faults = await self._connection.read_snapshot(), ()
         data = self.workspace.read(self.result_file, proposals.PROPOSAL_FILE_BYTES_MAX + 1)
         # The agent is asked for a missing file. But a command that fails without writing one may be at fault itself.
         changed = data is not None or run.succeeded
         about = AttemptCircumstances(self.name, snapshot.board, self.merges, changed, slept, len(self.executions) > 1)
         if not isinstance(result := outcomes.decide_worker_run_outcome(run, about), ReadyForSubmissionGate):
+            if isinstance(result, Ending) and self.denied:
+                denied = format_name_list([f"`{each}`" for each in dict.fromkeys(self.denied)], 5)
+                return result._replace(reason=f"{result.reason}\nIt was denied {denied}."[: limits.TEXT_CHARS_MAX])
             return result
         try:
             return Submission(commit="", size=self._read_result(data, snapshot))

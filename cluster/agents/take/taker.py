@@ -36,6 +36,7 @@ from cluster.agents.policy.commits.user_messages import (
 )
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.rules import CHECK_SECONDS
+from cluster.agents.policy.status.briefs import list_unmet_criteria_warnings
 from cluster.agents.policy.submissions.findings import format_finding, list_coverage_findings
 from cluster.agents.policy.text import format_name_list, format_path_list
 from cluster.agents.receipts.change_format import PassedCheck, Sign, sign_change_receipt
@@ -156,6 +157,8 @@ class MergedWorkTaker:
         for name in (each.work.task for each in applied):
             for finding in list_coverage_findings(self.board.tasks[name]):
                 self.notify(f"Warning: for task {name}, {format_finding(finding)}")
+        for warning in list_unmet_criteria_warnings(self.board):
+            self.notify(warning)
         last = applied[-1].result
         await self._mention_migrations(destination, applied[-1])
         try:

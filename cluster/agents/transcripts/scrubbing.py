@@ -21,7 +21,7 @@ def build_transcript_scrubber(logs: Path, workspace_secrets: Iterable[str] = ())
     agents inherit.
     """
     inherited = {name: value for name, value in os.environ.items() if not (value[:1] == "/" and os.path.lexists(value))}
-    secrets = filter(is_distinctive_secret, (*list_secret_values(inherited), *workspace_secrets))
+    secrets = (*list_secret_values(inherited), *filter(is_distinctive_secret, workspace_secrets))
     return SecretScrubber([*secrets, *FORGE_CREDENTIALS.tokens, *_read_token_files(logs.parent)])
 
 

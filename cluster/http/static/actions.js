@@ -266,6 +266,21 @@ function followUp(project, task) {
   });
 }
 
+/** Lets the user overrule the verdict on a criterion of the brief `task`. */
+export function markUnmet(project, task, { id, text }) {
+  const input = element("textarea", { name: "reason", rows: 3, required: true });
+  formDialog({
+    title: "This criterion is not met",
+    draft: new Draft(project, task, `unmet-${id}`),
+    body: [
+      element("p", {}, text),
+      field("What did you see?", input, "The council plans more work, and its next verifier gets your reason."),
+    ],
+    submit: "Plan it again",
+    onSubmit: ({ reason }) => send("unmet", { task, criterion: id, reason }),
+  });
+}
+
 // --- the project -----------------------------------------------------------------------------------------------------
 
 function pause() {

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Annotated, Any
+from typing import Annotated, Any, Protocol
 
-from msgspec import UNSET, Meta
+from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import asdict, replace
 
 from swoosh import briefs, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.inputs import Count, Inputs, OptionalText, Text, check_member
+from swoosh.inputs import Count, HasTask, Inputs, OptionalText, Text, check_member
 from swoosh.regions.board import adding, attempts, brief_plans, councils, dependencies, editing, goals
 from swoosh.regions.board.fields import Body, Dependencies, Path, check_commit_hashes, check_task_ids
 from swoosh.regions.board.submissions import PLAN_HOLD_REASON, SubmissionNotes
@@ -24,11 +24,13 @@ from swoosh.state import (
     Goal,
     ProposedCriteria,
     Tasks,
+    VerdictBasis,
     Verification,
     Wait,
 )
 
 CriterionText = Annotated[str, Meta(min_length=1, max_length=limits.CRITERION_CHARS_MAX)]
+Evidence = Annotated[str, Meta(min_length=1, max_length=limits.CRITERION_EVIDENCE_CHARS_MAX)]
 
 # --- the text ---------------------------------------------------------------------------------------------------------
 
@@ -210,7 +212,7 @@ def plan_brief(c: Context[BriefPlan]) -> Mapping[str, Any]:
     return {"tasks": board}
 
 
-def _record_submission(c: Context[BriefPlan | BriefVerification], task: BoardTask) -> Tasks:
+def _record_submission(c: Context[BriefPlan | BriefVerificationWithBasis], task: BoardTask) -> Tasks:
     role = councils.find_signer_council_role(c)
     task = replace(task, commit="", note=c.inputs.note, expires_ms=0, verdicts={}, submitted_as=role)
     return attempts.record_ended_attempt(c, task, attempts.build_attempt_record(c, "submitted"), c.inputs.attempt)
@@ -224,14 +226,22 @@ class CriterionResultInput(Inputs, frozen=True):
 
     id: str
     verdict: str
-    evidence: Annotated[str, Meta(min_length=1, max_length=limits.CRITERION_EVIDENCE_CHARS_MAX)]
+    evidence: Evidence
+    basis: str | UnsetType = UNSET
+    """Says whether the transcript shows that the verifier ``tried`` this, only ``read`` it, or done ``nothing``."""
+    source: CriterionText | UnsetType = UNSET
+    """Names the command or file in the transcript that shows it."""
 
     def __post_init__(self) -> None:
         check_member("verdict", self.verdict, CriterionVerdict)
+        if self.basis not in (UNSET, VerdictBasis.TRIED, VerdictBasis.READ, VerdictBasis.NOTHING):
+            raise ValueError("basis: expected tried, read or nothing")
+        if (self.verdict, self.basis) == (CriterionVerdict.MET, VerdictBasis.NOTHING):
+            raise ValueError("verdict: met must rest on something that was tried or read; send cannot_tell")
 
 
 @inputs
-class BriefVerification(Inputs, frozen=True):
+class BriefVerificationWithBasis(Inputs, frozen=True):
     """Reports how far ``commit`` meets a ``revision`` of the brief that ``task`` verifies.
 
     ``missed`` proposes criteria for what the brief asks for, the commit lacks, and no criterion covers.
@@ -244,13 +254,30 @@ class BriefVerification(Inputs, frozen=True):
     missed: tuple[CriterionInput, ...] = ()
     note: OptionalText = ""
     attempt: attempts.AttemptReport | None = None
+    notes: Annotated[tuple[Text, ...], Meta(max_length=limits.VERIFIER_NOTES_MAX)] = ()
+    """Holds what the verifier has told the user at the end of each of its runs. The default is ``note``."""
+    denied: Annotated[tuple[CriterionText, ...], Meta(max_length=limits.VERIFIER_DENIALS_MAX)] = ()
+    """Lists the commands and other tool calls that the verifier was not allowed."""
 
     def __post_init__(self) -> None:
         check_commit_hashes("commit", self.commit)
 
 
+class HasVerification(HasTask, Protocol):
+    """Describes the inputs of BRIEF_VERIFIED in every statechart."""
+
+    @property
+    def revision(self) -> int: ...
+
+    @property
+    def results(self) -> Sequence[Any]: ...
+
+    @property
+    def missed(self) -> Sequence[Any]: ...
+
+
 @guard
-def verification_current(c: Context[BriefVerification]) -> Verdict:
+def verification_current(c: Context[HasVerification]) -> Verdict:
     """Reads the brief and its tasks; refuses a verification of an outdated revision, or one that began before the last
     of the brief's tasks was finished."""
     sent, tasks = c.inputs, c.regions.tasks.entries
@@ -265,7 +292,7 @@ def verification_current(c: Context[BriefVerification]) -> Verdict:
 
 
 @guard
-def verification_complete(c: Context[BriefVerification]) -> Verdict:
+def verification_complete(c: Context[HasVerification]) -> Verdict:
     """Reads the brief; refuses unless each criterion has one result, and each further criterion quotes the brief."""
     sent = c.inputs
     if (goal := briefs.find_verified_brief(sent.task, c.regions.tasks.entries)) is None:
@@ -279,7 +306,7 @@ def verification_complete(c: Context[BriefVerification]) -> Verdict:
 
 
 @effect
-def record_verification(c: Context[BriefVerification]) -> Mapping[str, Any]:
+def record_verification_v2(c: Context[BriefVerificationWithBasis]) -> Mapping[str, Any]:
     """Store the results with the brief, and finish the verification. If a criterion is unmet or was missed, open the
     brief for another plan, or ask a person if it has already been planned again three times."""
     sent, task = c.inputs, get_proposal_task(c)
@@ -289,6 +316,8 @@ def record_verification(c: Context[BriefVerification]) -> Mapping[str, Any]:
     )
     results, goal = tuple(CriterionResult(**asdict(each)) for each in sent.results), board.entries[task.part_of]
     verification = Verification(sent.commit, sent.revision, task.agent, results, _convert_criteria(sent.missed))
+    notes = sent.notes or ((sent.note,) if sent.note else UNSET)
+    verification = replace(verification, notes=notes, denied=sent.denied or UNSET)
     brief = replace(briefs.get_brief(goal), verification=verification)
     if lacking := [*brief.unmet, *(each.id for each in sent.missed)]:
         goal = brief_plans.open_for_next_round(goal, board.rules, c.now_ms)
@@ -300,3 +329,47 @@ def record_verification(c: Context[BriefVerification]) -> Mapping[str, Any]:
             goal = replace(goal, state="STUCK", wait=Wait("question", question))
         brief = replace(brief, failed_verifications=brief.failed_verifications + 1)
     return {"tasks": replace_tasks(board, [(task.part_of, brief_plans.replace_brief(goal, brief))])}
+
+
+# --- a person's verdict -----------------------------------------------------------------------------------------------
+
+
+@inputs
+class UnmetCriterion(Inputs, frozen=True):
+    """Says that a person finds a criterion of a brief unmet."""
+
+    task: str
+    """Is the id of the brief on the board."""
+    criterion: str
+    """Is the criterion's id, from the brief's accepted plan."""
+    reason: Evidence
+    """Says what the person has seen. The planner and the next verifier get it."""
+
+
+@guard
+def criterion_verified(c: Context[UnmetCriterion]) -> Verdict:
+    """Reads the brief; refuses a criterion that it does not have, or that has no verdict yet."""
+    sent = c.inputs
+    if not (goal := c.regions.tasks.entries.get(sent.task)) or not goal.brief:
+        return refused(f"there is no brief {sent.task[:80]} on the board; `swoosh report` names the brief")
+    if sent.criterion not in (known := [each.id for each in goal.brief.criteria]):
+        return refused(f"the brief has no criterion {sent.criterion[:80]}; it has {', '.join(known) or 'none'}")
+    if sent.criterion not in goal.brief.results:
+        return refused(f"criterion {sent.criterion} has no verdict yet; wait for it, or add a goal with `swoosh plan`")
+    return passed(f"criterion {sent.criterion} has a verdict")
+
+
+@effect
+def mark_criterion_unmet(c: Context[UnmetCriterion]) -> Mapping[str, Any]:
+    """Replace the verifier's verdict with the person's, and open the brief for another plan.
+
+    A planner that is running is stopped, and a plan that awaits its acceptance is withdrawn.
+    """
+    sent, goal = c.inputs, get_proposal_task(c)
+    brief = briefs.get_brief(goal)
+    assert brief.verification, "criterion_verified has found a verdict"
+    own = CriterionResult(sent.criterion, CriterionVerdict.UNMET.value, sent.reason, VerdictBasis.PERSON.value)
+    results = tuple(own if each.id == own.id else each for each in brief.verification.results)
+    goal = brief_plans.replace_brief(goal, replace(brief, verification=replace(brief.verification, results=results)))
+    opened = brief_plans.open_for_next_round(goal, c.regions.tasks.rules, c.now_ms)
+    return {"tasks": attempts.store_task_and_interrupt_attempt(c, opened, "a person has found a criterion unmet")}

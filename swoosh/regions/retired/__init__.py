@@ -11,6 +11,7 @@ from swoosh.regions.retired import (  # noqa: F401
     board_until_4,
     board_until_5,
     board_until_6,
+    board_until_8,
     control_until_2,
     council_until_6,
     cycles_until_7,

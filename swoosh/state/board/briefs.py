@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from enum import StrEnum
 
+from msgspec import UNSET, UnsetType
+
 from swoosh.state.base import StateValue
 
 
@@ -33,12 +35,26 @@ class CriterionVerdict(StrEnum):
     CANNOT_TELL = "cannot_tell"
 
 
+class VerdictBasis(StrEnum):
+    """Says what a verdict rests on, as far as the verifier's transcript shows."""
+
+    TRIED = "tried"
+    READ = "read"
+    NOTHING = "nothing"
+    PERSON = "person"
+    """A person has overruled the verifier."""
+
+
 class CriterionResult(StateValue, frozen=True):
     """Holds a ``CriterionVerdict`` on the criterion ``id``. ``evidence`` says what the verifier has run or read."""
 
     id: str
     verdict: str
     evidence: str
+    basis: str | UnsetType = UNSET
+    """Holds a ``VerdictBasis``. It is absent if the verifier has left no transcript of its tool calls."""
+    source: str | UnsetType = UNSET
+    """Names the command or file in the transcript on which the verdict rests."""
 
 
 class Verification(StateValue, frozen=True):
@@ -52,6 +68,10 @@ class Verification(StateValue, frozen=True):
     agent: str
     results: tuple[CriterionResult, ...]
     missed: tuple[Criterion, ...] = ()
+    notes: tuple[str, ...] | UnsetType = UNSET
+    """Holds what the verifier has told the user at the end of each of its runs."""
+    denied: tuple[str, ...] | UnsetType = UNSET
+    """Lists the commands and other tool calls that the verifier was not allowed."""
 
 
 class ProposedCriteria(StateValue, frozen=True):

@@ -10,8 +10,14 @@ from cluster.agents.policy.plans.brief_plans import parse_brief_plan_file
 from cluster.agents.policy.plans.goals import may_accept_plan_unseen
 from cluster.agents.policy.plans.proposals import InvalidAgentFile
 from cluster.agents.policy.plans.verifications import parse_verification_file
+from cluster.agents.policy.runs import ClosedNetwork, CommandEndCause, CommandExit, FinishedAgentRun
 from cluster.agents.policy.scheduling import scheduler
-from cluster.agents.policy.status.briefs import format_proposed_brief_plan, list_brief_statuses
+from cluster.agents.policy.status.briefs import (
+    format_brief_status,
+    format_proposed_brief_plan,
+    list_brief_statuses,
+    list_unmet_criteria_warnings,
+)
 from cluster.agents.policy.views.board import BoardCardFilter, build_board_view
 from cluster.agents.policy.views.needs import build_all_done_notice
 from cluster.agents.policy.views.slices import run_without_pauses
@@ -282,3 +288,53 @@ def test_a_long_brief_reaches_workers_and_reviewers_as_a_file():
     review = prompts.build_review_prompt(export, None, story.board.rules, ShellAccess.ANY, goal=goal)
     for prompt in (story.worker_prompt("export"), review):
         assert background.GOAL_FILE in prompt.text and prompt.attachments[background.GOAL_FILE].endswith("Tromso.\n")
+
+
+def test_plan_and_result_show_what_no_criterion_quotes():
+    more = "## More\n1. Export the orders. Refund `them`, e.g. by voucher.\n2. [ ] Sort by date and price"
+    story = Story(f"{TEXT}\n{more}\n\n导出订单。退款。")
+    for part in ("port the orders", "Export the order", "."):
+        with pytest.raises(InvalidAgentFile, match="whole words"):
+            story.parse(criteria=[EXPORT | {"quote": part}])
+    others = [{"id": "sort", "text": "Sorts", "quote": "Sort by date"}, {"id": "zh", "text": "Too", "quote": "导出订"}]
+    story.plan(criteria=[EXPORT, IMPORT, *others])
+    assert "  > Send nothing to Tromso." in "\n".join(format_proposed_brief_plan(story.goal))
+    story.accept()
+    left = ("Send nothing to Tromso.", "Export the orders.", "Refund `them`, e.g. by voucher.", "… and price", "退款。")
+    assert story.status.unquoted == left
+
+
+def test_the_report_has_all_that_the_verifier_said_or_was_denied():
+    story, ended = built(), CommandExit(CommandEndCause.EXITED, 0, 1.0)
+    closed, long = ClosedNetwork("open it so", False), f"Beware of hunter2hunter2. {'More. ' * 1_000}The end."
+    first = FinishedAgentRun(ended, long, structured=True, denied=("psql shop",), closed_network=closed)
+    runs = [first, FinishedAgentRun(ended, "Corrected.", structured=True)]
+    data = json.dumps({"results": story.results()}).encode()
+    assert not parse_verification_file(data, story.goal, [FinishedAgentRun(ended, "")]).list_unfounded_verdict_errors()
+    parsed = parse_verification_file(data, story.goal, runs, ["hunter2hunter2"])
+    story.claim("carol", VERIFY)
+    sent = {"task": VERIFY, "commit": COMMIT, "revision": 1, "notes": [*parsed.notes], "denied": [*parsed.denied]}
+    assert "send cannot_tell" in story.refusal("carol", "BRIEF_VERIFIED", results=as_inputs(parsed.results), **sent)
+    story.does("carol", "BRIEF_VERIFIED", results=as_inputs(parsed.without_unfounded_verdicts().results), **sent)
+    report = "\n".join(format_brief_status(story.status))
+    for text in ("0 of 2", "not tried or read", "Beware of [REDACTED]", "The end.", "Corrected.", "psql", "open it so"):
+        assert text in report
+
+
+def test_a_persons_verdict_is_planned_like_the_verifiers_and_reaches_the_next_one():
+    story, objection = built(), {"task": "brief", "criterion": "out", "reason": "The file is empty."}
+    assert "no verdict yet" in story.refusal("op", "BRIEF_CRITERION_UNMET", **objection)
+    story.verify()
+    assert "operator" in story.refusal("carol", "BRIEF_CRITERION_UNMET", **objection)
+    assert "it has out, in" in story.refusal("op", "BRIEF_CRITERION_UNMET", **objection | {"criterion": "other"})
+    story.does("op", "BRIEF_CRITERION_UNMET", **objection)
+    assert [*list_unmet_criteria_warnings(story.board)] == ["Warning: the criterion out is unmet: It exports"]
+    story.claim("alice", "brief")
+    story.does("op", "BRIEF_CRITERION_UNMET", **objection | {"criterion": "in"})
+    assert "> out: The file is empty.\n> in: " in story.planning_prompt and story.goal.state == "OPEN"
+    assert story.plan(task("fill", "out", "in")) == "ACCEPTED"
+    story.build("fill")
+    prompt = brief_prompts.build_verification_prompt(story.board.tasks[VERIFY], story.goal, story.board, ()).text
+    assert "The file is empty." in prompt
+    story.verify()
+    assert not story.status.is_unmet

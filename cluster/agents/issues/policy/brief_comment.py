@@ -16,7 +16,12 @@ from cluster.agents.issues.policy.status_comment import (
 )
 from cluster.agents.policy.inert_text import format_safe_block_quote
 from cluster.agents.policy.plans.goals import contains_secret, get_pending_proposal
-from cluster.agents.policy.status.briefs import CriterionStatus, derive_brief_status, describe_proposed_brief_plan
+from cluster.agents.policy.status.briefs import (
+    UNQUOTED_HEADING,
+    CriterionStatus,
+    derive_brief_status,
+    describe_proposed_brief_plan,
+)
 from cluster.agents.policy.status.task_status import derive_task_status
 from cluster.agents.policy.text import format_count_with_noun, format_name_list, to_short_line
 from swoosh.board_council import BoardCouncil
@@ -24,7 +29,7 @@ from swoosh.client.tasks import BoardSnapshot
 from swoosh.council_waits import list_open_roles
 from swoosh.state import CriterionVerdict, TaskState
 
-_LIST_CHARS_MAX = 10_000
+_LIST_CHARS_MAX = 8_000
 """Limits each list, so that the whole comment has fewer than the 65,536 characters that forges accept."""
 
 
@@ -82,11 +87,13 @@ def _format_work(name: str, board: BoardSnapshot, project: str) -> Iterator[str]
         yield f"To accept it or request changes, {review}."
         yield from _format_list([f"`{each.id}`: {to_short_line(each.title)}" for each in get_pending_proposal(goal)])
         yield from _format_list(plan.notes, "Before you accept it:")
-    criteria = derive_brief_status(name, board).criteria
+    status = derive_brief_status(name, board)
+    criteria = status.criteria
     if plan:
         judged = {(each.id, each.text): each for each in criteria if each.verdict}
         criteria = tuple(judged.get((each.id, each.text), each) for each in plan.criteria)
     yield from _format_list([*_describe_criteria(criteria)], "### Criteria")
+    yield from _format_list((plan or status).unquoted, UNQUOTED_HEADING)
     yield from _format_list([_describe_task(each, board) for each in work if not board.tasks[each].goal], "### Tasks")
 
 
@@ -94,7 +101,8 @@ def _describe_criteria(criteria: Iterable[CriterionStatus]) -> Iterator[str]:
     for each in sorted(criteria, key=lambda each: each.verdict is CriterionVerdict.MET):
         verdict = f"**{each.verdict.replace('_', ' ')}**: " if each.verdict else ""
         tasks = f" ({', '.join(each.tasks)})" if each.tasks else ""
-        yield f"{verdict}{each.text}{tasks} — {each.evidence or f'“{each.quote}”'}"
+        basis = f" ({each.basis_label})" if each.basis_label else ""
+        yield f"{verdict}{each.text}{tasks} — {each.evidence or f'“{each.quote}”'}" + basis
 
 
 def _describe_task(name: str, board: BoardSnapshot) -> str:

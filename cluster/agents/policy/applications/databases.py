@@ -67,9 +67,10 @@ def find_databases_in_variables(
             continue
         if database := _recognize_variable(file, name, value):
             found.append(database)
-    if found or own or file is None or any(map(_DATABASE_VARIABLE_PATTERN.fullmatch, templates)):
+    is_named = own or any(each.template for each in found) or any(map(_DATABASE_VARIABLE_PATTERN.fullmatch, templates))
+    if is_named or file is None:
         return found
-    return [  # the application has a default for the database's name
+    return found + [  # the application has a default for the database's name
         SharedDatabase(file, name, "a database server")
         for name, value in variables.items()
         if value and name not in templates and _HOST_VARIABLE_PATTERN.fullmatch(name)

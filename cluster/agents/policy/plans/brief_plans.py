@@ -12,6 +12,7 @@ import msgspec
 from msgspec.structs import asdict, replace
 
 from cluster.agents.policy.plans import proposals
+from cluster.agents.policy.plans.quotations import has_whole_words
 from cluster.agents.policy.tasks.revert import is_task_reverted
 from cluster.agents.policy.text import format_name_list, sanitize_text, to_one_line, to_short_line
 from swoosh import briefs, limits
@@ -88,13 +89,26 @@ def parse_brief_plan_file(
 
 
 def find_errors_in_criteria(goal: BoardTask, criteria: Sequence[Criterion]) -> Iterator[str]:
-    """Yield the reasons why the board would refuse these as all the criteria of the brief ``goal``."""
+    """Yield the reasons why these cannot be all the criteria of the brief ``goal``."""
     for each in criteria:
         try:
             msgspec.convert(asdict(replace(each, tasks=())), CriterionInput)
         except msgspec.ValidationError:
             yield f"criterion {each.id}: its text and its quote need 1 to {limits.CRITERION_CHARS_MAX} characters each"
-    yield from briefs.find_criteria_errors(goal, criteria)
+    yield from list(briefs.find_criteria_errors(goal, criteria)) or _find_quotations_of_parts_of_words(goal, criteria)
+
+
+def _find_quotations_of_parts_of_words(goal: BoardTask, criteria: Sequence[Criterion]) -> Iterator[str]:
+    from_people = (
+        *(each.answer for each in goal.answers or ()),
+        *(each.text for each in goal.messages or ()),
+        *(each.reason for each in goal.past_verdicts or ()),
+    )
+    text = "\n".join((briefs.get_newest_text(goal), *from_people))
+    accepted = [each.wording for each in briefs.get_brief(goal).criteria]
+    for each in criteria:
+        if each.wording not in accepted and not has_whole_words(text, each.quote):
+            yield f"criterion {each.id} does not quote whole words; copy the whole sentence that asks for it"
 
 
 def list_withdrawn_tasks(goal: BoardTask, tasks: Mapping[str, BoardTask]) -> list[str]:

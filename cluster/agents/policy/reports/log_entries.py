@@ -24,6 +24,7 @@ _VERB_BY_TRANSITION = {
     "BRIEF_REVISED": "revised the brief",
     "BRIEF_PLANNED": "proposed a plan for",
     "BRIEF_VERIFIED": "gave its verdicts in",
+    "BRIEF_CRITERION_UNMET": "found a criterion unmet in",
     "TASK_EDITED": "edited",
     "TASKS_REVISED": "revised",
     "TASK_CLAIMED": "claimed",

@@ -18,7 +18,12 @@ from cluster.agents.policy.merging.problems import ONE_TIME_PROBLEMS, MergerProb
 from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.plans.goals import list_uncounted_tasks, map_goals_to_added_tasks
 from cluster.agents.policy.scheduling.routing import PresentWorkerPools, build_local_worker_pool
-from cluster.agents.policy.status.briefs import BriefStatus, format_criteria, list_brief_statuses
+from cluster.agents.policy.status.briefs import (
+    BriefStatus,
+    format_brief_status,
+    format_unmet_command,
+    list_brief_statuses,
+)
 from cluster.agents.policy.status.result import UntakenWorkSummary, WorkMissingFromUserBranch, summarize_untaken_work
 from cluster.agents.policy.status.task_status import (
     ApprovedByCouncil,
@@ -458,7 +463,10 @@ def format_run_report(report: RunReport, columns: int | None = None) -> Iterator
     )
 
     for brief in report.briefs:
-        yield from (f"{brief.headline}: {brief.title}", " ".join(brief.notes), *format_criteria(brief.criteria), "")
+        yield from format_brief_status(brief)
+        if brief.commit:
+            yield f"If you disagree: {format_unmet_command(brief.task)}"
+        yield ""
     age = f" This is the board as it was {duration_text(report.age_ms)} ago." if report.age_ms >= 1_000 else ""
     untested = describe_untested_work(report.result, has_check=report.has_check)
     yield " ".join(filter(None, (f"{report.project}: {_describe_run_state(report)}", untested))) + age

@@ -5,16 +5,26 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
+from textwrap import indent
 
 import msgspec
 
+from cluster.agents.policy.attempts.permissions import format_denied_command_advice
+from cluster.agents.policy.plans.quotations import list_unquoted_passages
 from cluster.agents.policy.text import format_as_quotation, format_count_with_noun, to_one_line, to_short_line
 from swoosh import briefs
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.state import BoardTask, CriterionVerdict, TaskState
+from swoosh.state import BoardTask, CriterionResult, CriterionVerdict, TaskState, VerdictBasis
 
 _COMMIT_DIGITS = 7
 _MISSED = "The verifier proposes this criterion, which the plan has missed."
+UNQUOTED_HEADING = "No criterion quotes these passages of the brief, so they are not verified:"
+_LABEL_BY_BASIS = {
+    VerdictBasis.TRIED: "tried",
+    VerdictBasis.READ: "only read",
+    VerdictBasis.NOTHING: "not tried or read",
+    VerdictBasis.PERSON: "a person's verdict",
+}
 
 
 class BriefStage(StrEnum):
@@ -28,7 +38,10 @@ class BriefStage(StrEnum):
 
 
 class CriterionStatus(msgspec.Struct, frozen=True):
-    """Describes a criterion with its tasks, and with its latest verdict and evidence if it was verified."""
+    """Describes a criterion with its tasks, and with its latest verdict and evidence if it was verified.
+
+    ``basis_label`` is ``basis`` in words, and ``source`` is the command or file on which the verdict rests.
+    """
 
     id: str
     text: str
@@ -36,13 +49,29 @@ class CriterionStatus(msgspec.Struct, frozen=True):
     tasks: tuple[str, ...]
     verdict: CriterionVerdict | None = None
     evidence: str | None = None
+    basis: VerdictBasis | None = None
+    basis_label: str | None = None
+    source: str | None = None
+
+    def with_result(self, result: CriterionResult) -> CriterionStatus:
+        """Return a copy that has this verdict."""
+        basis = VerdictBasis(result.basis) if result.basis else None
+        return msgspec.structs.replace(
+            self,
+            verdict=CriterionVerdict(result.verdict),
+            evidence=result.evidence,
+            basis=basis,
+            basis_label=_LABEL_BY_BASIS[basis] if basis else None,
+            source=result.source or None,
+        )
 
 
 class BriefStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Describes the brief that is the goal ``task``.
 
     ``headline`` is the answer, such as "9 of 11 criteria met at 3f2a1c9", and ``notes`` are sentences that qualify it.
-    ``commit`` is the one that was verified last.
+    ``commit`` is the one that was verified last. ``unquoted`` are the passages that no criterion quotes.
+    ``verifier_notes`` is what the verifier has told the user, and ``denied`` what it was not allowed to do.
     """
 
     task: str
@@ -54,6 +83,9 @@ class BriefStatus(msgspec.Struct, frozen=True, kw_only=True):
     commit: str | None
     is_unmet: bool
     criteria: tuple[CriterionStatus, ...]
+    unquoted: tuple[str, ...] = ()
+    verifier_notes: tuple[str, ...] = ()
+    denied: tuple[str, ...] = ()
 
     @property
     def summary(self) -> str:
@@ -64,13 +96,15 @@ class BriefStatus(msgspec.Struct, frozen=True, kw_only=True):
 class ProposedBriefPlan(msgspec.Struct, frozen=True):
     """Holds what a person accepts with the tasks of a brief's plan.
 
-    ``brief`` is the text of an outsider's brief, which nobody may have seen yet.
+    ``brief`` is the text of an outsider's brief, which nobody may have seen yet. ``unquoted`` are the passages that
+    no criterion quotes.
     """
 
     revision: int
     brief: str | None
     criteria: tuple[CriterionStatus, ...]
     notes: tuple[str, ...]
+    unquoted: tuple[str, ...] = ()
 
 
 def list_brief_statuses(board: BoardSnapshot) -> tuple[BriefStatus, ...]:
@@ -90,7 +124,7 @@ def derive_brief_status(name: str, board: BoardSnapshot) -> BriefStatus:
     for each in brief.criteria:
         status = CriterionStatus(each.id, each.text, each.quote, tuple(filter(board.tasks.__contains__, each.tasks)))
         if result := results.get(each.id):
-            status = msgspec.structs.replace(status, verdict=CriterionVerdict(result.verdict), evidence=result.evidence)
+            status = status.with_result(result)
         criteria.append(status)
     headline, missed = (
         "Not verified" + " yet" * (stage is not BriefStage.ENDED),
@@ -113,7 +147,18 @@ def derive_brief_status(name: str, board: BoardSnapshot) -> BriefStatus:
         commit=verification.commit if verification else None,
         is_unmet=bool(counts[CriterionVerdict.UNMET]),
         criteria=tuple(criteria),
+        unquoted=list_unquoted_passages(goal, (*brief.criteria, *missed)),
+        verifier_notes=_list_verifier_notes(goal, board),
+        denied=(verification and verification.denied) or (),
     )
+
+
+def _list_verifier_notes(goal: BoardTask, board: BoardSnapshot) -> tuple[str, ...]:
+    brief = briefs.get_brief(goal)
+    if not brief.verification:
+        return ()
+    task = board.tasks.get(brief.verification_task or "")  # statechart 8 kept only the last summary, with this task
+    return brief.verification.notes or ((task.note,) if task and task.note and task.state == TaskState.ACCEPTED else ())
 
 
 def _derive_stage(goal: BoardTask, board: BoardSnapshot) -> BriefStage:
@@ -136,6 +181,15 @@ def _qualify_verification(
     if not (verification := brief.verification):
         return
     yield f"That is the judgement of the agent {to_short_line(verification.agent)}, and no proof."
+    bases = Counter(each.basis for each in verification.results)
+    if bases[msgspec.UNSET]:
+        yield "There is no record of what it has tried."
+    if bases[VerdictBasis.READ]:
+        yield f"For {bases[VerdictBasis.READ]}, it has only read files."
+    if bases[VerdictBasis.PERSON]:
+        yield f"A person has overruled it for {bases[VerdictBasis.PERSON]}."
+    if verification.denied:
+        yield f"It was denied some commands. {format_denied_command_advice(goal.outside)}"
     if unknown := counts[CriterionVerdict.CANNOT_TELL]:
         yield f"It could not tell for {unknown}, so look at {'that' if unknown == 1 else 'those'} yourself."
     if verification.revision != brief.revision:
@@ -194,7 +248,9 @@ def describe_proposed_brief_plan(goal: BoardTask) -> ProposedBriefPlan | None:
         notes.append("It names no criteria, so the result will not be verified.")
     listed = tuple(CriterionStatus(each.id, each.text, each.quote, each.tasks) for each in criteria)
     text = briefs.get_newest_text(goal) if goal.outside else None
-    return ProposedBriefPlan(goal.brief.revision, text, listed, tuple(map(to_one_line, notes)))
+    return ProposedBriefPlan(
+        goal.brief.revision, text, listed, tuple(map(to_one_line, notes)), list_unquoted_passages(goal, criteria)
+    )
 
 
 # --- for a terminal ---------------------------------------------------------------------------------------------------
@@ -209,8 +265,45 @@ def format_proposed_brief_plan(goal: BoardTask) -> Iterator[str]:
     if plan.criteria:
         heading = f"Criteria for revision {plan.revision} of the brief:"
         yield "\n".join((heading, *format_criteria(plan.criteria)))
+    if plan.unquoted:
+        yield "\n".join(_format_quotations(UNQUOTED_HEADING, plan.unquoted))
     if plan.notes:
         yield "\n".join(plan.notes)
+
+
+def format_brief_status(brief: BriefStatus) -> Iterator[str]:
+    """Yield the lines with which the report begins."""
+    yield from (f"{brief.headline}: {brief.title}", " ".join(brief.notes), *format_criteria(brief.criteria))
+    yield from _format_quotations(UNQUOTED_HEADING, brief.unquoted)
+    yield from _format_quotations("The verifier says:", brief.verifier_notes)
+    yield from _format_quotations("The verifier was denied:", brief.denied)
+
+
+def format_unmet_command(brief: str) -> str:
+    """Return the command with which a person overrules a verdict on the brief with this id."""
+    return f"swoosh task unmet {brief} CRITERION 'what you saw'"
+
+
+def explain_how_to_overrule(name: str, task: BoardTask) -> str | None:
+    """Return advice for a person who objects to a finished brief or verification. Return None for any other task."""
+    if task.state != TaskState.ACCEPTED or not (task.is_verification or (task.brief and task.brief.verification)):
+        return None
+    command = format_unmet_command(name if task.brief else task.part_of or name)
+    return f"to say that a criterion is not met, type `{command}`; to ask for something new, use `swoosh plan`"
+
+
+def list_unmet_criteria_warnings(board: BoardSnapshot) -> Iterator[str]:
+    """Yield a line for each criterion that the user should know of before taking the work."""
+    words = {CriterionVerdict.UNMET: "is unmet", CriterionVerdict.CANNOT_TELL: "could not be verified"}
+    for brief in list_brief_statuses(board):
+        for each in brief.criteria:
+            if each.verdict in words:
+                yield to_one_line(f"Warning: the criterion {each.id} {words[each.verdict]}: {each.text}")
+
+
+def _format_quotations(heading: str, texts: Iterable[str]) -> list[str]:
+    lines = [line for each in texts for line in indent(format_as_quotation(each), "  ").split("\n")]
+    return [heading, *lines] if lines else []
 
 
 def format_criteria(criteria: Iterable[CriterionStatus]) -> Iterator[str]:
@@ -218,4 +311,7 @@ def format_criteria(criteria: Iterable[CriterionStatus]) -> Iterator[str]:
     for each in sorted(criteria, key=lambda each: each.verdict is CriterionVerdict.MET):
         label = each.verdict.replace("_", " ") if each.verdict else each.id
         yield f"  {label}: {to_one_line(each.text)}" + (f" ({', '.join(each.tasks)})" if each.tasks else "")
+        if each.verdict:
+            basis = ": ".join(filter(None, (each.basis_label, each.source)))
+            yield f"      {to_one_line(f'[{each.id}] {basis}')}"
         yield f"      {to_one_line(each.evidence or f'> {each.quote}')}"
